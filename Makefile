@@ -5,7 +5,7 @@ VENV := .venv/bin
 export PYTHON
 
 .DEFAULT_GOAL := all
-.PHONY: all setup demo test test-rust test-python lint format docs bench sim storm storm-coordinators proof-programs fuzz image images wheels help clean
+.PHONY: all setup demo test test-rust test-python lint format docs bench sim explore storm storm-coordinators proof-programs proof-boot proof-life proof-ports proof-kubectl proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
 
 all: lint test ## Everything CI runs: lint, then all tests
 
@@ -39,17 +39,43 @@ bench: ## Measure, with peers in the same run; writes docs/benchmarks.md
 	$(VENV)/python -m tests.bench
 
 sim: setup ## Replay one simulation: make sim SEED=123
-	$(VENV)/python -m pytest -q tests/sim --seed $(or $(SEED),0)
+	PYTHONHASHSEED=0 $(VENV)/python -m pytest -q tests/sim --seed $(or $(SEED),0)
 	SWARMLET_SEED=$(or $(SEED),0) cargo test --quiet --locked -p swarmlet-core --test mesh_sim -- --nocapture
 
-storm: setup ## Kill, cut and fill a cluster under work and count what runs: make storm SECONDS=3600 SEED=7 (root)
-	STORM_SECONDS=$(or $(SECONDS),120) $(VENV)/python -m pytest -q -s tests/integration/test_storm.py $(if $(SEED),--seed $(SEED))
+explore: setup ## Try properties and simulations with new random inputs: make explore [TIMES=10] [TESTS=tests/sim] [SEED=n]
+	PYTHONHASHSEED=0 $(VENV)/python -m pytest -q --explore $(or $(TIMES),10) --seed $(or $(SEED),fresh) $(or $(TESTS),tests/unit tests/native tests/sim)
 
-storm-coordinators: setup ## Cut off, stop and kill one of three coordinators at a time: make storm-coordinators SECONDS=600 (root)
-	STORM_SECONDS=$(or $(SECONDS),120) $(VENV)/python -m pytest -q -s tests/integration/test_coordinators_apart.py $(if $(SEED),--seed $(SEED))
+storm: setup ## Kill, cut and fill a cluster under work and count what runs: make storm SECONDS=3600 SEED=7 (root)
+	STORM_SECONDS=$(or $(SECONDS),120) $(VENV)/python -m pytest -q -s tests/integration/test_storm.py --seed $(or $(SEED),fresh)
+
+storm-coordinators: setup ## Cut, end and restore coordinators, fill their disks, turn their clocks: make storm-coordinators SECONDS=3600 SEED=7 (root)
+	STORM_SECONDS=$(or $(SECONDS),300) STORM_FAULTS=$(FAULTS) $(VENV)/python -m pytest -q -s --seed $(or $(SEED),fresh) \
+		$(if $(FAULTS),,tests/integration/test_coordinators_apart.py::test_a_node_that_votes_suffers_as_coordinators_do) \
+		tests/integration/test_coordinators_storm.py
 
 proof-programs: setup ## Deploy databases and web servers from Compose files, and look for their data after all that may happen (root)
 	PROOF_PROGRAMS=1 $(VENV)/python -m pytest -q -s tests/integration/test_real_programs.py
+
+proof-boot: setup ## Install nodes and clusters in virtual machines with systemd, OpenRC and cron, and cut their power (root)
+	PROOF_BOOT=1 $(VENV)/python -m pytest -q -s tests/integration/test_at_boot.py
+
+proof-life: setup ## Update, move, wipe and restore an application under steady writes, and count them (root)
+	PROOF_PROGRAMS=1 $(VENV)/python -m pytest -q -s tests/integration/test_application_life.py
+
+proof-ports: setup ## Ask a published port while a node is silent, and after the leader died
+	PROOF_PORTS=1 $(VENV)/python -m pytest -q tests/integration/test_coordinators_ports.py
+
+proof-kubectl: setup ## Do what people do with kubectl, in version 1.20 and the newest, and print what works
+	eval "$$(scripts/kubectl.sh)" && PROOF_KUBECTL=1 $(VENV)/python -m pytest -q -s tests/integration/test_kubectl_verbs.py
+
+proof-restore: setup ## Restore a cluster of three coordinators elsewhere, and start the old ones again
+	PROOF_RESTORE=1 $(VENV)/python -m pytest -q tests/integration/test_outranked.py
+
+proof-updates: setup ## Update forty agents by waves under work, and kill one at each step of an update (root, after make image)
+	PROOF_UPDATES=1 $(VENV)/python -m pytest -q -s tests/image/test_program_updates_proof.py
+
+proof-cluster-update: setup ## Update three coordinators and a single one under writes, also to broken versions (after make images)
+	PROOF_UPDATES=1 $(VENV)/python -m pytest -q -s tests/image/test_cluster_update_proof.py
 
 fuzz: ## Fuzz every parser of the native core for some seconds each: make fuzz SECONDS=300 [TARGET=packet]
 	@scripts/fuzz.sh $(or $(SECONDS),20) $(TARGET)
@@ -60,6 +86,9 @@ image: ## Build the agent's container image for this machine and hold it to its 
 images: ## Build every image: the agent for three platforms, the coordinator for two
 	@scripts/image.sh agent linux/amd64 linux/arm64 linux/arm/v7
 	@scripts/image.sh coordinator linux/amd64 linux/arm64
+
+programs: ## Build, sign and try the one-file programs in dist/programs: make programs [PROCESSORS=here]
+	@scripts/programs.sh $(PROCESSORS)
 
 wheels: ## Build the wheels for six platforms in Docker, with what they need from PyPI, and verify them
 	@wheels/make.sh $(PLATFORM)

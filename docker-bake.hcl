@@ -3,6 +3,8 @@
 
 variable "VERSION" { default = "0.2.0" }
 variable "REVISION" { default = "" }
+// The public key whose programs the images take as updates.
+variable "RELEASE_KEY" { default = "" }
 variable "REGISTRY" { default = "stratoswarm" }
 
 group "default" { targets = ["agent"] }
@@ -10,7 +12,7 @@ group "all" { targets = ["agent", "coordinator"] }
 
 target "common" {
   dockerfile = "Dockerfile.multiarch"
-  args = { VERSION = VERSION, REVISION = REVISION }
+  args = { VERSION = VERSION, REVISION = REVISION, RELEASE_KEY = RELEASE_KEY }
 }
 
 target "agent" {

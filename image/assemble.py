@@ -10,6 +10,7 @@ from __future__ import annotations
 import _imp
 import fnmatch
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -27,10 +28,21 @@ EPOCH = int(os.environ.get("SOURCE_DATE_EPOCH", "1767225600"))
 HOME = "usr/lib/swarmlet"
 MAIN = """\
 import sys
-sys.path.insert(1, "/usr/lib/swarmlet/packages.zip")
-from {module} import main
-sys.exit(main())
+sys.path.insert(1, sys.base_prefix + "/lib/swarmlet/packages.zip")
+from swarmlet import start
+{start}
 """
+# `stratoswarm up` starts its node with the first argument that swarmlet/config/installation.py names.
+STARTS = {
+    "agent": "start.swarmlet()",
+    "coordinator": """\
+if sys.argv[1:2] == ["--as-swarmlet"]:
+    del sys.argv[1]
+    start.swarmlet()
+start.stratoswarm()""",
+}
+# A wheel's module looks for the libraries that came with it in a folder beside its package.
+WHEEL_LIBRARIES = re.compile(rb"\$ORIGIN(/\.\.)*/[\w.-]+\.libs")
 USERS = "root:x:0:0:root:/:/{program}\nswarmlet:x:10001:10001:Swarmlet:/data:/{program}\n"
 GROUPS = "root:x:0:\nswarmlet:x:10001:\n"
 FOLDERS = {
@@ -130,8 +142,9 @@ class Layer:
     def extension(self, content: dict[str, bytes], module: str, source: Path) -> None:
         """Write a shared object, and into ``content`` the module that loads it."""
         path = f"{HOME}/{module}.so"
-        self.put(path, source)
-        content[module.replace(".", "/") + ".py"] = LOADER.format(path="/" + path).encode()
+        above = b"$ORIGIN/.."
+        self.put(path, WHEEL_LIBRARIES.sub(lambda old: above.ljust(len(old[0]), b"/"), source.read_bytes()))
+        content[module.replace(".", "/") + ".py"] = LOADER.format(path=path.removeprefix("usr")).encode()
 
     def close(self) -> None:
         """Give everything one date."""
@@ -228,6 +241,7 @@ def main(target: str, given: Path, out: Path) -> None:
     folders = [given / "packages", given / "coordinator"]
     places = [HERE / "standins", given / "app", *folders, given / "python/library"]
     known = sources(places)
+    known |= {name: source for name, source in sources(places[1:]).items() if name in image.get("real", ())}
     built_in = set((given / "python/builtin.txt").read_text(encoding="ascii").split())
     found = reachable(roots(image, manifest["library"], known, built_in), known, left_out)
 
@@ -236,27 +250,25 @@ def main(target: str, given: Path, out: Path) -> None:
 
     compiled = extensions(folders)
     whole_left_out = [name for name in left_out if "." not in name]
-    nothing_lacks(unknown(of(given / "app"), known, [*built_in, *compiled, *whole_left_out]))
+    loadable = [] if target == "agent" else [path.stem for path in (given / "modules").glob("*.so")]
+    nothing_lacks(unknown(of(given / "app"), known, [*built_in, *compiled, *loadable, *whole_left_out]))
     library, standins = of(given / "python/library"), of(HERE / "standins")
     if target == "agent":
         agreed(library, listed((HERE / "stdlib.txt").read_text(encoding="ascii")))
     inside = {*_imp._frozen_module_names(), *BOOTSTRAP}  # noqa: SLF001 - the interpreter carries these itself
     own = {name for name in standins if name.partition(".")[0] in OWN}
     first = Layer(out / "base")
+    whole = sources([given / "python/library"])
+    whole = {name: source for name, source in whole.items() if name not in inside}
+    parts, others = rest(whole, library, manifest["left_out_of_library"])
+    first.zip(REST, members(others, whole) | SETTINGS)
+    first.put(f"{PEOPLE}/library.pth", f"../{Path(REST).name}\n".encode())
+    first.put("etc/ssl/cert.pem", given / "modules/cert.pem")
+    # The coordinator needs these modules itself, and the agent shall not load them.
+    extend(first, PEOPLE if target == "agent" else "usr/lib/python3.13/lib-dynload", given / "modules")
     if target == "agent":
-        whole = {
-            name: source for name, source in sources([given / "python/library"]).items() if name not in inside
-        }
-        parts, others = rest(whole, library, manifest["left_out_of_library"])
-        first.zip(REST, members(others, whole) | SETTINGS)
-        first.put(f"{PEOPLE}/library.pth", f"/{REST}\n".encode())
-        extend(first, PEOPLE, given / "modules")
-        first.put("etc/ssl/cert.pem", given / "modules/cert.pem")
         shell(first, given / "shell")
-        library |= parts
-    else:
-        extend(first, "usr/lib/python3.13/lib-dynload", given / "modules")
-    shipped = members((library - inside) | own, known) | ({} if target == "agent" else SETTINGS)
+    shipped = members(((library | parts) - inside) | own, known) | ({} if target == "agent" else SETTINGS)
     base(first, given, shipped, image["program"])
 
     second, content = Layer(out / "packages"), members(of(*folders) | (standins - own), known)
@@ -269,9 +281,10 @@ def main(target: str, given: Path, out: Path) -> None:
 
     third, content = Layer(out / "app"), members(of(given / "app"), known)
     third.extension(content, "swarmlet._native", given / "native.so")
-    content["__main__.py"] = MAIN.format(module=image["main"]).encode()
+    content["__main__.py"] = MAIN.format(start=STARTS[target]).encode()
     third.zip(f"{HOME}/app.zip", content, data(image.get("data", ()), given / "app"))
     third.put(image["program"], given / "launcher", 0o755)
+    third.link(f"usr/bin/{image['program']}", f"/{image['program']}")
     for layer in (first, second, third):
         layer.close()
 

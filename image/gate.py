@@ -18,6 +18,8 @@ from layers import layers
 
 MB = 1_000_000
 SHOWN = 8
+#: Is in the layer with the agents of a coordinator's image.
+AGENTS = "agents.txt"
 
 
 @dataclass(frozen=True)
@@ -110,8 +112,11 @@ def layer_of(plain: bytes) -> Layer:
 
 
 def read(archive: Path) -> tuple[Layer, ...]:
-    """Return the layers of an image that ``docker save`` wrote, lowest first."""
-    return tuple(map(layer_of, layers(archive)))
+    """Return the layers of an image that ``docker save`` wrote, lowest first.
+
+    The agents that a coordinator hands out have budgets of their own, so their layer is left out.
+    """
+    return tuple(layer for layer in map(layer_of, layers(archive)) if AGENTS not in dict(layer.files))
 
 
 def main(argv: Sequence[str] | None = None) -> int:

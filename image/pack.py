@@ -20,12 +20,13 @@ UNCHECKED_HASH = (0b01).to_bytes(4, "little")
 DATE = (1980, 1, 1, 0, 0, 0)
 LEVEL = 9
 
-# A shared object cannot come out of a zip, so a module of its name there loads the file.
+# A shared object cannot come out of a zip, so a module of its name there loads the file: `path` is below
+# /usr, or wherever a one-file program was unpacked.
 LOADER = """\
 import sys
 from importlib._bootstrap import module_from_spec, spec_from_loader
 from importlib._bootstrap_external import ExtensionFileLoader
-loader = ExtensionFileLoader(__name__, {path!r})
+loader = ExtensionFileLoader(__name__, sys.base_prefix + {path!r})
 module = module_from_spec(spec_from_loader(__name__, loader))
 sys.modules[__name__] = module
 loader.exec_module(module)

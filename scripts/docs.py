@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import command_list
+import manifest_tables
 
 from swarmlet.cli.admin import recipes
 from swarmlet.config.document import operations
@@ -35,7 +36,7 @@ def errors() -> str:
 
 
 def _cell(text: str) -> str:
-    return text.replace("{first}", "").replace("|", "\\|").replace("\n", " ")
+    return text.replace("{first}", "").replace("{because}", "").replace("|", "\\|").replace("\n", " ")
 
 
 def user_data() -> str:
@@ -74,6 +75,7 @@ DOCUMENTS = {
     "docs/api.md": api,
     "docs/commands.md": command_list.page,
     "docs/errors.md": errors,
+    "docs/kubectl.md": lambda: manifest_tables.page((ROOT / "docs/kubectl.md").read_text()),
     "docs/operations.md": operations,
     "deploy/swarmlet.service": lambda: recipes.AGENT_UNIT,
     "deploy/containers.conf": lambda: recipes.CONTAINERS_UNIT,

@@ -5,6 +5,7 @@
 #   coordinator  stratoswarm/coordinator:latest
 #
 #   IMAGE_TAG            another name for the image
+#   IMAGE_SAVE           a file that gets the last image, as `docker save` writes it
 #   IMAGE_BUILD_OPTIONS  more words for `docker buildx build`
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -42,6 +43,7 @@ for platform in "$@"; do
     build --no-cache
   fi
   printf 'image: %s for %s, built in %d s\n' "$tag" "$platform" $((SECONDS - started))
-  docker save --output "$work/image.tar" "$tag"
-  "${PYTHON:-python3}" image/gate.py --platform "$target $platform" --budget "$target" "$work/image.tar"
+  saved=${IMAGE_SAVE:-$work/image.tar}
+  docker save --output "$saved" "$tag"
+  "${PYTHON:-python3}" image/gate.py --platform "$target $platform" --budget "$target" "$saved"
 done

@@ -7,6 +7,8 @@ cd "$(dirname "$0")/.."
 
 # Each worker would compile every test anew: once is enough, and its results are kept.
 unset PYTHONDONTWRITEBYTECODE
+# Sets of texts keep their order from run to run, so that a seed alone decides a simulation.
+export PYTHONHASHSEED=0
 pytest() { .venv/bin/python -m pytest -q "$@"; }
 [ -d tests/__pycache__ ] || pytest --collect-only "$@" >/dev/null
 

@@ -45,6 +45,8 @@ class SigningKey:
     @property
     def kid(self) -> bytes:
         """First 8 bytes of SHA-256 of the public key."""
+    def derive(self, purpose: str) -> bytes:
+        """Return 32 secret bytes for another purpose; they are the same wherever this key is."""
     def sign_claims(self, claims: bytes) -> bytes:
         """Return ``claims || signature`` over the domain prefix ``swarmlet/join/v1\\0`` and ``claims``."""
 
@@ -324,6 +326,7 @@ EVENT_HEALTH: Final = 6
 EVENT_GOSSIP: Final = 7
 EVENT_GOSSIP_BODY: Final = 8
 EVENT_CARRIED: Final = 9
+EVENT_HTTPS: Final = 10
 
 #: (kind, conn, a, b, c, d): see events.py for what each slot holds.
 EventTuple: TypeAlias = tuple[int, int, object, object, object, object]
@@ -383,6 +386,7 @@ class Engine:
         handshake_ms: int = 5000,
         unproven_ms: int = 30000,
         reuse_port: bool = False,
+        https: bool = False,
     ) -> tuple[int, str]:
         """Bind ``ip:port`` and accept; return ``(listener, bound address)``.
 
@@ -394,6 +398,8 @@ class Engine:
             handshake_ms: How long TLS may take, and then the first frame.
             unproven_ms: How long a connection may live without being admitted.
             reuse_port: Let other sockets bind the same port (SO_REUSEPORT).
+            https: Give up the sockets of TLS clients that do not ask for the protocol of nodes: each comes
+                unread in an ``EVENT_HTTPS``, whose receiver must close it.
 
         Raises:
             NativeError: ``port-in-use``, ``port-forbidden``, ``address-unavailable``.

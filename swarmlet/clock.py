@@ -21,6 +21,12 @@ def spoken(seconds: float) -> str:
     return f"{whole} s"
 
 
+def spoken_offset(offset_ms: int) -> str:
+    """Return the distance of two clocks, rounded up a little: ten days less some seconds are ``10 d``."""
+    distance_ms = abs(offset_ms)
+    return spoken((distance_ms + min(distance_ms // 50, 600_000)) / 1000)
+
+
 class Clock(Protocol):
     """The clock functions that components may use."""
 

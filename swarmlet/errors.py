@@ -66,8 +66,8 @@ class SwarmletError(Exception):
 
     @property
     def next(self) -> str:
-        """The next command or step."""
-        return self.entry.next.format_map(_Fields(self.fields))
+        """The next command or step; the field ``instead`` replaces one that is known not to work."""
+        return self.fields.get("instead") or self.entry.next.format_map(_Fields(self.fields))
 
     def as_dict(self) -> dict[str, object]:
         """Return the stable JSON form shared by CLI and API."""
@@ -131,11 +131,11 @@ class CatalogueEntry(NamedTuple):
 class _Fields(dict[str, str]):
     """Fields for formatting; a missing one shows as ``?`` rather than failing inside a failure.
 
-    ``first`` is a step that is known only at times, and takes no place where it is not.
+    ``first`` is a step and ``because`` a reason that is known only at times; a missing one takes no place.
     """
 
     def __missing__(self, key: str) -> str:
-        return "" if key == "first" else "?"
+        return "" if key in {"first", "because"} else "?"
 
 
 _NOTHING_HERE = "nothing was changed on this device"
@@ -292,6 +292,11 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "there is more than one join token: {detail}",
         _NOTHING_HERE, "keep only the token you want to use, or put  #  before the others",
     ),
+    "SWL-127": CatalogueEntry(
+        "not-replaceable", RefusedError, Exit.REFUSED,
+        "no device can replace {name}: {detail}",
+        NOTHING, "to replace the node that has its place now:  stratoswarm cluster create-join-token --replace {name}",
+    ),
     # ---- 2xx network and trust
     "SWL-200": CatalogueEntry(
         "unreachable", UnreachableError, Exit.UNREACHABLE,
@@ -333,7 +338,7 @@ CATALOGUE: dict[str, CatalogueEntry] = {
     ),
     "SWL-207": CatalogueEntry(
         "node-revoked", RefusedError, Exit.REFUSED,
-        "an administrator removed this node from the cluster",
+        "an administrator removed this node from the cluster, or let another device replace it",
         "the node stopped its workloads and kept its identity, which the cluster no longer accepts",
         "to join again run  swarmlet leave,  then join with a new token",
     ),
@@ -380,6 +385,20 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "the node kept its identity, its work goes on, and it asks again",
         "on the coordinator  stratoswarm nodes ls --all",
     ),
+    "SWL-215": CatalogueEntry(
+        "coordinator-outranked", RefusedError, Exit.REFUSED,
+        "the coordinator at {address} is a former one: the cluster was restored elsewhere since",
+        "the node takes no work from it, its work goes on, and it looks for the restored cluster",
+        "start the restored coordinator: stratoswarm up  there; if that one is lost for good, update the"
+        " former one and run  stratoswarm cluster recover  on its machine",
+    ),
+    "SWL-216": CatalogueEntry(
+        "node-restored-elsewhere", RefusedError, Exit.REFUSED,
+        "the cluster was restored on {machine}, and that machine is this node now",
+        "this machine stopped its workloads and takes no more; its volumes stay in {path}",
+        "to join as a new node run  swarmlet leave --data-dir {path},  then join with a new token and another"
+        " name:  swarmlet join --node-name NAME",
+    ),
     # ---- 3xx identity and local state
     "SWL-300": CatalogueEntry(
         "identity-damaged", StateError, Exit.FAILED,
@@ -399,7 +418,7 @@ CATALOGUE: dict[str, CatalogueEntry] = {
     "SWL-303": CatalogueEntry(
         "identity-permissions", StateError, Exit.FAILED,
         "the identity in {path} belongs to another user or other users can read it",
-        "the agent did not use it", "let only its owner read it (chmod 600), or join again with a new token",
+        "the agent did not use it", "{first}let only its owner read it (chmod 600), or join again with a new token",
     ),
     "SWL-304": CatalogueEntry(
         "port-in-use", LocalError, Exit.FAILED,
@@ -414,17 +433,17 @@ CATALOGUE: dict[str, CatalogueEntry] = {
     "SWL-306": CatalogueEntry(
         "already-running", LocalError, Exit.FAILED,
         "another {program} already uses {path} (process {pid})",
-        NOTHING, "stop it first, or choose another data directory",
+        NOTHING, "{first}stop it first, or choose another data directory",
     ),
     "SWL-307": CatalogueEntry(
         "not-joined", StateError, Exit.FAILED,
         "this device has no identity in {path}",
-        _NOTHING_HERE, "swarmlet join --token-file FILE",
+        _NOTHING_HERE, "{first}swarmlet join --token-file FILE",
     ),
     "SWL-308": CatalogueEntry(
         "agent-not-running", LocalError, Exit.UNREACHABLE,
-        "no swarmlet agent is running with the data directory {path}",
-        _NOTHING_HERE, "swarmlet run",
+        "no swarmlet agent is running with the data directory {path}{because}",
+        _NOTHING_HERE, "{first}swarmlet run",
     ),
     "SWL-309": CatalogueEntry(
         "journal-damaged", StateError, Exit.FAILED,
@@ -471,6 +490,70 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         _NOTHING_HERE,
         "choose a directory on a disk of this machine with ext4, xfs or btrfs (--data-dir; for a container mount a"
         " folder from there)",
+    ),
+    "SWL-320": CatalogueEntry(
+        "program-damaged", LocalError, Exit.FAILED,
+        "{path} is not the program that was signed: {detail}",
+        "the version that ran goes on",
+        "take the file and its .sig from the release again, or build them again:  make programs",
+    ),
+    "SWL-321": CatalogueEntry(
+        "update-refused", RefusedError, Exit.REFUSED,
+        "{program} does not take version {version}: {detail}",
+        "the version that ran goes on",
+        "{hint}",
+    ),
+    "SWL-322": CatalogueEntry(
+        "update-not-installed", LocalError, Exit.FAILED,
+        "version {version} cannot be installed in {path}: {detail}",
+        "the version that ran goes on, and nothing is left of the new one",
+        "solve that on the device, then ask for the update again",
+    ),
+    "SWL-323": CatalogueEntry(
+        "update-under-way", LocalError, Exit.FAILED,
+        "an update to version {version} is under way there",
+        "that update goes on",
+        "wait until it has ended, which takes some minutes at most",
+    ),
+    "SWL-330": CatalogueEntry(
+        "no-service-manager", LocalError, Exit.FAILED,
+        "nothing here can start {program} at boot: {detail}",
+        _NOTHING_HERE, "{hint}",
+    ),
+    "SWL-331": CatalogueEntry(
+        "at-boot-in-container", UsageError, Exit.USAGE,
+        "--at-boot is not for a container: the restart policy of its engine starts it at boot",
+        _NOTHING_HERE, "the same command without --at-boot, and on the host:  docker update --restart unless-stopped NAME",
+    ),
+    "SWL-332": CatalogueEntry(
+        "second-beside-it", UsageError, Exit.USAGE,
+        "this machine has a {thing} already, {where}, and --at-boot starts no second one beside it",
+        _NOTHING_HERE, "{hint}",
+    ),
+    "SWL-333": CatalogueEntry(
+        "not-installed", LocalError, Exit.FAILED,
+        "{what} cannot be installed: {detail}",
+        "nothing of it is left", "make room there or let this user write there, then run the same command again",
+    ),
+    "SWL-334": CatalogueEntry(
+        "service-failed", LocalError, Exit.FAILED,
+        "the service {program} did not start: {detail}",
+        "{state}", "{hint}",
+    ),
+    "SWL-335": CatalogueEntry(
+        "service-manager-refused", LocalError, Exit.FAILED,
+        "the command  {command}  failed: {detail}",
+        "all data stay", "solve that, then run the same command again",
+    ),
+    "SWL-336": CatalogueEntry(
+        "service-of-another", LocalError, Exit.FAILED,
+        "{path} starts a service of this name, and Swarmlet did not write it",
+        _NOTHING_HERE, "go on with that service, or stop it, remove the file and run the same command again",
+    ),
+    "SWL-337": CatalogueEntry(
+        "not-removed", LocalError, Exit.FAILED,
+        "{path} cannot be removed: {detail}",
+        "what was removed before stays removed", "solve that, then run the same command again",
     ),
     # ---- 4xx usage and configuration
     "SWL-400": CatalogueEntry(
@@ -568,7 +651,7 @@ CATALOGUE: dict[str, CatalogueEntry] = {
     "SWL-511": CatalogueEntry(
         "wait-over", UnreachableError, Exit.TIMED_OUT,
         "{workload} is still {state} after {seconds} s",
-        "{workload} goes on", "stratoswarm inspect {workload}, or  stratoswarm stop {workload}",
+        "{workload} goes on", "stratoswarm inspect {workload}, or  stratoswarm {command} {workload}",
     ),
     "SWL-512": CatalogueEntry(
         "not-started", WorkError, Exit.FAILED,
@@ -706,6 +789,16 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "no node can run all of {app} ({workloads}): {reasons}",
         NOTHING, "{hint}",
     ),
+    "SWL-529": CatalogueEntry(
+        "images-unusable", WorkError, Exit.FAILED,
+        "{app} cannot be deployed with these images:{problems}",
+        NOTHING, "{hint}",
+    ),
+    "SWL-545": CatalogueEntry(
+        "images-late", UnreachableError, Exit.TIMED_OUT,
+        "the images are still being fetched after {seconds} s",
+        NOTHING, "deploy again with a longer --timeout, or without one",
+    ),
     "SWL-535": CatalogueEntry(
         "no-local-image", NotFoundError, Exit.NOT_FOUND,
         "the container engine at {path} has no image {image}",
@@ -741,6 +834,16 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "the secret {name} is needed by {users}",
         NOTHING, "stratoswarm stop {user},  then remove it",
     ),
+    "SWL-546": CatalogueEntry(
+        "object-changed", UsageError, Exit.USAGE,
+        "{name} was changed since it was read",
+        NOTHING, "read it again, and make the change once more",
+    ),
+    "SWL-547": CatalogueEntry(
+        "too-many-objects", UsageError, Exit.USAGE,
+        "the cluster stores at most {count} objects of kubectl, with {size} together",
+        NOTHING, "kubectl get configmaps --all-namespaces,  then delete those that nothing needs",
+    ),
     "SWL-542": CatalogueEntry(
         "secret-ungiven", WorkError, Exit.FAILED,
         "the node {node} cannot give it the secret {name}: {detail}",
@@ -755,6 +858,86 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "secret-unsent", WorkError, Exit.FAILED,
         "the secret {name} is not on the node yet: {detail}",
         "it is asked for again", "stratoswarm secret ls",
+    ),
+    "SWL-570": CatalogueEntry(
+        "transfer-interrupted", UnreachableError, Exit.UNREACHABLE,
+        "the connection ended while volumes were copied",
+        "no data was changed, and what has arrived is kept", "the same command goes on where this one ended",
+    ),
+    "SWL-571": CatalogueEntry(
+        "no-room-for-copy", LocalError, Exit.FAILED,
+        "{path} has no room for the copy: {detail}",
+        "no data was changed", "make room there, or choose another place",
+    ),
+    "SWL-572": CatalogueEntry(
+        "copy-under-way", WorkError, Exit.FAILED,
+        "{detail}",
+        NOTHING, "try again when that has ended",
+    ),
+    "SWL-573": CatalogueEntry(
+        "volume-backup-damaged", UsageError, Exit.USAGE,
+        "{path} cannot be restored: {detail}",
+        NOTHING, "restore another file that  stratoswarm volume backup  wrote",
+    ),
+    "SWL-574": CatalogueEntry(
+        "volume-backup-too-new", UsageError, Exit.USAGE,
+        "a newer version wrote {path}, in format {found}; this one reads formats up to {known}",
+        NOTHING, "update stratoswarm, then restore it",
+    ),
+    "SWL-575": CatalogueEntry(
+        "backup-command-failed", WorkError, Exit.FAILED,
+        "{command}, which runs before the backup, {detail}",
+        "no backup was written, and earlier ones stay",
+        "correct  x-backup: command  in the Compose file, or  backup: command  in the deploy file, and deploy it again",
+    ),
+    "SWL-576": CatalogueEntry(
+        "transfer-failed", WorkError, Exit.FAILED,
+        "the volumes cannot be copied: {detail}",
+        "no data was changed, and nothing is half there", "mend that, and run the same command again",
+    ),
+    "SWL-577": CatalogueEntry(
+        "restore-over-data", UsageError, Exit.USAGE,
+        "this would destroy data that is there: {volumes}",
+        NOTHING, "{hint}",
+    ),
+    "SWL-578": CatalogueEntry(
+        "data-move-failed", WorkError, Exit.FAILED,
+        "{name} did not move to {node}: {reason}",
+        "{state}", "mend that, and run the same command again",
+    ),
+    "SWL-581": CatalogueEntry(
+        "restore-unfinished", WorkError, Exit.FAILED,
+        "{name} is not finished: {detail}",
+        "the volumes on {nodes} are restored, and what was deployed before runs with them",
+        "mend that, and run the same command again with  --replace",
+    ),
+    "SWL-582": CatalogueEntry(
+        "transfer-forgotten", UnreachableError, Exit.UNREACHABLE,
+        "the coordinator has restarted during {name}, which may or may not be complete",
+        "the work runs where its newest data is, and no volume is half there",
+        "stratoswarm ps  and  stratoswarm volume ls  show how far it came; the same command does what is left",
+    ),
+    "SWL-588": CatalogueEntry(
+        "update-waits", WorkError, Exit.NO_NODE_FITS,
+        "version {version} of {workload} waits: {reason}",
+        "{serves}, and the update goes on by itself when it can",
+        "{first}deploy another version;  or  stratoswarm update revert {workload}  drops this one",
+    ),
+    "SWL-589": CatalogueEntry(
+        "volume-lost", WorkError, Exit.FAILED,
+        "the volume {volume} is not on {node} any more ({last})",
+        "the replica waits, so that it does not begin without its data",
+        "stratoswarm volume restore FILE  brings a backup;  stratoswarm volume rm {volume}  lets it begin empty",
+    ),
+    "SWL-579": CatalogueEntry(
+        "transfer-timeout", WorkError, Exit.TIMED_OUT,
+        "{name} has not ended within {seconds} s: {stage}",
+        "it goes on", "stratoswarm ps",
+    ),
+    "SWL-580": CatalogueEntry(
+        "compose-engine-failed", LocalError, Exit.FAILED,
+        "the project cannot be taken from the container engine at {path}: {detail}",
+        "its data is as it was", "run this as a user who may use Docker;  DOCKER_HOST=unix://PATH  names another socket",
     ),
     "SWL-590": CatalogueEntry(
         "volume-full", WorkError, Exit.FAILED,
@@ -775,7 +958,7 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "volume-left-behind", UsageError, Exit.USAGE,
         "this would leave data behind on {node}: {volumes}",
         NOTHING,
-        "{hint};  with  --leave-volumes  the work begins elsewhere with empty volumes;  stratoswarm cp  copies data",
+        "{hint};  with  --leave-volumes  the work begins elsewhere with empty volumes",
     ),
     # ---- 6xx coordinator and store
     "SWL-600": CatalogueEntry(
@@ -907,6 +1090,31 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "restore-occupied", StateError, Exit.FAILED,
         "the backup is not restored into {path}: {detail}",
         NOTHING, "{hint}",
+    ),
+    "SWL-624": CatalogueEntry(
+        "restored-elsewhere", RefusedError, Exit.REFUSED,
+        "this cluster was restored elsewhere, on {machine} at {at}, and its nodes have moved there",
+        "this coordinator decides nothing any more, and {path} still has its data and all keys",
+        "use the cluster on {machine}; here run  stratoswarm down  and delete what is in {path}, but for the"
+        " directory node; to go on here instead, stop the coordinator on {machine} and run"
+        "  stratoswarm cluster recover",
+    ),
+    "SWL-625": CatalogueEntry(
+        "restore-beside-living", RefusedError, Exit.REFUSED,
+        "the cluster of this backup still runs at {address}, and a restored copy would end it",
+        NOTHING,
+        "to try the backup, add  --trial; to move the cluster, run  stratoswarm down  on its coordinators"
+        " first, or add  --force  and stop them before you start this one",
+    ),
+    "SWL-626": CatalogueEntry(
+        "trial-stays-alone", RefusedError, Exit.REFUSED,
+        "this is a trial of a backup, which gets no other coordinators",
+        NOTHING, "to use the backup for real, restore it into another directory without  --trial",
+    ),
+    "SWL-627": CatalogueEntry(
+        "not-started-by-up", LocalError, Exit.UNREACHABLE,
+        "the coordinator in {path} runs by  cluster start  (process {pid}), and  down  stops only what  up  started",
+        "it goes on", "press Ctrl-C where it runs, or  kill {pid}",
     ),
     # ---- 7xx admin and local API
     "SWL-700": CatalogueEntry(
@@ -1045,7 +1253,8 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "coordinator-removed", RefusedError, Exit.REFUSED,
         "this coordinator was removed from the cluster",
         "the cluster goes on without it, and {path} still has a copy of everything and all keys",
-        "delete what is in {path}, but for the directory node: with that this machine stays a node;"
+        "use the cluster on another coordinator; here run  stratoswarm down  and"
+        " delete what is in {path}, but for the directory node: with that this machine stays a node;"
         " to make it a coordinator again: stratoswarm cluster members add  on another one",
     ),
     "SWL-729": CatalogueEntry(
@@ -1090,6 +1299,77 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "coordinator-older", WorkError, Exit.FAILED,
         "the coordinator {name} is of an older version, which does not know this",
         NOTHING, "update it first, then run the same command again",
+    ),
+    "SWL-737": CatalogueEntry(
+        "no-line", WorkError, Exit.FAILED,
+        "the coordinator has no agents to hand out, so no line can install one",
+        "the token that was made for the line is revoked",
+        "put the files swarmlet-PROCESSOR and their .sig (of a release, or of  make programs) beside the"
+        " program stratoswarm or into STRATOSWARM_AGENTS_DIR; or use  --output docker",
+    ),
+    "SWL-738": CatalogueEntry(
+        "node-name-taken", UsageError, Exit.USAGE,
+        "another node is called {name}",
+        "{old} keeps its name",
+        "choose another name, or free this one first:  stratoswarm nodes rename {name} OTHER",
+    ),
+    "SWL-739": CatalogueEntry(
+        "coordinator-unfit", WorkError, Exit.FAILED,
+        "{name} should not lead: {why}",
+        "another one leads", "mend that on its machine, or name another one: stratoswarm cluster members",
+    ),
+    "SWL-740": CatalogueEntry(
+        "node-update-under-way", WorkError, Exit.FAILED,
+        "an update of nodes to version {version} is under way",
+        "that update goes on",
+        "see how far it is:  stratoswarm nodes update --status;  to end it:  stratoswarm nodes update --stop",
+    ),
+    "SWL-741": CatalogueEntry(
+        "node-update-halted", WorkError, Exit.FAILED,
+        "the update of nodes to {version} is halted by {detail}",
+        "{updated} node(s) have the new version; no further node is asked",
+        "update to a corrected, higher version; to give this one up:  stratoswarm nodes update --stop;  if the"
+        " fault was the device's:  stratoswarm nodes update --retry",
+    ),
+    "SWL-742": CatalogueEntry(
+        "no-node-update", NotFoundError, Exit.NOT_FOUND,
+        "there was no update of nodes yet",
+        NOTHING, "begin one:  stratoswarm nodes update",
+    ),
+    "SWL-743": CatalogueEntry(
+        "no-agents", WorkError, Exit.FAILED,
+        "the coordinator has no signed agents to give to nodes",
+        NOTHING,
+        "put swarmlet-PROCESSOR and its .sig from the release's archive beside the coordinator's program, or start it with"
+        " STRATOSWARM_AGENTS_DIR",
+    ),
+    "SWL-744": CatalogueEntry(
+        "no-node-meant", NotFoundError, Exit.NOT_FOUND,
+        "the cluster has no such node to update",
+        NOTHING, "see the nodes and their labels:  stratoswarm nodes ls -o wide",
+    ),
+    "SWL-745": CatalogueEntry(
+        "coordinator-needed", WorkError, Exit.FAILED,
+        "the coordinator {name} cannot restart for the update: {detail}",
+        "it keeps its version, and so do the coordinators after it and the nodes",
+        "see who is there:  stratoswarm cluster members;  when all are, run the same command again",
+    ),
+    "SWL-746": CatalogueEntry(
+        "coordinator-update-failed", WorkError, Exit.FAILED,
+        "the coordinator {name} did not keep version {version}: {detail}",
+        "no further coordinator and no node was asked",
+        "see its log on its machine, and:  stratoswarm cluster members",
+    ),
+    "SWL-747": CatalogueEntry(
+        "coordinator-cannot-go-back", WorkError, Exit.FAILED,
+        "version {version} failed its trial on the coordinator {name}, and stays: {detail}",
+        "no change was lost; no further coordinator and no node was asked",
+        "see its log on its machine; update to a corrected version, or go back by hand (docs/upgrade.md)",
+    ),
+    "SWL-748": CatalogueEntry(
+        "no-release", UsageError, Exit.USAGE,
+        "{path} is no release: {detail}",
+        NOTHING, "name a release's stratoswarm-VERSION-PROCESSOR.tar.gz, or the folder that  make programs  fills",
     ),
     "SWL-799": CatalogueEntry(
         "internal", SwarmletError, Exit.FAILED,

@@ -1,4 +1,8 @@
-"""Shared by all tests: the seed, and what this machine can do."""
+"""Shared by all tests: the seed, and what this machine can do.
+
+An ordinary run tries the same inputs every time, so that a rare input fails no unrelated change.
+``make explore`` looks for new ones.
+"""
 
 from __future__ import annotations
 
@@ -8,25 +12,62 @@ import subprocess
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
-settings.register_profile("ci", max_examples=50, deadline=None, suppress_health_check=[HealthCheck.too_slow])
-settings.register_profile(
-    "slow", max_examples=2000, deadline=None, suppress_health_check=[HealthCheck.too_slow]
-)
-settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "ci"))
+
+def _seed_of(text: str) -> int:
+    return random.SystemRandom().randrange(2**32) if text == "fresh" else int(text)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--seed", type=int, default=None, help="seed of simulations and randomised tests")
+    parser.addoption("--seed", default="0", help="seed of simulations and randomised tests, or 'fresh'")
+    parser.addoption(
+        "--explore",
+        type=int,
+        default=0,
+        metavar="N",
+        help="give properties N times as many examples, all new",
+    )
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Set how Hypothesis draws examples, before any test is imported."""
+    explores = config.getoption("--explore") > 0
+    settings.register_profile(
+        "swarmlet",
+        settings.get_profile("default"),
+        max_examples=50,
+        deadline=None,
+        derandomize=not explores,
+        print_blob=True,
+        suppress_health_check=[HealthCheck.too_slow],
+    )
+    settings.load_profile("swarmlet")
+    if not explores:
+        # Hypothesis also draws the literals of all imported modules: any change would change the examples.
+        pytest.MonkeyPatch().setattr(providers, "is_local_module_file", lambda _path: False)
 
 
 @pytest.fixture
 def seed(request: pytest.FixtureRequest) -> int:
-    """A seed, printed when the test fails; fixed by ``--seed``."""
-    given = request.config.getoption("--seed")
-    chosen = random.SystemRandom().randrange(2**32) if given is None else int(given)
+    """The seed that ``--seed`` names, printed when the test fails."""
+    chosen = _seed_of(request.config.getoption("--seed"))
     print(f"seed: {chosen}  (replay with --seed {chosen})")
     return chosen
+
+
+def _keep_randomised(items: list[pytest.Item], times: int) -> None:
+    """Keep only the properties and the tests with a seed, and multiply the examples of the properties."""
+    properties = [item for item in items if item.get_closest_marker("hypothesis")]
+    items[:] = [item for item in items if item in properties or "seed" in getattr(item, "fixturenames", ())]
+    for item in properties:
+        item.add_marker(pytest.mark.timeout(60 * times))
+    for test in {item.cls if hasattr(item.cls, "settings") else item.function for item in properties}:
+        name = (
+            "settings" if isinstance(test, type) else "_hypothesis_internal_use_settings"
+        )  # a state machine
+        usual = getattr(test, name)
+        setattr(test, name, settings(usual, max_examples=usual.max_examples * times))
 
 
 def _engine_answers() -> bool:
@@ -37,8 +78,11 @@ def _engine_answers() -> bool:
     return found.returncode == 0
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+@pytest.hookimpl(trylast=True)  # after Hypothesis has marked its tests
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Skip, with the reason, what this machine cannot do."""
+    if times := config.getoption("--explore"):
+        _keep_randomised(items, times)
     wanted = {mark.name for item in items for mark in item.iter_markers()}
     no_engine = "docker" in wanted and not _engine_answers()
     no_namespaces = os.geteuid() != 0

@@ -86,7 +86,7 @@ def test_each_outside_thing_has_one_owner(thing: str) -> None:
 
 
 def test_only_the_configuration_reads_the_environment() -> None:
-    allowed = {"config", "cli", "agent/local/notify.py", "workloads/containers/engine.py"}
+    allowed = {"config", "cli", "workloads/containers/engine.py"}
     offenders = [
         str(path.relative_to(PACKAGE))
         for path in PACKAGE.rglob("*.py")

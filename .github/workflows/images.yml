@@ -14,6 +14,10 @@ on:
         description: The version under which the images are pushed, with the wheels of this run inside
         type: string
         required: true
+      release-key:
+        description: The public key that signed the programs of this run, whose updates the images take
+        type: string
+        required: true
     secrets:
       DOCKERHUB_TOKEN:
         description: An access token of the account stratoswarm on Docker Hub; without it the images are on ghcr.io alone
@@ -80,6 +84,11 @@ jobs:
           merge-multiple: true
       # They were built from this commit; the image's build takes no wheel that is older than its source.
       - run: touch wheels/swarmlet-*.whl
+      - name: Take the agents that a coordinator hands out
+        uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: programs
+          path: dist/programs
       - uses: ./.github/actions/build-image
         with:
           target: ${{ matrix.target }}
@@ -102,6 +111,7 @@ jobs:
           IMAGE: ${{ matrix.image }}
           VERSION: ${{ inputs.publish }}
           REVISION: ${{ github.sha }}
+          RELEASE_KEY: ${{ inputs.release-key }}
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: digest-${{ matrix.target }}-${{ matrix.short }}

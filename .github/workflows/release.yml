@@ -1,6 +1,6 @@
-# A tag vX.Y.Z is a release: everything is checked and built from it, then PyPI, the images and a release with checksums.
-# Nothing is published before all of it was built. PyPI, ghcr.io and the signature take this workflow's own identity; the one
-# secret, DOCKERHUB_TOKEN, is for Docker Hub, and without it the release says so and goes on.
+# A tag vX.Y.Z is a release: everything is checked and built from it, then PyPI, the images and a release with the programs.
+# Nothing is published before all of it was built. PyPI, ghcr.io and the signature take this workflow's own identity. The secret
+# SWARMLET_SIGNING_KEY signs the programs; DOCKERHUB_TOKEN is for Docker Hub, and without it the release says so and goes on.
 name: release
 
 on:
@@ -49,9 +49,46 @@ jobs:
       contents: read # to check out
     uses: ./.github/workflows/wheels.yml
 
+  programs:
+    name: programs
+    needs: [version, ci]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    environment: signing
+    permissions:
+      contents: read # to check out
+    outputs:
+      key: ${{ steps.programs.outputs.key }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Register an emulator, to try the programs
+        run: sudo apt-get update -qq && sudo apt-get install -yqq --no-install-recommends qemu-user-static
+      - id: programs
+        name: Build, sign and try them
+        run: |
+          if [ -z "$KEY" ]; then
+            echo "::error::the secret SWARMLET_SIGNING_KEY is not set (CONTRIBUTING.md): nothing was published"
+            exit 1
+          fi
+          export SWARMLET_SIGNING_KEY=$RUNNER_TEMP/signing-key.pem
+          (umask 077 && printf '%s\n' "$KEY" >"$SWARMLET_SIGNING_KEY")
+          unset KEY
+          make programs
+          printf 'key=%s\n' "$(image/sign.sh "$SWARMLET_SIGNING_KEY")" >>"$GITHUB_OUTPUT"
+        env:
+          KEY: ${{ secrets.SWARMLET_SIGNING_KEY }}
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: programs
+          path: dist/programs/*-*
+          if-no-files-found: error
+          retention-days: 1
+
   images:
     name: images
-    needs: [version, ci, wheels]
+    needs: [version, ci, wheels, programs]
     permissions:
       contents: read # to check out
       packages: write # to push the images
@@ -60,6 +97,7 @@ jobs:
     uses: ./.github/workflows/images.yml
     with:
       publish: ${{ needs.version.outputs.version }}
+      release-key: ${{ needs.programs.outputs.key }}
     secrets:
       DOCKERHUB_TOKEN: ${{ secrets.DOCKERHUB_TOKEN }}
 
@@ -102,7 +140,7 @@ jobs:
     steps:
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
-          pattern: "{wheel-*,sdist}"
+          pattern: "{wheel-*,sdist,programs}"
           path: dist
           merge-multiple: true
       - name: Write the checksums

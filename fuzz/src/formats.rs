@@ -1,6 +1,7 @@
 //! Frames, fixed layouts, control messages, certificates, tokens.
 
 use swarmlet_core::claims::Claims;
+use swarmlet_core::client_hello::{self, Client};
 use swarmlet_core::datagrams::{write, Reader, MOST};
 use swarmlet_core::frame::{encode, Decoder, FrameError, HEADER, MAX_PAYLOAD};
 use swarmlet_core::heartbeat_frames::{Heartbeat, HeartbeatAck, Lease, Reading};
@@ -73,6 +74,14 @@ pub fn fixed(data: &[u8]) {
         assert_eq!(read.encode().as_slice(), data);
         assert_eq!(Lease::new(read.heartbeat_ms, read.lease_ms), Some(read));
     }
+}
+
+/// A connection is sorted by a bounded number of bytes, and more bytes change no decision.
+pub fn hello(data: &[u8]) {
+    let sort = |bytes| client_hello::sort(bytes, b"swarmlet/1");
+    let (whole, half) = (sort(data), sort(&data[..data.len() / 2]));
+    assert!(whole != Client::Unknown || data.len() < client_hello::MOST_BYTES);
+    assert!(half == Client::Unknown || half == whole);
 }
 
 /// A control message ends where it ends: cut short it is none, and nothing may follow it.

@@ -18,13 +18,14 @@ pub mod members;
 pub type Target = fn(&[u8]);
 
 /// All targets, by the name of their program and their corpus.
-pub const TARGETS: [(&str, Target); 12] = [
+pub const TARGETS: [(&str, Target); 13] = [
     ("certificate", formats::certificate),
     ("claims", formats::claims),
     ("control", formats::control),
     ("datagrams", formats::datagrams),
     ("fixed", formats::fixed),
     ("frames", formats::frames),
+    ("hello", formats::hello),
     ("token", formats::token),
     ("messages", gossip::messages),
     ("packet", gossip::packet),

@@ -1,6 +1,7 @@
 //! `Engine`, `ServerTls` and `ClientTls`: the I/O engine for Python.
 
 use std::borrow::Cow;
+use std::os::fd::IntoRawFd;
 use std::sync::Arc;
 
 use pyo3::exceptions::PyValueError;
@@ -25,6 +26,7 @@ const HEALTH: u8 = 6;
 const GOSSIP: u8 = 7;
 const GOSSIP_BODY: u8 = 8;
 const CARRIED: u8 = 9;
+const HTTPS: u8 = 10;
 
 fn tls_error(cause: TlsError) -> PyErr {
     native(cause.kind(), cause.to_string())
@@ -125,7 +127,7 @@ impl Engine {
 
     #[pyo3(signature = (
         address, tls, *, max_unproven=256, max_per_address=32, handshake_ms=5000,
-        unproven_ms=30000, reuse_port=false
+        unproven_ms=30000, reuse_port=false, https=false
     ))]
     #[allow(clippy::too_many_arguments)]
     fn listen(
@@ -138,12 +140,14 @@ impl Engine {
         handshake_ms: u32,
         unproven_ms: u32,
         reuse_port: bool,
+        https: bool,
     ) -> PyResult<(u32, String)> {
         let limits = ListenerLimits {
             max_unproven,
             max_per_address,
             handshake_ms: handshake_ms.into(),
             unproven_ms: unproven_ms.into(),
+            https,
         };
         py.detach(|| self.inner.listen(address, &tls.inner, limits, reuse_port))
             .map(|(listener, bound)| (listener, bound.to_string()))
@@ -392,6 +396,9 @@ fn to_tuple(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
             let uid = PyBytes::new(py, &uid);
             (HEALTH, conn, uid, health, none(), none()).into_pyobject(py)
         }
+        Event::Https(socket) => {
+            (HTTPS, 0, socket.0.into_raw_fd(), none(), none(), none()).into_pyobject(py)
+        }
     }
 }
 
@@ -424,5 +431,6 @@ pub fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("EVENT_HEALTH", HEALTH)?;
     module.add("EVENT_GOSSIP", GOSSIP)?;
     module.add("EVENT_GOSSIP_BODY", GOSSIP_BODY)?;
+    module.add("EVENT_HTTPS", HTTPS)?;
     module.add("EVENT_CARRIED", CARRIED)
 }

@@ -72,6 +72,10 @@ impl SigningKey {
         PyBytes::new(py, &self.inner.kid())
     }
 
+    fn derive<'py>(&self, py: Python<'py>, purpose: &str) -> Bound<'py, PyBytes> {
+        PyBytes::new(py, &self.inner.derive(purpose))
+    }
+
     fn sign_claims<'py>(&self, py: Python<'py>, claims: &[u8]) -> Bound<'py, PyBytes> {
         let signed = py.detach(|| self.inner.sign_claims(claims));
         PyBytes::new(py, &signed)

@@ -24,20 +24,20 @@ from swarmlet.agent.connection.events import Outcome
 from swarmlet.agent.connection.member import Member, MemberParts
 from swarmlet.agent.connection.node import Node
 from swarmlet.agent.connection.status import ConnectionStatus
+from swarmlet.agent.connection.updater import Updater, has_updates, trusted_keys
 from swarmlet.agent.lifecycle import Life, LifeParts, Signals
 from swarmlet.agent.local import control
 from swarmlet.agent.local.api import ViewParts, Views
 from swarmlet.agent.local.control import Command, ControlServer
 from swarmlet.agent.local.health_loop import HealthLoop, PulseParts
-from swarmlet.agent.local.notify import Notifier
 from swarmlet.agent.making import supervisor
 from swarmlet.agent.options import Options, TokenSource
 from swarmlet.agent.place import datadir, startup
 from swarmlet.agent.place.device import Device, read_device
 from swarmlet.agent.threads import detached
 from swarmlet.clock import SystemClock, process_began
-from swarmlet.config.load import foreign_variable
 from swarmlet.config.node_settings import Config
+from swarmlet.config.notify import Notifier
 from swarmlet.discovery.direct import Resolver
 from swarmlet.errors import Exit, SwarmletError, error
 from swarmlet.hardware.readings import Sensors
@@ -53,6 +53,7 @@ from swarmlet.report.health import HealthBoard, HealthView
 from swarmlet.report.http import LocalServer
 from swarmlet.report.ports import Bound, bind_loopback
 from swarmlet.report.status import StatusView
+from swarmlet.updates.parent import RESTART
 from swarmlet.workloads.supervisor import Supervisor
 from swarmlet.workloads.visitors import is_workload
 
@@ -73,7 +74,8 @@ async def run_agent(
         options: How to start.
 
     Returns:
-        0 after SIGTERM, SIGHUP or a leave; 130 after SIGINT, and when asked to end before it had joined.
+        0 after SIGTERM, SIGHUP or a leave; 130 after SIGINT, and when asked to end before it had joined;
+        ``RESTART`` when a new version is to be tried.
 
     Raises:
         SwarmletError: The agent cannot run: for example ``SWL-112`` no token, ``SWL-207`` removed,
@@ -109,8 +111,8 @@ async def _ask(config: Config, command: Command, timeout_s: float) -> object:
     try:
         return await control.send_command(config.data_dir, command, timeout_s)
     except SwarmletError as failure:
-        if failure.code == "SWL-308" and Vault(config.data_dir).load() is None:
-            raise error("SWL-307", path=config.data_dir) from None
+        if failure.code == "SWL-308":
+            raise cr.absence(config.data_dir) from None
         raise
 
 
@@ -139,6 +141,7 @@ class Agent:
         claim = datadir.claim(self._config.data_dir)
         try:
             with self._signals.handled():
+                self._options.parent.watch(self._signals.stopped.set)
                 return await self._locked()
         finally:
             if not self._joined:
@@ -168,6 +171,8 @@ class Agent:
                 else:
                     dialer.check(coordinators(self._config, credentials.memory.settings))
                     self._resume(credentials, device)
+                    # A restored cluster may accept a removed node again.
+                    await asyncio.to_thread(self._vault.note_removal, is_removed=False)
                 if credentials is None:
                     return Exit.INTERRUPTED
                 if self._options.once:
@@ -278,31 +283,41 @@ class Agent:
 
     async def _live(self, node: Node, ports: dict[str, Bound], device: Device) -> int:
         workloads = supervisor(self._config, node, self._clock)
+        keys = trusted_keys(self._config, node.credentials.memory)
+        updater = node.updater = Updater(self._config, keys, workloads.contents, self._options.parent)
+        if failed := updater.status().failed:
+            self._notes.append(f"the update to version {failed.version} was taken back: {failed.reason}")
+            _log.warning("%s", self._notes[-1])
         await workloads.start()
         try:
-            parts = self._parts(node, workloads, ports)
+            parts = self._parts(node, workloads, ports, updater.restart)
             node.serve(workloads, lambda name: self._on_ready(name, device, parts))
             parts.notifier.ready("local work runs; connecting to the cluster")
+            if has_updates(self._config.data_dir):
+                parts.notifier.restore_watchdog()
             life = Life(parts)
             outcome = await life.run(self._control(life))
         finally:
             await workloads.close()
         if outcome is Outcome.REVOKED:
+            await asyncio.to_thread(self._vault.note_removal, is_removed=True)
             raise error("SWL-207")
+        if outcome is Outcome.DISPLACED:
+            raise error("SWL-216", machine=node.displaced_to, path=self._config.data_dir)
+        if outcome is Outcome.STOPPED and not self._signals.stopped.is_set() and updater.restart.is_set():
+            return RESTART
         return Exit.INTERRUPTED if self._signals.number == signal.SIGINT else Exit.DONE
 
-    def _parts(self, node: Node, workloads: Supervisor, ports: dict[str, Bound]) -> LifeParts:
+    def _parts(
+        self, node: Node, workloads: Supervisor, ports: dict[str, Bound], restart: asyncio.Event
+    ) -> LifeParts:
         link, clock, connection_status = node.link, self._clock, self._connection_status
         dice = random.Random()  # noqa: S311 - spreads reconnections
         member = Member(MemberParts(node, workloads, connection_status, clock, dice))
         self._member = member
         self._gossiping = node.gossiping = self._mesh(node, member)
         board = HealthBoard()
-        notifier = Notifier(
-            foreign_variable("NOTIFY_SOCKET"),
-            foreign_variable("WATCHDOG_USEC"),
-            foreign_variable("WATCHDOG_PID"),
-        )
+        notifier = Notifier.of_this_process()
         thermal = node.profile.capabilities.thermal_constraints
         sensors = Sensors(self._config.data_dir, thermal.max_temp_celsius, metered=self._config.is_metered)
         health_loop = HealthLoop(
@@ -334,6 +349,7 @@ class Agent:
             signals=self._signals,
             servers=tuple(self._servers(views, ports)),
             broken=self._broken,
+            restart=restart,
         )
 
     def _mesh(self, node: Node, member: Member) -> Gossiping:
@@ -368,10 +384,15 @@ class Agent:
             detail = (fault.strerror or str(fault)).lower()
             _log.warning("swarmlet status and leave cannot reach this agent", extra={"detail": detail})
             return None
-        return ControlServer(listener, life.command)
+
+        async def answer(command: Command) -> object:
+            return dict(self._options.given) if command.do == "settings" else await life.command(command)
+
+        return ControlServer(listener, answer)
 
     def _on_ready(self, name: str, device: Device, parts: LifeParts) -> None:
         parts.notifier.status(f"{name} is connected and accepts work")
+        self._options.parent.connected()
         if self._ready:
             return
         self._ready = True
@@ -381,6 +402,8 @@ class Agent:
         for warning in words.unenforced(device.profile, limits):
             self._steps.warn(warning)
         self._steps.note("next: on the coordinator: stratoswarm nodes ls")
+        if self._options.last_line:
+            self._steps.note(self._options.last_line)
 
 
 def _first(group: BaseExceptionGroup[BaseException]) -> BaseException:

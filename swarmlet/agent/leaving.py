@@ -141,8 +141,8 @@ class _Leaving:
             member = Member(MemberParts(node, self._workloads, self._connection_status, clock, dice))
             member.leave()
             async with asyncio.timeout(LEAVE_S):
-                # A node that was removed already need not tell the cluster.
-                return await member.run() in {Outcome.LEFT, Outcome.REVOKED}
+                # A node that was removed or displaced already need not tell the cluster.
+                return await member.run() in {Outcome.LEFT, Outcome.REVOKED, Outcome.DISPLACED}
         except TimeoutError:
             return False
         finally:

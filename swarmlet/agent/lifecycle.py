@@ -21,8 +21,8 @@ from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.agent.local.api import Views
 from swarmlet.agent.local.control import Command, ControlServer
 from swarmlet.agent.local.health_loop import HealthLoop
-from swarmlet.agent.local.notify import Notifier, Watchdog
 from swarmlet.agent.voting.seat import keep_seat
+from swarmlet.config.notify import Notifier, Watchdog
 from swarmlet.errors import SwarmletError, error, usage_error
 from swarmlet.identity.store import Vault
 from swarmlet.report.http import LocalServer
@@ -81,6 +81,8 @@ class LifeParts(NamedTuple):
     signals: Signals
     servers: tuple[LocalServer, ...]
     broken: asyncio.Future[None]
+    #: Set when the agent has to end for an update.
+    restart: asyncio.Event
 
 
 class Life:
@@ -124,19 +126,23 @@ class Life:
     async def _until_end(self) -> Outcome:
         parts = self._parts
         assert self._member_task is not None  # noqa: S101 - set by run, the only caller
-        stopped = asyncio.ensure_future(parts.signals.stopped.wait())
+        requests = [asyncio.ensure_future(event.wait()) for event in (parts.signals.stopped, parts.restart)]
         try:
-            ends: set[asyncio.Future[Any]] = {self._member_task, stopped, parts.broken}
+            ends: set[asyncio.Future[Any]] = {self._member_task, *requests, parts.broken}
             await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            stopped.cancel()
+            for request in requests:
+                request.cancel()
         if self._member_task.done():
             # Workloads may take a grace of minutes to end: so the service manager is notified only after
             # that.
             outcome = await self._ended(self._member_task.result())
             parts.notifier.stopping()
             return outcome
-        parts.notifier.stopping()
+        if parts.restart.is_set():  # for an update the service goes on
+            parts.notifier.relax_watchdog()
+        else:
+            parts.notifier.stopping()
         parts.member.take_no_work()
         await parts.workloads.close()
         await self._part()
@@ -157,11 +163,14 @@ class Life:
 
     async def _ended(self, outcome: Outcome) -> Outcome:
         parts = self._parts
-        if outcome is Outcome.REVOKED and self._leaving:
-            outcome = Outcome.LEFT  # the cluster removed the node before it could leave
+        if outcome in {Outcome.REVOKED, Outcome.DISPLACED} and self._leaving:
+            outcome = Outcome.LEFT  # this machine was no member any more before it could leave
         if outcome is Outcome.REVOKED:
             _log.warning("this node was removed from the cluster; its workloads are stopped")
             await self._end_all("the node was removed from the cluster")
+        elif outcome is Outcome.DISPLACED:
+            _log.warning("another machine is this node since a restore; the workloads here are stopped")
+            await self._end_all("another machine is this node since a restore")
         elif outcome is Outcome.LEFT:
             try:
                 await self._forget("the node left the cluster", told=True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from functools import partial
 
 from swarmlet.agent.connection.node import Node
 from swarmlet.clock import Clock
@@ -19,6 +20,7 @@ def supervisor(config: Config, node: Node, clock: Clock) -> Supervisor:
     """Create the supervisor of ``node``; nothing runs before it is started."""
     memory = node.credentials.memory
     owner = Owner(memory.settings.cluster_id, memory.node_uid, memory.name)
+    node.on_named = partial(setattr, owner, "name")
     limits = Limits.from_mapping(config.limits())
     hidden = (config.auth_token_file,) if config.auth_token_file else ()
     permissions = config.readable_dirs, config.host_ports, config.allow_exec, config.devices, config.folders

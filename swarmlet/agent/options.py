@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from swarmlet._native import Token
+from swarmlet.updates.parent import Parent
 
 #: Returns the join token when it is needed; a member never needs it.
 TokenSource = Callable[[], Token | None]
@@ -43,6 +44,10 @@ class Options(NamedTuple):
         notes: Warnings from before the start, for ``swarmlet status``.
         timeout_s: Seconds that a first join may try while nothing answers.
         ask: The cluster to ask when there is no token.
+        parent: The process that tries this version, if one does.
+        given: The variables that stand for the agent's flags and environment, and ``--config`` with its file,
+            for a service that takes over.
+        last_line: What to say last, once the agent is ready.
     """
 
     once: bool = False
@@ -51,3 +56,6 @@ class Options(NamedTuple):
     notes: tuple[str, ...] = ()
     timeout_s: float | None = None
     ask: Ask | None = None
+    parent: Parent = Parent()
+    given: tuple[tuple[str, str], ...] = ()
+    last_line: str = ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import gc
 from collections.abc import Coroutine
 from typing import Any, Final, NamedTuple
@@ -11,12 +12,15 @@ from msgspec import structs
 
 from swarmlet._native import Token, harden
 from swarmlet.agent.app import run_agent
+from swarmlet.agent.connection.updater import PROGRAM, has_updates, store_in, trusted_keys
 from swarmlet.agent.options import Options, Search, TokenSource
 from swarmlet.agent.place import startup
 from swarmlet.agent.threads import end_within
 from swarmlet.config.node_settings import Config
 from swarmlet.errors import SwarmletError
+from swarmlet.identity.store import Vault
 from swarmlet.join.steps import Steps
+from swarmlet.updates.parent import RESTART, Parent
 
 #: Seconds that threads which still write to the disk get at the end of the agent.
 _LAST_S: Final = 2.0
@@ -62,18 +66,38 @@ def run_process(start: Start, steps: Steps) -> int:
         options = options._replace(notes=startup.take_ownership(config, user))
         for note in options.notes:
             steps.warn(note)
+    if not options.once and has_updates(config.data_dir):
+        _start_newest(config)
+    options = options._replace(parent=Parent.of_this_process())
     if search is None:
-        return asyncio.run(_to_its_end(run_agent(config, token, steps=steps, options=options)))
+        return asyncio.run(
+            _to_its_end(run_agent(config, token, steps=steps, options=options), options.parent)
+        )
     from swarmlet.agent.connection.finding import find  # noqa: PLC0415 - most starts do not need it
 
     address, ask = find(config, join_token, search, steps, is_new=is_new)
     config, options = structs.replace(config, cluster=address), options._replace(ask=ask)
-    return asyncio.run(_to_its_end(run_agent(config, lambda: join_token, steps=steps, options=options)))
+    return asyncio.run(
+        _to_its_end(run_agent(config, lambda: join_token, steps=steps, options=options), options.parent)
+    )
 
 
-async def _to_its_end(agent: Coroutine[Any, Any, int]) -> int:
+def _start_newest(config: Config) -> None:
+    """Become the newest version that came as an update, if this device is a member and there is one."""
+    from swarmlet.updates.handover import hand_over  # noqa: PLC0415 - most starts do not need it
+
+    with contextlib.suppress(SwarmletError):  # the agent tells what is wrong with its identity
+        if credentials := Vault(config.data_dir).load():
+            hand_over(store_in(config.data_dir), trusted_keys(config, credentials.memory))
+
+
+async def _to_its_end(agent: Coroutine[Any, Any, int], parent: Parent) -> int:
     gc.freeze()  # loaded modules stay in memory, and the collector need not check them again
     code = await agent
+    if code == RESTART:
+        from swarmlet.updates.handover import restart  # noqa: PLC0415 - once for each update
+
+        restart(PROGRAM, parent)
     end_within(_LAST_S, code)
     return code
 

@@ -15,7 +15,7 @@ from typing import Final
 
 #: Commands that hold others; the words of a command end with one that holds none.
 _GROUPS: Final = frozenset(
-    {"cluster", "nodes", "update", "token", "identity", "config", "image", "secret", "users"}
+    {"cluster", "nodes", "update", "token", "identity", "config", "image", "secret", "users", "volume"}
 )
 #: The commands of each program that accept a directory and a configuration.
 _COMMANDS: Final = {
@@ -23,7 +23,7 @@ _COMMANDS: Final = {
         {
             "up", "down", "run", "ps", "logs", "stop", "inspect", "events", "audit", "rebalance", "cluster",
             "nodes", "scale", "restart", "update", "migrate", "why", "deploy", "trigger",
-            "image", "secret", "ui", "users",
+            "image", "secret", "ui", "users", "volume",
         }
     ),
     "swarmlet": frozenset(
@@ -37,6 +37,8 @@ _COMMANDS: Final = {
 _HERE: Final = frozenset(
     {"up", "down", "cluster init", "cluster start", "cluster backup", "cluster restore", "cluster recover"}
 )
+#: Words behind a command that is for another machine.
+_ELSEWHERE: Final = ("  on its ", "  on another ", "  there")
 _SAID = r"(?<![\w/-]){program}((?: [a-z][a-z-]*){{1,3}})"
 
 
@@ -57,7 +59,7 @@ def placed(text: str, place: str, program: str = "stratoswarm") -> str:
 
 def _with_place(found: re.Match[str], place: str, program: str) -> str:
     words = found[1].split()
-    if words[0] not in _COMMANDS[program]:
+    if words[0] not in _COMMANDS[program] or found.string.startswith(_ELSEWHERE, found.end()):
         return found[0]
     end = 1
     while end < len(words) and words[end - 1] in _GROUPS:

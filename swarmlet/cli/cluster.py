@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 from collections.abc import Sequence
 from functools import partial
@@ -15,7 +16,9 @@ from swarmlet.cli.arguments import hide_tokens
 from swarmlet.cli.main import guarded, renderer
 from swarmlet.cli.parser import Parser, add_group, loaded, parse
 from swarmlet.cli.settings import add_settings
+from swarmlet.config import service_settings
 from swarmlet.config.cluster_settings import SETTINGS
+from swarmlet.config.load import find_place
 from swarmlet.errors import SwarmletError
 
 _ADMIN_SETTINGS = frozenset({"data_dir"})
@@ -43,11 +46,21 @@ def _run(words: list[str]) -> int:
     except SwarmletError as failure:
         if args.debug:
             raise
-        if place_of(args) or failure.code != "SWL-700" or "first" in failure.fields:
+        if failure.code != "SWL-700" or "first" in failure.fields:
             return render.fail(failure)
-        from swarmlet.cli.admin.other_clusters import with_others  # noqa: PLC0415 - only when no coordinator answers
+        from swarmlet.cli.admin.admin_socket import with_end  # noqa: PLC0415 - only when no coordinator answers
 
-        return render.fail(with_others(failure))
+        if (ended := with_end(failure, args)) or (place_of(args) and not _has_service()):
+            return render.fail(ended or failure)
+        from swarmlet.cli.admin.other_clusters import with_others  # noqa: PLC0415 - as above
+
+        return render.fail(with_others(failure, is_named=bool(place_of(args))))
+
+
+def _has_service() -> bool:
+    """Return whether this user has the settings of a cluster's service, without loading its manager."""
+    place = find_place(os.environ)
+    return bool(service_settings.read("stratoswarm", None if place.is_root else place.home))
 
 
 def build() -> Parser:
@@ -62,7 +75,7 @@ def build() -> Parser:
         "coordinator.add_up",
         "start a cluster on this machine and make the machine its first node",
     )
-    _local(commands, "down", "coordinator.add_down", "stop the cluster that  up --detach  started")
+    _local(commands, "down", "down.add_down", "stop the cluster that  up --detach  started")
     _admin(commands, "ui", "ui.add_ui", "open the dashboard in a browser")
     _cluster(commands)
     _nodes(commands)
@@ -82,8 +95,8 @@ def build() -> Parser:
     _admin(commands, "rebalance", "rebalance.add_rebalance", "move work from crowded nodes to idle ones")
     _admin(commands, "scale", "change.add_scale", "change how many replicas a workload has")
     _admin(commands, "restart", "change.add_restart", "replace every replica by a new one, a few at a time")
-    _admin(commands, "trigger", "change.add_trigger", "run a scheduled workload once, now")
-    _admin(commands, "migrate", "change.add_migrate", "move a replica to another node")
+    _admin(commands, "trigger", "change.add_trigger", "run a scheduled workload now, or an ended batch again")
+    _admin(commands, "migrate", "change.add_migrate", "move a replica or an application, with its data")
     _updates(commands)
     _admin(commands, "why", "why.add_why", "say why a workload runs where it runs, or why it waits")
     _admin(commands, "inspect", "workloads.add_inspect", "show everything about one workload")
@@ -97,6 +110,7 @@ def build() -> Parser:
         only=_NONE,
     )
     _contexts(commands)
+    _admin(commands, "kubeconfig", "kubeconfig.add_kubeconfig", "let kubectl and k9s use the cluster")
     _admin(
         commands,
         "audit",
@@ -122,6 +136,9 @@ def _cluster(commands: argparse._SubParsersAction[Parser]) -> None:
     ):
         _local(group, name, add, text, only=_ADMIN_SETTINGS)
     _admin(group, "members", "members.add_members", "list, add and remove coordinators, so that one may fail")
+    _admin(
+        group, "update", "cluster_update.add_update", "give the coordinators a release, and then the nodes"
+    )
     _admin(group, "status", "coordinator.add_status", "show the cluster and its coordinator")
     _admin(group, "metrics", "coordinator.add_metrics", "print the cluster's metrics in Prometheus' format")
     _admin(group, "create-join-token", "tokens.add_create", "make a token that lets devices join")
@@ -146,8 +163,10 @@ def _images(commands: argparse._SubParsersAction[Parser]) -> None:
 
 
 def _volumes(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "volume", "list and remove the volumes that nodes keep for workloads")
+    group = add_group(commands, "volume", "list, back up, restore and remove the volumes of workloads")
     _admin(group, "ls", "volumes.add_ls", "list volumes, where they are and what they hold")
+    _admin(group, "backup", "volume_backup.add_backup", "write all volumes of an application into one file")
+    _admin(group, "restore", "volume_restore.add_restore", "bring an application back from such a file")
     _admin(group, "rm", "volumes.add_rm", "remove volumes that nothing uses, with all that is in them")
 
 
@@ -216,6 +235,8 @@ def _nodes(commands: argparse._SubParsersAction[Parser]) -> None:
         "nodes.add_readmit",
         "let a node back that was away for more than 90 days, or allow it more",
     )
+    _admin(group, "update", "node_update.add_update", "give nodes the cluster's agent, by waves")
+    _admin(group, "rename", "nodes.add_rename", "give a node another name")
     _admin(group, "label", "nodes.add_label", "set and remove labels")
     for name, wanted, text in (
         ("cordon", "cordoned", "place no new work on a node"),

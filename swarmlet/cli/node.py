@@ -9,6 +9,7 @@ from functools import partial
 
 from swarmlet import __version__
 from swarmlet.cli import habits
+from swarmlet.cli.advice import place_of
 from swarmlet.cli.arguments import hide_tokens
 from swarmlet.cli.main import guarded, renderer
 from swarmlet.cli.parser import Parser, add_group, loaded, parse
@@ -32,7 +33,11 @@ def _run(words: list[str]) -> int:
     except SwarmletError as failure:
         if getattr(args, "debug", False):
             raise
-        return render.fail(failure)
+        if failure.code == "SWL-307" and place_of(args):  # no other node is meant
+            return render.fail(failure)
+        from swarmlet.cli.services import with_service  # noqa: PLC0415 - only after a failure
+
+        return render.fail(with_service(failure))
 
 
 def build() -> Parser:

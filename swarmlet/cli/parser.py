@@ -253,7 +253,8 @@ def _check_commands(parser: argparse.ArgumentParser, words: Sequence[str]) -> No
                 detail = f"{current.prog} does not know the command {word}"
                 raise usage_error(detail, current.habits[word])
             if inner := [name for name, child in children.items() if word in _subparsers(child)]:
-                hint = f"did you mean  {current.prog} {inner[0]} {word} ?"
+                meant = "  or  ".join(f"{current.prog} {group} {word}" for group in inner)
+                hint = f"did you mean  {meant} ?"
                 raise usage_error(f"{current.prog} does not know the command {word}", hint)
             raise _unknown(current.prog, word, list(children))
         current = children[word]

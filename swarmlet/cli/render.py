@@ -222,6 +222,23 @@ def layout(headers: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
     ]
 
 
+def from_yaml(data: bytes) -> Any:
+    """Return the value of a YAML document that another program wrote.
+
+    Raises:
+        ValueError: It is malformed.
+        SwarmletError: ``SWL-403`` when the yaml package is missing.
+    """
+    try:
+        import yaml  # noqa: PLC0415 - few commands need it
+    except ImportError:
+        raise error("SWL-403", feature="reading YAML", package="pyyaml", extra="coordinator") from None
+    try:
+        return yaml.safe_load(data)
+    except yaml.YAMLError as fault:
+        raise ValueError(str(fault)) from None
+
+
 def to_yaml(value: Any) -> str:
     """Return a view as YAML.
 

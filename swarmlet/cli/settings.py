@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import os
 from collections.abc import Iterable
 
-from swarmlet.config import cluster_settings, node_settings
+from swarmlet.config import cluster_settings, node_settings, service_settings
 from swarmlet.config.cluster_settings import ClusterConfig
-from swarmlet.config.load import CLUSTER, NODE, Loaded, load
+from swarmlet.config.load import CLUSTER, NODE, Loaded, find_place, load
 from swarmlet.config.node_settings import Config, Setting
 from swarmlet.config.show import add_flags, taken_flags
 
@@ -40,3 +41,13 @@ def load_node_settings(args: argparse.Namespace) -> Loaded[Config]:
 def load_cluster_settings(args: argparse.Namespace) -> Loaded[ClusterConfig]:
     """Return the coordinator's settings for these arguments; ``SWL-401`` names all that is wrong."""
     return load(CLUSTER, taken_flags(args, cluster_settings.SETTINGS), args.config_file)
+
+
+def node_to_show(args: argparse.Namespace) -> Config:
+    """Return the node's settings; those of a cluster's service if its node is the only one."""
+    loaded, place = load_node_settings(args), find_place(os.environ)
+    service = service_settings.read(CLUSTER.name, None if place.is_root else place.home)
+    if service and not loaded.chosen("data_dir") and not os.path.exists(f"{loaded.config.data_dir}/identity"):  # noqa: PTH110
+        args.data_dir = f"{load(CLUSTER, environ=service).config.data_dir}/node"
+        return load_node_settings(args).config
+    return loaded.config

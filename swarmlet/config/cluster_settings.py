@@ -31,6 +31,9 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
     log_level: str = "info"
     log_format: str = "auto"
     max_logs_mb: int = 1000
+    agents_dir: str | None = None
+    updates: bool = True
+    update_keys: tuple[str, ...] = ()
 
 
 SETTINGS: tuple[Setting, ...] = (
@@ -165,5 +168,27 @@ SETTINGS: tuple[Setting, ...] = (
         "the coordinator keeps what workloads with logs: {keep: 7d} write, packed to about a tenth. Where "
         "there is too much, the oldest goes first",
         related="the output is in STRATOSWARM_DATA_DIR, and not in backups",
+    ),
+    Setting(
+        "agents_dir", parse.path("directory"), None,
+        "the directory with the agents that the cluster hands out: swarmlet-x86_64, swarmlet-arm64 and "
+        "swarmlet-armv7, each with its .sig",
+        "leave it unset with a release's archive and in the image. Set it for a coordinator that pip "
+        "installed",
+        is_path=True, default_shown="the directory of the program",
+        related="a version that came by stratoswarm cluster update hands out the agents that came with it",
+    ),
+    Setting(
+        "updates", parse.truth(), "true",
+        "whether the cluster may update this coordinator (stratoswarm cluster update)",
+        "with false it stays as it is until you install another version. It takes only signed, higher "
+        "versions in any case",
+        related="a coordinator that pip installed takes none",
+    ),
+    Setting(
+        "update_keys", parse.public_keys(8), None,
+        "the only keys whose programs this coordinator takes as updates",
+        "set it when you sign with another key than before: each .sig file names its key",
+        default_shown="the key of the program's builder",
     ),
 )  # fmt: skip

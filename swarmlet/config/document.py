@@ -66,7 +66,7 @@ _PLACES = """\
 
 | port | protocol | who listens | when |
 |---|---|---|---|
-| 7946 | TCP | the coordinator: joining, heartbeats, work, logs | always; nodes only connect outwards |
+| 7946 | TCP | the coordinator: joining, heartbeats, work, logs; the agent for new devices, by HTTPS | always; nodes only connect outwards |
 | 7946 | UDP | the coordinator and each agent, at one address of theirs: members' gossip | unless `STRATOSWARM_GOSSIP_MS=off` |
 | 7946 | UDP, only broadcasts and multicasts | the coordinator: devices on its networks that look for a cluster | unless `STRATOSWARM_ANNOUNCE=false` |
 | 5353 | UDP | the coordinator, and a device while it looks for a cluster: mDNS | likewise |
@@ -97,7 +97,7 @@ Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call the
 
 | what | format | since |
 |---|---|---|
-| the cluster's database | 1, 2, 5, 12 | `34040a0`, `c0fc4cf`, `789812e`, `83b5fb21` |
+| the cluster's database | 1, 2, 5, 12, 15 | `34040a0`, `c0fc4cf`, `789812e`, `83b5fb21`, 0.2.0 |
 | backup of a cluster | 1 | `83b5fb21` |
 | what coordinators keep together: `group.json`, `group.keys`, `group/` | 1 | `83b5fb21`; an older coordinator refuses the database beside it |
 | API tokens, invitations of people and of coordinators | 1 | `83b5fb21` |
@@ -107,6 +107,14 @@ Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call the
 | removed nodes that a node knows of: `identity/removals`; its key for secrets: `secrets/key` | 1 | `83b5fb21` |
 | a node's journal while work has an environment: encrypted with `secrets/key` | 2 | `83b5fb21`; an older agent sets it aside and asks the cluster |
 | reserve of a node's journal: `reserve-a`, `reserve-b` | 1 | `83b5fb21`; an older agent does not read them |
+| that a node's cluster removed or replaced it: the empty file `identity/removed` | 1 | 0.2.0; an older agent does not read it |
+| which restore copied a node's identity, and whether this is the copy: `identity/copied` | 1 | 0.2.0; an older agent does not read it |
+| why a coordinator ended for good: `ended.json` | 1 | 0.2.0; an older version does not read it |
+| the volumes that a node knows of: `volumes-known/` | 1 | 0.2.0; an older agent does not read it |
+| a service of `--at-boot`: its file of settings, and the first comment of its unit or script | 1 | 0.2.0 |
+| updates of a program: `programs/state.json`; the signed description of a program: `FILE.sig` | 1 | 0.2.0; an older version does not read them |
+| which restore a cluster comes from, which one outranks it, and whether it is a trial: `restores.json` | 1 | 0.2.0; an older coordinator does not read it |
+| backup of an application's volumes | 1 | 0.2.0; a newer format is refused (`SWL-574`) |
 
 ## In a container
 
@@ -130,7 +138,7 @@ processes to end and kills them after at most 8 s, so that it ends within Docker
 A node runs containers with Docker 17.06 or Podman 4.3, or newer ones. It uses the first socket that its user may use: Docker's, Podman's
 (`systemctl enable --now podman.socket`), then the rootless ones of its own user in `/run/user/UID`. `SWARM_DOCKER_HOST` names another.
 
-**User**: a container runs as the user of its image. If that is root, it runs as the owner of the image's volumes. If root owns these too, it begins as root, as start scripts expect, where the node's owner allows that; else it runs as nobody.
+**User**: a container runs as the user of its image. If that is root, or the image names none, it begins as root, as start scripts expect, where the node's owner allows that. Else it runs as the owner of the image's volumes, or as nobody, and keeps that user for as long as it keeps its volumes; `user: root` changes that.
 
 | who allows that | how |
 |---|---|

@@ -9,7 +9,7 @@ from typing import Generic, NamedTuple, TypeVar
 
 import msgspec
 
-from swarmlet.config import cluster_settings, node_settings
+from swarmlet.config import cluster_settings, node_settings, service_settings
 from swarmlet.config.beside import similar_file
 from swarmlet.config.check import (
     Environment,
@@ -41,7 +41,17 @@ Settings = TypeVar("Settings", bound=msgspec.Struct)
 
 #: Variables of other programs that this program may read through :func:`outside`.
 OUTSIDE = frozenset(
-    {"NO_COLOR", "TERM", "COLUMNS", "NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID", "SUDO_USER"}
+    {
+        "NO_COLOR",
+        "TERM",
+        "COLUMNS",
+        "NOTIFY_SOCKET",
+        "WATCHDOG_USEC",
+        "WATCHDOG_PID",
+        "SUDO_USER",
+        "DOAS_USER",
+        "PATH",
+    }
 )
 
 #: Variables that choose the cluster of a command, and are no settings of that cluster.
@@ -163,7 +173,11 @@ def _gather(
         from_environment(program.keys, program.prefix, _settings_of(variables)),
         read_file(program, config_file),
     ]
-    defaults = {"data_dir": default_data_dir(program.name, find_place(variables))}
+    place = find_place(variables)
+    of_service = service_settings.read(program.name, None if place.is_root else place.home)
+    defaults = {
+        "data_dir": of_service.get(f"{program.prefix}DATA_DIR") or default_data_dir(program.name, place)
+    }
     resolution = resolve(program.keys, sources, defaults)
     values = dict(resolution.values)
     paths = [key for key in program.keys if key.is_path and key.field in values]
@@ -175,6 +189,26 @@ def _gather(
     return Resolution(
         values, resolution.origins, problems, resolution.warnings + warnings_without_effect(values)
     )
+
+
+def as_variables(
+    program: Program[Settings], flags: Mapping[str, str | None], environ: Mapping[str, str] | None = None
+) -> dict[str, str]:
+    """Return the settings of flags and environment as variables, with paths from the root on."""
+    variables = os.environ if environ is None else environ
+    texts = (
+        from_environment(program.keys, program.prefix, variables).texts
+        | from_flags(program.keys, flags).texts
+    )
+    given = {}
+    for key in program.keys:
+        if key.field in texts:
+            text = texts[key.field].text
+            if key.is_path:
+                paths = text.split(",") if key.field.endswith("_dirs") else [text]
+                text = ",".join(str(_complete_path(path.strip())) for path in paths)
+            given[program.prefix + key.field.upper()] = text
+    return given
 
 
 def _settings_of(variables: Mapping[str, str]) -> Mapping[str, str]:

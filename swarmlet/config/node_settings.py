@@ -62,6 +62,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     auth_token_file: str | None = None
     allow_exec: bool = False
     metered: str = "auto"
+    updates: bool = True
+    update_keys: tuple[str, ...] = ()
 
     @property
     def is_metered(self) -> bool | None:
@@ -262,5 +264,18 @@ SETTINGS: tuple[Setting, ...] = (
         "whether the connection of this device is paid by what it carries, or has a monthly limit",
         "with auto the agent asks NetworkManager, and knows mobile modems and phones. With yes, other nodes "
         "get new work first, and nothing moves here by itself",
+    ),
+    Setting(
+        "updates", parse.truth(), "true",
+        "whether the cluster may update this agent (stratoswarm nodes update)",
+        "with false it stays as it is until you install another version. It takes only signed, higher "
+        "versions in any case",
+        related="an agent that pip installed takes none",
+    ),
+    Setting(
+        "update_keys", parse.public_keys(8), None,
+        "the only keys whose programs this agent takes as updates",
+        "set it when you sign with another key than before: each .sig file names its key",
+        default_shown="the key of the program's builder, and those that the cluster named at the join",
     ),
 )  # fmt: skip

@@ -395,6 +395,18 @@ def networks(most: int) -> Parser:
     return Parser(f"1 to {most} addresses or networks such as 10.0.0.5/32, with commas between them", read)
 
 
+def public_keys(most: int) -> Parser:
+    """Accept up to ``most`` Ed25519 public keys in hexadecimal digits, with commas between them."""
+
+    def read(text: str) -> tuple[str, ...]:
+        keys = tuple(part.strip().lower() for part in text.split(","))
+        if len(keys) > most or not all(re.fullmatch("[0-9a-f]{64}", key) for key in keys):
+            raise NotAcceptedError
+        return keys
+
+    return Parser(f"1 to {most} keys of 64 hexadecimal digits, with commas between them", read)
+
+
 def header() -> Parser:
     """Accept the name of an HTTP header."""
 

@@ -1,4 +1,4 @@
-"""Writes small private files of a node."""
+"""Writes small private files of a node, and flushes any file to the disk."""
 
 from __future__ import annotations
 
@@ -24,6 +24,19 @@ def save(path: Path, content: bytes) -> None:
         with contextlib.suppress(OSError):
             draft.unlink()
         raise
+
+
+def sync(path: str | Path) -> None:
+    """Flush a file's content, or the names in a directory, to disk.
+
+    Raises:
+        OSError: The data cannot be flushed.
+    """
+    handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        os.fsync(handle)
+    finally:
+        os.close(handle)
 
 
 def _private(path: str, flags: int) -> int:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from swarmlet._native import clock_is_synchronised
 from swarmlet.clock import Clock
 from swarmlet.coordinator.authority import clock_recovery
 from swarmlet.coordinator.authority.keys import Keys
+from swarmlet.coordinator.host.tasks import EndingTaskGroup
 from swarmlet.coordinator.host.timekeeper import Timekeeper
 from swarmlet.coordinator.service import Coordinator, CoordinatorConfig, Ending
 from swarmlet.coordinator.store import queries
@@ -17,6 +17,9 @@ from swarmlet.coordinator.store.sqlite import Store
 
 if TYPE_CHECKING:
     from swarmlet.coordinator.api.group.group import Group
+
+#: Seconds for tasks under way to finish after the coordinator has stopped.
+_GRACE_S: Final = 1.0
 
 
 class Means(NamedTuple):
@@ -34,7 +37,7 @@ async def decide(means: Means, over: Callable[[], Awaitable[object]]) -> Ending:
     config, clock, keys, store, group = means
     snapshot = await store.read(queries.snapshot)
     keys.check(snapshot.cluster, config.directory)
-    async with asyncio.TaskGroup() as tasks:
+    async with EndingTaskGroup() as tasks:
         time = Timekeeper(
             clock,
             snapshot.recorded_ms,
@@ -43,5 +46,8 @@ async def decide(means: Means, over: Callable[[], Awaitable[object]]) -> Ending:
             leap=clock_recovery.last_leap(config.directory),
         )
         coordinator = Coordinator(config, keys, store, snapshot, time, tasks, group)
-        async with coordinator.running():
-            return await coordinator.until(over())
+        try:
+            async with coordinator.running():
+                return await coordinator.until(over())
+        finally:
+            await tasks.end(_GRACE_S)

@@ -3,13 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
+import os
+import sys
+import threading
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
+from typing import Final, NoReturn
 
 from swarmlet import signals
 from swarmlet._native import harden
 from swarmlet.clock import SystemClock
+from swarmlet.config import installation
 from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.config.load import Loaded
 from swarmlet.coordinator.api.certificates import Own
@@ -17,11 +24,20 @@ from swarmlet.coordinator.api.opening import ApiWish
 from swarmlet.coordinator.api.proxies import Proxies
 from swarmlet.coordinator.host import tuning
 from swarmlet.coordinator.host.addresses import usual_bind
+from swarmlet.coordinator.host.ended import note_end
 from swarmlet.coordinator.host.listening import Flood, ListenOptions
+from swarmlet.coordinator.host.tasks import wait_for_first, waits_of
 from swarmlet.coordinator.service import CoordinatorConfig
 from swarmlet.coordinator.serving import serve
+from swarmlet.coordinator.updating.own_program import OwnProgram
 from swarmlet.errors import SwarmletError, usage_error
+from swarmlet.model import places
 from swarmlet.model.address import parse_address
+from swarmlet.model.coordinator_updates import PROGRAM
+from swarmlet.updates.parent import Parent
+
+#: Seconds for an orderly stop; container engines kill after ten.
+_STOP_S: Final = 8.0
 
 logger = logging.getLogger("swarmlet.coordinator.service")
 
@@ -36,16 +52,23 @@ def run_coordinator(loaded: Loaded[ClusterConfig], *, accept_clock: bool = False
     Raises:
         SwarmletError: The coordinator cannot start, or its engine failed.
     """
+    config = loaded.config
+    directory = Path(config.data_dir).resolve()
+    program = OwnProgram(
+        directory, config.update_keys or installation.release_keys(), is_allowed=config.updates
+    )
+    if (directory / places.PROGRAMS).is_dir():
+        _start_newest(program, directory)
+    program.parent = Parent.of_this_process()
     # The process memory has the keys that sign certificates and tokens.
     missing = harden()
     if missing:
         logger.debug("this process could not be hardened", extra={"missing": missing})
-    config = loaded.config
     is_port_configured = loaded.chosen("port") and config.port != 0
     bind = config.bind if loaded.chosen("bind") else usual_bind()
     options = ListenOptions(bind, config.port, is_port_configured, config.second_port, config.advertise)
     coordinator_config = CoordinatorConfig(
-        Path(config.data_dir).resolve(),
+        directory,
         options,
         flood=Flood(config.max_unproven, config.max_per_address),
         accept_clock=accept_clock,
@@ -53,15 +76,51 @@ def run_coordinator(loaded: Loaded[ClusterConfig], *, accept_clock: bool = False
         gossip_ms=config.gossip_ms,
         logs_bytes=config.max_logs_mb * 1_000_000,
         api=_api(config),
+        agents_dir=_agents_dir(config),
+        program=program,
     )
     tuning.take_all()
     tuning.spare()
     try:
-        with asyncio.Runner(loop_factory=_loop_factory()) as runner:
-            runner.run(_until_signalled(coordinator_config))
+        with contextlib.ExitStack() as cleanup, asyncio.Runner(loop_factory=_loop_factory()) as runner:
+            is_update = runner.run(_until_ended(coordinator_config, cleanup))
     except BaseExceptionGroup as failures:
-        raise _first_of(failures) from None
+        raise _noted(directory, _first_of(failures)) from None
+    except SwarmletError as failure:
+        note_end(directory, failure)
+        raise
+    if is_update:
+        _restart(program)
     return 0
+
+
+def _noted(directory: Path, failure: BaseException) -> BaseException:
+    if isinstance(failure, SwarmletError):
+        note_end(directory, failure)
+    return failure
+
+
+def _restart(program: OwnProgram) -> NoReturn:
+    from swarmlet.updates.handover import restart  # noqa: PLC0415 - once for each update
+
+    sys.argv = [word for word in sys.argv if word != "--accept-clock"]  # it was meant for one start
+    restart(PROGRAM, program.parent)
+
+
+def _start_newest(program: OwnProgram, directory: Path) -> None:
+    """Become the newest version that came as an update, after its trial if that is due."""
+    from swarmlet.coordinator.group.going_back import go_back, keep_copy  # noqa: PLC0415 - most starts need none
+    from swarmlet.updates.handover import Data, hand_over  # noqa: PLC0415 - likewise
+
+    hand_over(program.store, program.keys, Data(partial(keep_copy, directory), partial(go_back, directory)))
+
+
+def _agents_dir(config: ClusterConfig) -> Path | None:
+    """Return the directory with the agents to hand out; a coordinator from pip has none by itself."""
+    if config.agents_dir is not None and not installation.is_update():  # an update brings its own
+        return Path(config.agents_dir)
+    program = installation.launcher()
+    return None if program is None else Path(program).parent
 
 
 def _api(config: ClusterConfig) -> ApiWish | None:
@@ -94,7 +153,32 @@ def _first_of(failures: BaseExceptionGroup[BaseException]) -> BaseException:
     return failure
 
 
-async def _until_signalled(config: CoordinatorConfig) -> None:
-    stop = asyncio.Event()
-    signals.listen(asyncio.get_running_loop(), lambda _number: stop.set())
+async def _until_ended(config: CoordinatorConfig, cleanup: contextlib.ExitStack) -> bool:
+    """Serve until a signal, the end of a parent that waits, or an update; return whether it is an update.
+
+    From then on the process has a deadline, until ``cleanup`` is closed.
+    """
+    stop, told, program, loop = asyncio.Event(), asyncio.Event(), config.program, asyncio.get_running_loop()
+    signals.listen(loop, lambda _number: told.set())
+    program.parent.watch(told.set)
+    deadline = threading.Timer(_STOP_S, _end_now, (loop, told, program))
+    cleanup.callback(deadline.cancel)
+
+    async def stop_when_told() -> None:
+        await wait_for_first(told.wait(), program.restart.wait())
+        deadline.start()
+        stop.set()
+
+    cleanup.callback(loop.create_task(stop_when_told()).cancel)
     await serve(config, SystemClock(), stop)
+    return not told.is_set()
+
+
+def _end_now(loop: asyncio.AbstractEventLoop, told: asyncio.Event, program: OwnProgram) -> NoReturn:
+    """End a coordinator that is still stopping; all that it has acknowledged is on disk."""
+    extra = {"tasks": waits_of(asyncio.all_tasks(loop))}
+    logger.error("the coordinator did not stop in %g s, and ends at once", _STOP_S, extra=extra)
+    if not told.is_set():
+        _restart(program)
+    sys.stderr.flush()
+    os._exit(0)

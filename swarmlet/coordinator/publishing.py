@@ -14,6 +14,7 @@ import socket
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager
+from functools import partial
 from itertools import chain
 from typing import Any, NamedTuple
 
@@ -21,6 +22,8 @@ from swarmlet import _native
 from swarmlet.config.holders import holder_of
 from swarmlet.coordinator.fitting.facts import NO_PORTS, demand_of
 from swarmlet.coordinator.fitting.filters import barred
+from swarmlet.coordinator.host.published_sockets import MOST_CONNECTIONS, bind_udp, listen_tcp, prepare
+from swarmlet.coordinator.host.staggering import stagger
 from swarmlet.coordinator.members.node_stream import NodeStream
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
@@ -37,19 +40,12 @@ from swarmlet.model.workload import WorkloadSpec
 
 logger = logging.getLogger(__name__)
 
-#: Most connections that wait in the kernel.
-_BACKLOG = 1024
-#: Most open connections of one port; further ones wait in the kernel.
-_MOST_CONNECTIONS = 1000
 #: Open connections that cause a warning, which is repeated only after half of them have closed.
 _WARN_AT = 900
-#: Idle seconds before the first keepalive probe of a client, and seconds between probes. A client that
-#: answers none of ``_PROBES`` has disappeared, as phones do.
-_IDLE_S = 60
-_PROBE_INTERVAL_S = 20
-_PROBES = 3
 #: Most replicas that are tried for one connection in one round.
 _TRIES = 5
+#: Seconds of silence after which the next replica is tried too: a node may have lost power, or be far away.
+_NEXT_REPLICA_S = 1.0
 #: Seconds for which a connection waits for a replica that accepts it, and between two rounds.
 _REPLICA_TIMEOUT_S = 5.0
 _PAUSE_S = 0.2
@@ -116,6 +112,8 @@ class Publishing:
         self._connections: defaultdict[PublishedPort, set[asyncio.Task[None]]] = defaultdict(set)
         #: The reasons why ports are not served now.
         self.troubles: dict[PublishedPort, str] = {}
+        #: Whether no port is opened: a trial of a backup must not take those of the living cluster.
+        self.is_off = False
 
     def begin(self) -> None:
         """Serve the ports that were published before the start."""
@@ -194,6 +192,19 @@ class Publishing:
             if port in self.troubles and self._wanted[port].workload_id == workload.workload_id
         }
 
+    async def unavailable(self, spec: WorkloadSpec) -> dict[int, str]:
+        """Return the ports that the coordinator could not open for a workload now, with the reasons."""
+        reasons = {}
+        for entry in spec.ports:
+            port = _place(entry)
+            if not entry.publish or (port in self._servers and port not in self.troubles):
+                continue
+            try:
+                (bind_udp if port.is_udp else listen_tcp)(entry.address or self._bind, port.number).close()
+            except OSError as failure:
+                reasons[port.number] = _reason(failure) + await _taken_by(port, failure)
+        return reasons
+
     def stop(self) -> None:
         """Close all ports and connections."""
         for task in (*self._servers.values(), *chain.from_iterable(self._connections.values())):
@@ -213,7 +224,7 @@ class Publishing:
                 del self._wanted[port]
                 self._servers.pop(port).cancel()
                 self.troubles.pop(port, None)
-        for port, wanted in published.items() if take else ():
+        for port, wanted in published.items() if take and not self.is_off else ():
             # The first workload keeps a port until it ends; a second one is refused at its submission.
             holder = self._holder(port)
             if holder is None or holder.workload_id == workload_id:
@@ -239,14 +250,10 @@ class Publishing:
                 try:
                     await (self._pass_datagrams(port) if port.is_udp else self._accept(port))
                 except OSError as failure:
-                    is_taken = failure.errno == errno.EADDRINUSE
-                    reason = (
-                        "taken" if is_taken else f"closed ({os.strerror(failure.errno or errno.EIO).lower()})"
-                    )
+                    reason = _reason(failure)
                     logged = logged if port in self.troubles else ""
                     self.troubles.setdefault(port, reason)  # available at once; the holder's name follows
-                    if is_taken:
-                        reason += await asyncio.to_thread(holder_of, port.number, udp=port.is_udp)
+                    reason += await _taken_by(port, failure)
                     if logged != reason:
                         logger.warning(
                             "a published port is not served", extra={"port": port.number, "why": reason}
@@ -255,9 +262,9 @@ class Publishing:
                     await asyncio.sleep(_RETRY_S)
 
     async def _accept(self, port: PublishedPort) -> None:
-        loop, slots = asyncio.get_running_loop(), asyncio.Semaphore(_MOST_CONNECTIONS)
+        loop, slots = asyncio.get_running_loop(), asyncio.Semaphore(MOST_CONNECTIONS)
         tasks, is_warned = self._connections[port], False
-        with _listen(self._wanted[port].address or self._bind, port.number) as server:
+        with listen_tcp(self._wanted[port].address or self._bind, port.number) as server:
             self.troubles.pop(port, None)
             while True:
                 await slots.acquire()
@@ -267,14 +274,14 @@ class Publishing:
                 task.add_done_callback(tasks.discard)
                 task.add_done_callback(lambda _: slots.release())
                 if len(tasks) >= _WARN_AT and not is_warned:
-                    extra = {"port": port.number, "open": len(tasks), "most": _MOST_CONNECTIONS}
+                    extra = {"port": port.number, "open": len(tasks), "most": MOST_CONNECTIONS}
                     logger.warning("a published port has nearly as many connections as it can", extra=extra)
                 is_warned = len(tasks) >= (_WARN_AT // 2 if is_warned else _WARN_AT)
 
     async def _forward(self, client: socket.socket, port: PublishedPort) -> None:
         """Forward one connection to the next replica that accepts it; a new replica may need a moment."""
         with client, contextlib.suppress(asyncio.CancelledError):
-            _prepare(client)
+            prepare(client)
             for _ in range(int(_REPLICA_TIMEOUT_S / _PAUSE_S)):
                 if await self._try_replicas(client, port):
                     return
@@ -285,25 +292,33 @@ class Publishing:
         wanted = self._wanted.get(port)
         if wanted is None:
             return True
-        for record in self._next(port, wanted):
-            is_accepted = False
-            try:
-                async with self._open_stream(
-                    record.node_uid, PortTarget(record.assignment_id, wanted.target)
-                ) as node_stream:
-                    is_accepted = True
-                    await node_stream.carry(client.fileno(), client.fileno())
-            except SwarmletError as failure:
-                extra = {"port": port.number, "replica": record.replica, "why": str(failure)}
-                logger.debug("a replica did not take a connection", extra=extra)
-            if is_accepted:
-                return True
-        return False
+        attempts = (
+            partial(self._try_replica, client, port, wanted, record) for record in self._next(port, wanted)
+        )
+        return await stagger(attempts, _NEXT_REPLICA_S)
+
+    async def _try_replica(
+        self,
+        client: socket.socket,
+        port: PublishedPort,
+        wanted: Wanted,
+        record: AssignmentRecord,
+        accepted: Callable[[], None],
+    ) -> None:
+        """Carry a connection to a replica; call ``accepted`` before the first byte."""
+        target = PortTarget(record.assignment_id, wanted.target)
+        try:
+            async with self._open_stream(record.node_uid, target) as node_stream:
+                accepted()
+                await node_stream.carry(client.fileno(), client.fileno())
+        except SwarmletError as failure:
+            extra = {"port": port.number, "replica": record.replica, "why": str(failure)}
+            logger.debug("a replica did not take a connection", extra=extra)
 
     async def _pass_datagrams(self, port: PublishedPort) -> None:
         """Pass the datagrams of a port to one replica, from the first datagram on, while that is well."""
         loop = asyncio.get_running_loop()
-        with _bind(self._wanted[port].address or self._bind, port.number) as server:
+        with bind_udp(self._wanted[port].address or self._bind, port.number) as server:
             self.troubles.pop(port, None)
             while True:
                 arrived = asyncio.Event()
@@ -366,43 +381,23 @@ def _place(port: Port) -> PublishedPort:
     return PublishedPort(port.publish or 0, port.is_udp)
 
 
+def _reason(failure: OSError) -> str:
+    """Return why a port cannot be opened."""
+    if failure.errno == errno.EADDRINUSE:
+        return "taken"
+    return f"closed ({os.strerror(failure.errno or errno.EIO).lower()})"
+
+
+async def _taken_by(port: PublishedPort, failure: OSError) -> str:
+    """Return the words that name the program that has a port, if one has it and is known."""
+    if failure.errno != errno.EADDRINUSE:
+        return ""
+    return await asyncio.to_thread(holder_of, port.number, udp=port.is_udp)
+
+
 def published_by(workload: WorkloadRecord) -> Iterator[tuple[PublishedPort, Wanted]]:
     """Yield each published port of a workload with its target."""
     for port_spec in workload.spec.ports:
         if port_spec.publish is not None:
             target = port_spec.port if workload.spec.kind.has_own_network else None
             yield _place(port_spec), Wanted(workload.workload_id, target, port_spec.address or "")
-
-
-def _prepare(client: socket.socket) -> None:
-    """Turn off send delays, and turn on keepalive probes to detect clients that disappeared."""
-    client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    client.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    client.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, _IDLE_S)
-    client.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, _PROBE_INTERVAL_S)
-    client.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, _PROBES)
-
-
-def _bind(address: str, port: int) -> socket.socket:
-    """Return a socket that receives the datagrams of a port."""
-    server = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
-    try:
-        server.bind((address, port))
-        server.setblocking(False)  # noqa: FBT003 - the parameter has no name
-    except BaseException:
-        server.close()
-        raise
-    return server
-
-
-def _listen(bind: str, port: int) -> socket.socket:
-    server = socket.socket(socket.AF_INET6 if ":" in bind else socket.AF_INET, socket.SOCK_STREAM)
-    try:
-        server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        server.bind((bind, port))
-        server.listen(_BACKLOG)
-        server.setblocking(False)  # noqa: FBT003 - the parameter has no name
-    except BaseException:
-        server.close()
-        raise
-    return server

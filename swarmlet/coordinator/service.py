@@ -11,6 +11,7 @@ import contextlib
 import enum
 import logging
 from collections.abc import AsyncIterator, Awaitable
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -21,6 +22,7 @@ from swarmlet.coordinator.api import opening, sockets
 from swarmlet.coordinator.api.call import Services
 from swarmlet.coordinator.api.opening import ApiWish
 from swarmlet.coordinator.api.overview import FixedValues, overview
+from swarmlet.coordinator.api.pull_loop import PullLoop
 from swarmlet.coordinator.api.server import served
 from swarmlet.coordinator.authority import clock_recovery
 from swarmlet.coordinator.authority.ca import Authority
@@ -29,6 +31,8 @@ from swarmlet.coordinator.authority.leaf import Leaf
 from swarmlet.coordinator.collecting import Collecting
 from swarmlet.coordinator.content import Content
 from swarmlet.coordinator.discovery.announcing import Announcing
+from swarmlet.coordinator.downloads.server import Downloads
+from swarmlet.coordinator.downloads.shelf import signing_keys
 from swarmlet.coordinator.host.addresses import reached_at
 from swarmlet.coordinator.host.listening import Flood, Listening, ListenOptions, listen
 from swarmlet.coordinator.host.timekeeper import Timekeeper
@@ -37,13 +41,18 @@ from swarmlet.coordinator.joining.minter import Minter
 from swarmlet.coordinator.joining.pairing import PairingService
 from swarmlet.coordinator.joining.pairings import Pairings
 from swarmlet.coordinator.logbook import Logbook
+from swarmlet.coordinator.members.attendance import Attendance
 from swarmlet.coordinator.members.connections import Connections, Peer, node_bytes, node_text
 from swarmlet.coordinator.members.expired_certificates import ExpiredCertificates
+from swarmlet.coordinator.members.image_requests import fetch_image
 from swarmlet.coordinator.members.lease_events import Leases, longest_return_ms
+from swarmlet.coordinator.members.lost_volumes import LostVolumes
 from swarmlet.coordinator.members.members import Members, MembersParts, Terms
 from swarmlet.coordinator.members.node_states import NodeStates
+from swarmlet.coordinator.members.rank import Rank
 from swarmlet.coordinator.members.recording import Recording
 from swarmlet.coordinator.members.secrets import Secrets
+from swarmlet.coordinator.members.singleton_hold import release_singletons
 from swarmlet.coordinator.mesh.hub import Hub, Peers
 from swarmlet.coordinator.mesh.hub import Terms as MeshTerms
 from swarmlet.coordinator.publishing import Publishing
@@ -58,11 +67,15 @@ from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import AnyCommand, RenewIntermediate
 from swarmlet.coordinator.store.results import Result, Snapshot
 from swarmlet.coordinator.store.sqlite import Store
+from swarmlet.coordinator.transfers.schedule import Transfers
+from swarmlet.coordinator.transfers.steps import Steps
+from swarmlet.coordinator.updating.node_updates import NodeUpdates, UpdateParts
+from swarmlet.coordinator.updating.own_program import UNCHANGING, OwnProgram
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link import events as ev
 from swarmlet.link.engine import Link
 from swarmlet.link.here import is_here
-from swarmlet.link.messages import PROTOCOL_VERSION, Settings
+from swarmlet.link.messages import PROTOCOL_VERSION, Outranked, Settings
 from swarmlet.model import places
 from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.announcement import Announcement
@@ -89,6 +102,10 @@ class CoordinatorConfig(NamedTuple):
     gossip_ms: int | None = None
     logs_bytes: int = 1_000_000_000
     api: ApiWish | None = None
+    agents_dir: Path | None = None
+    program: OwnProgram = UNCHANGING
+    rank: Rank | None = None
+    notes: tuple[str, ...] = ()
 
 
 class Ending(enum.Enum):
@@ -102,7 +119,7 @@ class Ending(enum.Enum):
 class Coordinator:
     """Connects all parts, in one constructor, so that a reader finds every connection in one place."""
 
-    def __init__(  # noqa: PLR0913, PLR0917 - the composition root gets all opened parts
+    def __init__(  # noqa: PLR0913, PLR0915, PLR0917 - the composition root gets all opened parts
         self,
         config: CoordinatorConfig,
         keys: Keys,
@@ -126,10 +143,16 @@ class Coordinator:
         self._ended, self._ending = asyncio.Event(), Ending.TOLD
         self._failure: str | None = None
         self._listening = Listening()
-        self._notes: list[str] = []
+        self._notes = list(config.notes)
         self._data_keys, self._keep_keys = keys.data, keys.files.keep_data_keys
         self._cluster = cluster = ClusterState(snapshot.cluster, keys.data, is_here)
-        cluster.load(snapshot.nodes, snapshot.workloads, snapshot.assignments, snapshot.versions)
+        cluster.load(
+            (*snapshot.past_keepers, *snapshot.nodes),
+            snapshot.workloads,
+            snapshot.assignments,
+            snapshot.versions,
+        )
+        cluster.is_disk_full = (lambda: store.short_of_room) if group is None else group.watchdog.is_disk_full
         cluster.load_rest(snapshot.generations, snapshot.people)
         self._state_writer = state_writer = StateWriter(store, cluster, tasks, RepeatCounter(snapshot.tried))
         self._registry = registry = NodeStates(config.terms.lease_ms, self._return_ms)
@@ -145,6 +168,7 @@ class Coordinator:
             clock,
             missed_ms=clock.missed_ms,
             paired=lambda jti: self._pairing.made(jti),  # noqa: PLW0108 - the pairing service is made later
+            update_keys=lambda: signing_keys(config.agents_dir),
         )
         self._content = Content(config.directory / places.CONTENT) if group is None else group.files.content
         self._members = Members(
@@ -163,6 +187,7 @@ class Coordinator:
             clock,
             lambda: self._publishing.names(),  # noqa: PLW0108 - made later
         )
+        self._downloads = Downloads(config.agents_dir, keys.tokens)
         self._mint = Minter(
             state_writer.apply,
             store,
@@ -171,6 +196,7 @@ class Coordinator:
             clock,
             cluster_name=snapshot.cluster.name,
             endpoints=self._endpoints,
+            installer=lambda chosen: self._downloads.installer(chosen or self._first_endpoints()),
         )
         table = Pairings(snapshot.cluster.cluster_id, on=snapshot.cluster.pairing)
         self._pairing = PairingService(table, lambda: self._leaf.authority.pin, self._mint, clock, tasks)
@@ -179,19 +205,39 @@ class Coordinator:
             **self._members.handlers,
             **hub.handlers,
             **self._pairing.handlers,
-            **Secrets(store, cluster, keys.data).handlers,
+            **Secrets(store, cluster, keys.data, self._members.streams.is_lent).handlers,
         }
-        self._connections = Connections(engine, cluster, clock, tasks, handlers, state_writer.apply)
+        rank = config.rank or Rank(config.directory, self._ended)
+        rank.on_outranked, self._restore = self._ended.set, rank.own
+        self._hold = rank.begin(snapshot, clock, config.terms.lease_ms)
+        handlers[Outranked] = partial(rank.reported, cluster.nodes)
+        self._connections = Connections(engine, cluster, clock, tasks, handlers, state_writer.apply, rank.own)
         self._leases = Leases(registry, cluster, state_writer, clock, tasks)
         self._publishing = Publishing(cluster, self._members.open_stream, config.options.bind, tasks)
+        self._publishing.is_off = self._is_trial = rank.is_trial
         state_writer.on_changed(self._publishing.changed)
-        readings = LoadSampler(cluster.loads, engine, clock)
-        self._planning = SchedulerLoop(cluster, state_writer, registry, clock, readings.renew)
+        self._planning = SchedulerLoop(
+            cluster,
+            state_writer,
+            registry,
+            clock,
+            LoadSampler(cluster.loads, engine, clock).renew,
+            fetch_image=partial(fetch_image, self._members),
+        )
         self._recording = Recording(cluster, self._members.heartbeats, clock)
         self._collecting = Collecting(
             cluster, self._members.output, Logbook(config.directory / places.LOGS, config.logs_bytes)
         )
         self._housekeeping = Housekeeping(store, state_writer, cluster, clock, clock.proven_ms, self._content)
+        steps = Steps(cluster, self._members, state_writer, store, self._content, clock, self._planning.wake)
+        self._transfers = Transfers(steps, tasks)
+        self._node_updates = NodeUpdates(
+            UpdateParts(
+                cluster, self._members, state_writer, store, self._content, clock, tasks, hub.update_event,
+                config.agents_dir, group,
+            )
+        )  # fmt: skip
+        self._members.on_welcomed = self._node_updates.wake
         state_writer.on_changed(self._on_change)
 
     # ---- start and stop
@@ -205,10 +251,14 @@ class Coordinator:
             path, notes = sockets.prepare(self._config.directory)
             self._notes += [*self._listening.notes, *notes]
             start = self._tasks.create_task
+            loops.append(start(release_singletons(self._hold, self._cluster, self._members, self._clock)))
             loops += [start(self._planning.run()), start(self._planning.send_back())]
             loops.append(start(self._leaf.keep(self._use_tls, self._use_authority)))
             loops += [start(self._housekeeping.run()), start(self._hub.run())]
             loops += [start(self._collecting.run()), start(self._recording.run())]
+            lost_volumes = LostVolumes(self._cluster, self._members, self._hub.volume_event)
+            self._state_writer.on_changed(lost_volumes.changed)
+            loops.append(start(lost_volumes.run()))
             loops.append(
                 start(
                     ExpiredCertificates(self._members.connections_by_node, self._cluster, self._clock).run()
@@ -223,11 +273,14 @@ class Coordinator:
             services, outside = await opening.open_outside(
                 self._config.api, self._services(), self._api_authority, self._api_hosts
             )
+            loops += [start(PullLoop(services).run()), start(self._transfers.run())]
+            loops.append(start(self._node_updates.run()))
             if self._group is not None:
                 self._group.on_changed = self._members.resettle
                 loops.append(start(self._group.lead(self._listening.endpoints, self._cluster)))
-            async with served(services, path), outside:
+            async with served(services, path), outside, self._deciding():
                 self._log_ready()
+                self._config.program.parent.connected()
                 yield
                 logger.info("the coordinator stops")
                 self._leases.stop()
@@ -241,7 +294,16 @@ class Coordinator:
             for loop in loops:
                 loop.cancel()
             await self._link.stop()
+            await self._downloads.stop()
             self._enrollment.close()
+
+    @contextlib.asynccontextmanager
+    async def _deciding(self) -> AsyncIterator[None]:
+        """Let the watchdog of a group count this coordinator as deciding, during a block."""
+        interval_s = self._config.terms.heartbeat_ms / 1000
+        attendance = Attendance(self._cluster, self._registry, self._members, interval_s, self._clock)
+        with contextlib.nullcontext() if self._group is None else self._group.watchdog.deciding(attendance):
+            yield
 
     async def until(self, over: Awaitable[object]) -> Ending:
         """Wait until the coordinator ends; return the reason.
@@ -260,7 +322,13 @@ class Coordinator:
         return self._ending
 
     def _restart_in_group(self) -> None:
-        """Restart as a member of a group, once the request for it was answered."""
+        """Restart as a member of a group, once the request for it was answered.
+
+        Raises:
+            SwarmletError: ``SWL-626`` for a trial.
+        """
+        if self._is_trial:
+            raise error("SWL-626")
         self._ending = Ending.RESTART_IN_GROUP
         asyncio.get_running_loop().call_later(_ANSWERED_S, self._ended.set)
 
@@ -313,6 +381,7 @@ class Coordinator:
             lease_ms=terms.lease_ms,
             vote=None if self._group is None else self._group.vote_of(node_uid),
             root=True if node is not None and "root" in node.capabilities else UNSET,
+            restore=self._restore or UNSET,
         )
 
     def _announcement(self) -> Announcement:
@@ -346,6 +415,9 @@ class Coordinator:
             keep_keys=self._keep_keys,
             content=self._content,
             publishing=self._publishing,
+            transfers=self._transfers,
+            node_updates=self._node_updates,
+            program=self._config.program,
             collecting=self._collecting,
             history=self._recording.history,
             group=self._group,
@@ -356,6 +428,11 @@ class Coordinator:
         """Return the cluster's addresses for nodes: this coordinator's first, then the others'."""
         others = () if self._group is None else self._group.others()
         return (*self._listening.endpoints, *(endpoint for other in others for endpoint in other.endpoints))
+
+    def _first_endpoints(self) -> tuple[str, ...]:
+        """Return the best address of each coordinator, this one's first."""
+        others = () if self._group is None else self._group.others()
+        return (*self._listening.endpoints[:1], *(first for other in others for first in other.endpoints[:1]))
 
     def _api_hosts(self) -> tuple[str, ...]:
         """Return this machine's hosts for API clients, used unless the API port is bound to one address."""
@@ -372,14 +449,18 @@ class Coordinator:
             heartbeat_ms=self._config.terms.heartbeat_ms,
             lease_ms=self._config.terms.lease_ms,
             pairing=self._pairing.on,
+            downloads=await self._downloads.processors(),
         )
         return await overview(facts, self._cluster, self._planning, self._clock, self._stats)
 
     def _troubles(self) -> tuple[str, ...]:
         """Return the current problems that can be solved while this coordinator runs."""
-        clock = () if self._clock.note is None else (self._clock.note,)
-        notes_of_parts = (self._leaf.notes, self._announcing.notes, self._hub.notes)
-        troubles = [*clock, *self._listening.troubles, *(note for notes in notes_of_parts for note in notes)]
+        machine = "" if self._group is None else f"the coordinator {self._group.own_name()}: "
+        clock = () if (note := self._clock.note) is None else (machine + note,)
+        network = () if self._is_trial else self._listening.troubles
+        notes_of_parts = (self._leaf.notes, self._announcing.notes, self._hub.notes, self._transfers.notes())
+        troubles = [*clock, *network, *(note for notes in notes_of_parts for note in notes)]
+        troubles += self._node_updates.notes()
         troubles += () if self._group is None else self._group.notes()
         if self._store.short_of_room:
             path = self._config.directory
@@ -393,7 +474,8 @@ class Coordinator:
         stored = {f"store_{name}": value for name, value in self._store.stats().items()}
         discovery = {f"discovery_{name}": count for name, count in self._announcing.counts().items()}
         joins = {f"door_{name}": count for name, count in self._enrollment.counts.items()}
-        return {**self._link.engine.stats(), **stored, **discovery, **joins}
+        downloads = {f"downloads_{name}": count for name, count in self._downloads.counts.items()}
+        return {**self._link.engine.stats(), **stored, **discovery, **joins, **downloads}
 
     def _use_tls(self, tls: ServerTls) -> None:
         for listener in self._listening.listeners:
@@ -433,6 +515,8 @@ class Coordinator:
                 self._planning.wake()
             case ev.Gossip() | ev.GossipBody():
                 self._hub.happened(event)
+            case ev.Https():
+                self._downloads.accept(event.descriptor)
             case ev.Failed():
                 self._failure = event.detail
                 self._ended.set()

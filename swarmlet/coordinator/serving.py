@@ -9,6 +9,9 @@ from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.deciding import Means, decide
 from swarmlet.coordinator.group.own import read_own
 from swarmlet.coordinator.host import lock
+from swarmlet.coordinator.host.ended import forget_end
+from swarmlet.coordinator.host.listening import ListenOptions
+from swarmlet.coordinator.members.rank import Rank
 from swarmlet.coordinator.service import CoordinatorConfig, Ending
 from swarmlet.coordinator.store.reserve import RESERVE
 from swarmlet.coordinator.store.sqlite import Store
@@ -19,9 +22,14 @@ async def serve(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event) ->
     """Run a coordinator until ``stop`` is set.
 
     Raises:
-        SwarmletError: ``SWL-601`` when no cluster was founded, or any error that prevents the start.
+        SwarmletError: ``SWL-601`` when no cluster was founded, ``SWL-624`` when it was restored elsewhere, or
+            any error that prevents the start.
     """
     with lock.locked(config.directory):
+        forget_end(config.directory)
+        rank = Rank(config.directory, stop, clock.boot())
+        rank.check()
+        config = (_off_the_network(config) if rank.is_trial else config)._replace(rank=rank)
         while not stop.is_set():
             identity = read_own(config.directory)
             if identity is None and await _alone(config, clock, stop) is not Ending.RESTART_IN_GROUP:
@@ -32,6 +40,14 @@ async def serve(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event) ->
                 await take_company(config, clock)
             else:
                 await with_room(config, clock, stop, identity)
+        rank.check()
+
+
+def _off_the_network(config: CoordinatorConfig) -> CoordinatorConfig:
+    """Return the configuration of a trial, which no node of the living cluster can find."""
+    options = ListenOptions("127.0.0.1", 0, asked=False, second=None, advertise=())
+    note = "this is a trial of a backup: the cluster's nodes do not come here, and no port is published"
+    return config._replace(options=options, announce=False, api=None, notes=(note,))
 
 
 async def _alone(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event) -> Ending:

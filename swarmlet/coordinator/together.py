@@ -6,15 +6,16 @@ import asyncio
 import contextlib
 import logging
 import shutil
-from collections.abc import Awaitable
-from functools import partial
+from collections.abc import Awaitable, Iterator
 from typing import Final
 
 from swarmlet.clock import Clock
 from swarmlet.coordinator.api import sockets
 from swarmlet.coordinator.api.certificates import PapersForNodes
+from swarmlet.coordinator.api.group.forwarding import Forwarding
 from swarmlet.coordinator.api.group.group import Group
 from swarmlet.coordinator.api.group.standby import standby
+from swarmlet.coordinator.api.group.watchdog import NEEDED_BYTES
 from swarmlet.coordinator.api.https_port import Outside, bind
 from swarmlet.coordinator.api.opening import ApiWish, authority_of, found_authority, papers_of
 from swarmlet.coordinator.authority.api_authority import pem
@@ -23,24 +24,26 @@ from swarmlet.coordinator.deciding import Means, decide
 from swarmlet.coordinator.group.leadership import Leadership
 from swarmlet.coordinator.group.opening import found_group, open_group
 from swarmlet.coordinator.group.own import Own, machine_name
-from swarmlet.coordinator.host.listening import Flood, whereabouts
+from swarmlet.coordinator.host.listening import Flood, cluster_address, whereabouts
+from swarmlet.coordinator.host.tasks import cancel_all, wait_for_first
 from swarmlet.coordinator.service import CoordinatorConfig
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import DropCoordinator, TakeVote
-from swarmlet.coordinator.store.reserve import RESERVE
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.writer import LOOK_FOR_ROOM_S
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model import places
 from swarmlet.model.address import Address
 from swarmlet.model.coordinators import API_PORT
+from swarmlet.updates.parent import Parent
 
-#: The error of a member with a full disk, and the free bytes that it needs to start again.
+#: The error of a member with a full disk.
 _DISK_FULL: Final = "SWL-302"
-_NEEDED_BYTES: Final = 2 * RESERVE
-#: Seconds in which another coordinator may take the lead from a stopping one.
-_HANDOVER_S: Final = 2.0
+#: Errors of a leader that come from the others or from a change of the leader; it goes on as a member.
+_PASSING: Final = frozenset({"SWL-205", "SWL-721", "SWL-722", "SWL-726", "SWL-727", "SWL-730"})
+#: Seconds until it tries to decide again, if it still leads.
+_PAUSE_S: Final = 0.3
 
 logger = logging.getLogger("swarmlet.coordinator.serving")
 
@@ -65,10 +68,12 @@ async def with_room(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event
         if failure.code != _DISK_FULL:
             raise
         logger.error("this coordinator takes no part until its disk has room", extra={"why": failure.what})  # noqa: TRY400
-        while not stop.is_set() and shutil.disk_usage(config.directory).free < _NEEDED_BYTES:
+        while not stop.is_set() and shutil.disk_usage(config.directory).free < NEEDED_BYTES:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_FOR_ROOM_S):
                     await stop.wait()
+        if not stop.is_set():
+            logger.warning("the disk has room again, and this coordinator takes part")
 
 
 async def _run_member(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event, own: Own) -> None:
@@ -86,7 +91,18 @@ async def _run_member(config: CoordinatorConfig, clock: Clock, stop: asyncio.Eve
         authority = authority_of(stored, keys.data)
         credentials = (pem(authority.certificate), authority.key)
         to_nodes = PapersForNodes(config.directory, clock)
-        group = Group(config.directory, own, store, quorum, leadership, credentials, to_nodes.context, clock)
+        group = Group(
+            config.directory,
+            own,
+            store,
+            quorum,
+            leadership,
+            credentials,
+            to_nodes.context,
+            clock,
+            await store.read(queries.recorded_ms),
+            config.program,
+        )
         await group.reload()
         hosts = whereabouts(config.options, clock)
         outside = Outside(papers_of(options, options.own or authority, hosts, clock), Flood())
@@ -94,54 +110,99 @@ async def _run_member(config: CoordinatorConfig, clock: Clock, stop: asyncio.Eve
         group.places.bound = options.address
         group.places.reached = lambda: outside.known_by.reach.endpoints
         outside.on_node = group.ballots.accept
-        means = Means(config._replace(api=options._replace(outside=outside)), clock, keys, store, group)
+        group.outranking.share(config.rank)
+        means = Means(
+            config._replace(api=options._replace(outside=outside)), group.watchdog.clock, keys, store, group
+        )
         # Always accept messages of the others, because their votes decide whether this coordinator leads.
         async with (
             outside.listening(bind(options.address)),
-            outside.answering(standby(group.add, group.leader)),
+            outside.answering(standby(group.add, group.leader, group.relay_kubectl)),
         ):
             await _lead_or_follow(means, group, stop)
 
 
 async def _lead_or_follow(means: Means, group: Group, stop: asyncio.Event) -> None:
     """Lead or follow, until the coordinator stops or must restart from a received copy."""
-    directory, copy_received = means.config.directory, group.copies.came
-    answering = asyncio.create_task(group.run())
+    following = asyncio.create_task(_tell_when_following(group, means.config.program.parent))
+    left = asyncio.Event()
+    leaving = asyncio.create_task(_leave(means.store, group, stop, left))
     try:
-        while not (stop.is_set() or copy_received.is_set()):
-            # While another coordinator leads, this socket relays requests to the leader.
-            async with group.relaying().serving(sockets.prepare(directory)[0]):
-                await _wait_for_first(stop.wait(), copy_received.wait(), group.ready(), group.follow())
-                if not (stop.is_set() or copy_received.is_set()):
-                    keys = Keys.open(directory)
-                    keys.files.on_changed = group.keys.changed
-                    await decide(means._replace(keys=keys), partial(_until_deposed, stop, group))
+        await wait_for_first(group.run(), _take_turns(means, group, stop, left))
     finally:
-        answering.cancel()
+        await cancel_all((following, leaving))
         await group.close()
 
 
-async def _until_deposed(stop: asyncio.Event, group: Group) -> None:
-    """Wait until this coordinator leads no more; a stopping one hands over the lead first."""
-    term = group.leadership.role.term
-    # Also end after losing and regaining the lead: memory lacks the other leader's changes.
-    lost_lead = partial(group.leadership.until, lambda role: not role.serves or role.term != term)
-    await _wait_for_first(stop.wait(), lost_lead())
-    if stop.is_set() and len(group.leadership.voters) > 1:
-        with contextlib.suppress(TimeoutError, SwarmletError):
-            await group.hand_over(None)
-            async with asyncio.timeout(_HANDOVER_S):
-                await lost_lead()
+async def _take_turns(means: Means, group: Group, stop: asyncio.Event, left: asyncio.Event) -> None:
+    config, copy_received = means.config, group.copies.came
+    while not (stop.is_set() or copy_received.is_set()):
+        # While another coordinator leads, this socket relays requests to the leader.
+        async with group.relaying().serving(sockets.prepare(config.directory)[0]):
+            ports = Forwarding(means.store, group, config.options.bind).run()
+            address, watchdog = cluster_address(config.options, config.directory), group.watchdog
+            callers = watchdog.callers.run(address, watchdog.leader_misses_nodes)
+            following = group.follow(wants_lead=means.config.accept_clock)
+            await wait_for_first(left.wait(), copy_received.wait(), group.ready(), following, ports, callers)
+            if not (stop.is_set() or copy_received.is_set()) and await _lead(means, group, left):
+                means = means._replace(config=config._replace(accept_clock=False))
+    if stop.is_set():
+        await left.wait()
 
 
-async def _wait_for_first(*awaited: Awaitable[object]) -> None:
-    """Wait for the first of several awaitables, and raise its exception, if any."""
-    tasks = [asyncio.ensure_future(awaitable) for awaitable in awaited]
+async def _lead(means: Means, group: Group, left: asyncio.Event) -> bool:
+    """Decide for one term, or until this coordinator has left the group; return whether it got ready."""
+    term, is_ready = group.leadership.role.term, False
+    keys = Keys.open(means.config.directory)
+    keys.files.on_changed = group.keys.changed
+
+    async def over() -> None:
+        # Also end after losing and regaining the lead: memory lacks the other leader's changes.
+        lost_lead = group.leadership.until(lambda role: not role.serves or role.term != term)
+        await wait_for_first(left.wait(), lost_lead)
+
+    def ready() -> Awaitable[None]:
+        nonlocal is_ready
+        is_ready = True
+        return over()
+
+    async def over_before_ready() -> None:
+        await over()
+        if is_ready:
+            await asyncio.Event().wait()  # a running coordinator ends in order
+
     try:
-        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        for task in done:
-            task.result()
+        await wait_for_first(decide(means._replace(keys=keys), ready), over_before_ready())
+    except* SwarmletError as failures:
+        lasting = [failure for failure in _leaves(failures) if failure.code not in _PASSING]
+        if lasting:
+            raise lasting[0] from None
+        logger.warning("this coordinator stopped deciding", extra={"why": next(_leaves(failures)).what})
+        await asyncio.sleep(_PAUSE_S)
+    return is_ready
+
+
+def _leaves(failures: BaseException) -> Iterator[SwarmletError]:
+    """Yield the errors of the catalogue in nested groups of exceptions."""
+    if isinstance(failures, SwarmletError):
+        yield failures
+    for failure in getattr(failures, "exceptions", ()):
+        yield from _leaves(failure)
+
+
+async def _tell_when_following(group: Group, parent: Parent) -> None:
+    """Tell the process that tries this version once another coordinator leads this one."""
+    with contextlib.suppress(SwarmletError):  # it ends this coordinator
+        await group.leadership.until(lambda role: role.leader not in {0, group.own.number})
+        parent.connected()
+
+
+async def _leave(store: Store, group: Group, stop: asyncio.Event, left: asyncio.Event) -> None:
+    """Once told to stop, hand the lead over and end this coordinator's vote, before all else."""
+    await stop.wait()
+    try:
+        await group.watchdog.leave()
+        if group.leadership.voters != {group.own.number}:  # the only voter can still record its stop
+            await store.leave_group()
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        left.set()

@@ -29,7 +29,7 @@ from swarmlet.hardware.facts import DeviceFiles
 from swarmlet.hardware.kind import judge
 from swarmlet.hardware.reader import Reader
 from swarmlet.hardware.readings import Sensors
-from swarmlet.identity.store import Vault
+from swarmlet.identity.store import look_at
 from swarmlet.mesh.gossiping import NOT_GRANTED
 from swarmlet.model.address import parse_address
 from swarmlet.model.devices import names
@@ -104,7 +104,7 @@ def _membership(path: str) -> facts.Membership:
     if not os.path.isdir(path):
         return facts.Membership()
     try:
-        credentials = Vault(path).load()
+        credentials = look_at(path)
     except SwarmletError as failure:
         return facts.Membership(trouble=(failure.what, failure.next))
     return facts.Membership(credentials.memory.name if credentials else None)

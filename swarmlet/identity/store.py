@@ -15,6 +15,7 @@ import msgspec
 
 from swarmlet._native import Identity, IdentityStore, KeyPair, NativeError
 from swarmlet.clock import Clock, ClusterTime
+from swarmlet.config import copied
 from swarmlet.config.keeping import unfit
 from swarmlet.errors import SwarmletError, error, from_native
 from swarmlet.link.messages import Admitted, Renewed, Settings
@@ -30,7 +31,8 @@ class Memory(msgspec.Struct, frozen=True, kw_only=True):
 
     ``told_ms`` is the cluster time that arrived at ``told_boot_s`` of the boot ``boot_id``: within one boot
     it can be extrapolated, after a reboot it is only a time in the past. ``earlier`` are addresses of the
-    cluster that it no longer lists, newest first: the cluster may return there.
+    cluster that it no longer lists, newest first: the cluster may return there. ``update_keys`` are those
+    of the admission, and never change.
     """
 
     version: int = VERSION
@@ -43,6 +45,7 @@ class Memory(msgspec.Struct, frozen=True, kw_only=True):
     told_boot_s: float
     boot_id: str
     earlier: tuple[str, ...] = ()
+    update_keys: tuple[str, ...] = ()
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -81,6 +84,7 @@ def admission(
         told_boot_s=clock.boot(),
         boot_id=boot_id,
         earlier=_unlisted(tried, admitted.settings),
+        update_keys=admitted.update_keys,
     )
     return _bind(key, admitted.chain, memory)
 
@@ -142,6 +146,35 @@ def _bind(key: KeyPair, chain: tuple[bytes, ...], memory: Memory) -> Credentials
     return Credentials(identity, memory)
 
 
+def look_at(data_dir: str) -> Credentials | None:
+    """Return the credentials for a command that only shows them; raises as :meth:`Vault.load`."""
+    from swarmlet.config.private import as_owner  # noqa: PLC0415 - an agent does not need it
+
+    with as_owner(data_dir) as directory:
+        return Vault(directory).load()
+
+
+def copied_uid(data_dir: str) -> str:
+    """Return the uid of the node in ``data_dir`` if a restore has copied its identity; else an empty text."""
+    note = copied.read_copied(data_dir)
+    with contextlib.suppress(SwarmletError):
+        if note and (credentials := look_at(data_dir)) and credentials.memory.node_uid == note.node_uid:
+            return note.node_uid
+    return ""
+
+
+def absence(data_dir: str) -> SwarmletError:
+    """Return why no agent answers: ``SWL-307`` it never joined, else ``SWL-308``; raises as ``look_at``."""
+    credentials = look_at(data_dir)
+    if credentials is None:
+        return error("SWL-307", path=data_dir)
+    end = copied.displacement(data_dir, credentials.memory.node_uid)
+    if end is None and not Vault(data_dir).was_removed:
+        return error("SWL-308", path=data_dir)
+    because = f": it ended because {(end or error('SWL-207')).what}"
+    return error("SWL-308", path=data_dir, because=because, first="swarmlet leave,  then with a new token  ")
+
+
 class Vault:
     """Stores credentials. Its methods access the disk: do not call them on the event loop."""
 
@@ -165,7 +198,7 @@ class Vault:
             return None
         try:
             memory = _decoder.decode(identity.meta)
-        except msgspec.MsgspecError as fault:
+        except (msgspec.MsgspecError, UnicodeDecodeError) as fault:
             raise error("SWL-300", detail=f"{self._path}: {fault}") from None
         if memory.version != VERSION:
             raise error("SWL-300", detail=f"{self._path} was written by another version of swarmlet")
@@ -207,6 +240,20 @@ class Vault:
         with contextlib.suppress(NativeError):
             self._store.forget_joining()
 
+    @property
+    def was_removed(self) -> bool:
+        """Whether the agent last ended because the cluster had removed or replaced this node."""
+        return Path(self._path, "removed").exists()
+
+    def note_removal(self, *, is_removed: bool) -> None:
+        """Store :attr:`was_removed`, if the disk allows it."""
+        note = Path(self._path, "removed")
+        with contextlib.suppress(OSError):
+            if is_removed:
+                note.touch(0o600)
+            else:
+                note.unlink()
+
     def wipe(self) -> None:
         """Overwrite and remove the credentials.
 
@@ -219,6 +266,9 @@ class Vault:
                 self._wiped = True
             with contextlib.suppress(OSError):
                 Path(self._path, "removals").unlink()  # of the other nodes (mesh/removals.py)
+            with contextlib.suppress(OSError):
+                Path(self._path).parent.joinpath(copied.FILE).unlink()
+            self.note_removal(is_removed=False)
             shutil.rmtree(Path(self._path, "votes"), ignore_errors=True)  # agent/voting/log.py
         except NativeError as fault:
             raise self._failure(fault) from None

@@ -217,7 +217,9 @@ class JoinMachine:
         valid_s = (event.not_after_ms - admitted.time_ms) / 1000
         name = steps.plain(admitted.name, 63)
         actions.append(ev.Report(steps.IDENTITY, steps.identified(name, valid_s, self._plan.data_dir)))
-        if admitted.name != self._plan.name:
+        if admitted.inherits:
+            actions.append(ev.Note(f"this device replaces {name}, and has its name and labels"))
+        elif admitted.name != self._plan.name:
             actions.append(
                 ev.Note(f"the name {self._plan.name} is taken in this cluster; this node is {name}")
             )

@@ -146,13 +146,21 @@ class GossipBody:
 
 
 @dataclass(frozen=True, slots=True)
+class Https:
+    """An HTTPS client connected to a listener. Its socket is unread, and the receiver must close it."""
+
+    conn: int
+    descriptor: int
+
+
+@dataclass(frozen=True, slots=True)
 class Failed:
     """The engine failed: no event will follow, and all connections ended."""
 
     detail: str
 
 
-Event = Opened | Frame | Closed | Drained | Carried | Lease | Health | Gossip | GossipBody | Failed
+Event = Opened | Frame | Closed | Drained | Carried | Lease | Health | Gossip | GossipBody | Https | Failed
 
 
 def _opened(conn: int, address: Any, exporter: Any, peer: Any, listener: Any) -> Event:
@@ -191,6 +199,10 @@ def _gossip_body(conn: int, body: Any, _: Any, __: Any, ___: Any) -> Event:
     return GossipBody(conn, body)
 
 
+def _https(conn: int, descriptor: Any, _: Any, __: Any, ___: Any) -> Event:
+    return Https(conn, descriptor)
+
+
 _MAKERS: Final[dict[int, Callable[[int, Any, Any, Any, Any], Event]]] = {
     _native.EVENT_OPENED: _opened,
     _native.EVENT_FRAME: _frame,
@@ -201,6 +213,7 @@ _MAKERS: Final[dict[int, Callable[[int, Any, Any, Any, Any], Event]]] = {
     _native.EVENT_HEALTH: _health,
     _native.EVENT_GOSSIP: _gossip,
     _native.EVENT_GOSSIP_BODY: _gossip_body,
+    _native.EVENT_HTTPS: _https,
 }
 
 

@@ -15,6 +15,8 @@ import msgspec
 from swarmlet.link import streaming
 from swarmlet.model.devices import Lent
 from swarmlet.model.profile import Profile
+from swarmlet.model.restores import Restore
+from swarmlet.model.updates import UpdateStatus
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Assignment, Observation
 
@@ -40,7 +42,7 @@ class Challenge(Message, frozen=True, tag="challenge"):
     The connection is pinned TLS 1.3, so ``time_ms`` (Unix milliseconds) is authentic; ``seen`` is the peer's
     address in the coordinator's view, for people behind NAT. ``protocol`` is the oldest version that the
     coordinator supports, and the only one that ``c0fc4cf`` reads; ``newest`` is the newest (0: the
-    same).
+    same). ``restore`` is the latest restore that the coordinator's data has been through.
     """
 
     protocol: int
@@ -49,6 +51,7 @@ class Challenge(Message, frozen=True, tag="challenge"):
     time_ms: int
     seen: str
     newest: int = 0
+    restore: Restore | None = None
 
 
 class Vote(msgspec.Struct, frozen=True):
@@ -62,7 +65,8 @@ class Settings(msgspec.Struct, frozen=True):
     """The node's settings from its cluster. ``endpoints`` are ``host:port``, best first.
 
     ``vote`` is only set for a node that votes and has this feature. ``root`` says whether containers may
-    begin as root; coordinators of earlier releases do not send it, which means no.
+    begin as root; coordinators of earlier releases do not send it, which means no. ``restore`` is that
+    of the :class:`Challenge`: a node refuses the coordinators that it outranks.
     """
 
     cluster_id: str
@@ -73,6 +77,7 @@ class Settings(msgspec.Struct, frozen=True):
     lease_ms: int
     vote: Vote | None = None
     root: bool | msgspec.UnsetType = msgspec.UNSET
+    restore: Restore | msgspec.UnsetType = msgspec.UNSET
 
 
 class Admitted(Message, frozen=True, tag="admitted"):
@@ -80,6 +85,8 @@ class Admitted(Message, frozen=True, tag="admitted"):
 
     ``chain`` is DER, leaf first, root last. ``name`` may have a suffix when the requested name was in use.
     ``gossip_credential`` and ``gossip_epoch`` are reserved and not used: see :class:`MeshGrant`.
+    ``update_keys`` signed the agents that the cluster hands out, hex. A node learns them only here, so a
+    coordinator that is taken over later cannot add its own.
     """
 
     node_uid: str
@@ -94,6 +101,9 @@ class Admitted(Message, frozen=True, tag="admitted"):
     replaced: str | None = None
     gossip_credential: bytes | None = None
     gossip_epoch: bytes | None = None
+    update_keys: tuple[str, ...] = ()
+    #: Whether the name is that of a node which this one replaces, by its token.
+    inherits: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class Refused(Message, frozen=True, tag="refused"):
@@ -190,6 +200,7 @@ class Hello(Message, frozen=True, tag="hello"):
     ``protocol`` is the version for the rest of the connection: the newest that both support. ``observed``
     lists the last observation of every assignment in the node's journal. ``features`` names the agent's
     features beyond ``c0fc4cf`` (``model/features.py``), ``volumes`` lists the node's volumes.
+    ``updates`` says whether the agent takes updates from the cluster; older agents do not send it.
     """
 
     protocol: int
@@ -202,6 +213,7 @@ class Hello(Message, frozen=True, tag="hello"):
     observed: tuple[Observation, ...] = ()
     features: tuple[str, ...] = ()
     volumes: tuple[Kept, ...] = ()
+    updates: UpdateStatus | None = None
 
 
 class Observed(Message, frozen=True, tag="observed"):
@@ -225,6 +237,12 @@ class RenewRequest(Message, frozen=True, tag="renew"):
 
 class Leave(Message, frozen=True, tag="leave"):
     """The node leaves for good; revoke its certificate and move its workloads."""
+
+
+class Outranked(Message, frozen=True, tag="outranked"):
+    """In place of a hello: the node knows a later restore than the coordinator's, and takes no work there."""
+
+    restore: Restore
 
 
 # ---- coordinator to member
@@ -354,6 +372,7 @@ AnyMessage = (
     | Observed
     | RenewRequest
     | Leave
+    | Outranked
     | Welcome
     | Desired
     | Resync
@@ -403,10 +422,13 @@ def decode(payload: bytes) -> AnyMessage:
     """Return the message in a control frame's payload.
 
     Raises:
-        msgspec.DecodeError: The payload is not msgpack.
+        msgspec.DecodeError: The payload is not msgpack, or a text in it is not UTF-8.
         msgspec.ValidationError: The tag is unknown or a field has the wrong type.
     """
-    message = _decoder.decode(payload)
+    try:
+        message = _decoder.decode(payload)
+    except UnicodeDecodeError as fault:
+        raise msgspec.DecodeError(str(fault)) from None
     if _log.isEnabledFor(logging.DEBUG):
         _log.debug("message in", extra={"kind": type(message).__name__, "bytes": len(payload)})
     return message

@@ -5,7 +5,14 @@ A node lists its supported kinds in its features (``model/features.py``); other 
 
 from __future__ import annotations
 
+import enum
+
 import msgspec
+
+from swarmlet.model.releases import Release
+from swarmlet.model.updates import TRIAL_S
+from swarmlet.model.volumes import Kept
+from swarmlet.model.workload import WorkloadSpec
 
 
 class StreamTarget(msgspec.Struct, frozen=True, tag_field="k", omit_defaults=True):
@@ -62,19 +69,158 @@ class UsageTarget(StreamTarget, frozen=True, tag="usage"):
 class VolumesTarget(StreamTarget, frozen=True, tag="volumes"):
     """The volumes of the node: one ``model/volumes.py: NodeVolumes``, and then the end.
 
-    ``remove`` names a volume to delete first, by its workload, replica and name.
+    ``remove`` names a volume to delete first, by its workload, replica and name. The node first takes over
+    those volumes in ``inherit`` that its engine has from the removed nodes with the uids in ``earlier``.
     """
 
     remove: tuple[str, int, str] | None = None
+    inherit: tuple[Kept, ...] = ()
+    earlier: tuple[str, ...] = ()
+
+
+class ImageTarget(StreamTarget, frozen=True, tag="image"):
+    """The image of a specification, which the node fetches: the lines of ``model/fetching.py``, then the end.
+
+    Args:
+        spec: Names the image, and the login for its registry.
+        anew: Whether to ask the registry though an image of that name is there, which keeps the name.
+        of: An assignment whose container has the image in question, if it has one.
+        keep: Fetch nothing, and remove the images that were pulled anew in this repository but these digests.
+        meant: The one among them that the image's name shall mean.
+    """
+
+    spec: WorkloadSpec
+    anew: bool = False
+    of: str = ""
+    keep: tuple[str, ...] | None = None
+    meant: str = ""
 
 
 class MetricsTarget(StreamTarget, frozen=True, tag="metrics"):
     """The node's own metrics: the text of its ``/metrics``, compressed by zlib, and then the end."""
 
 
+class UpdateTarget(StreamTarget, frozen=True, tag="update"):
+    """Another version of the agent, which the node checks, requests as content, and unpacks.
+
+    The stream has no bytes. It ends when the version is ready to start, or with the error that prevents it.
+
+    Args:
+        release: The signed description of the file.
+        attempt: With an id the node starts that version after the end of the stream, and names the id in
+            ``Hello.updates`` if it has gone back. Without one the node only gets it ready.
+        trial_s: Seconds in which the new version has to connect.
+    """
+
+    release: Release
+    attempt: str = ""
+    trial_s: int = TRIAL_S
+
+
+# ---- copies of volumes (ADR 39)
+
+
+class Owner(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A replica whose volumes are copied.
+
+    Attributes:
+        workload: The name of its workload in the cluster.
+        replica: Its number.
+        tree: The path below which a transfer has each of its volumes, by name.
+        image: The image and the user of its containers, which Podman needs to read a volume.
+    """
+
+    workload: str
+    replica: int
+    tree: str
+    image: WorkloadSpec | None = None
+
+
+class Passes(enum.StrEnum):
+    """The passes of an export."""
+
+    AHEAD = "ahead"  # only content, while the replicas run
+    LAST = "last"  # all that is there at one moment, after the content was sent ahead
+    ALL = "all"
+
+
+class ExportTarget(StreamTarget, frozen=True, tag="export"):
+    """The sender of the volumes of some replicas; those that run are paused during the last pass.
+
+    ``commands`` run first, each inside the replica with that assignment id.
+    """
+
+    owners: tuple[Owner, ...]
+    source: str
+    passes: Passes = Passes.ALL
+    commands: dict[str, tuple[str, ...]] = {}
+
+
+class ReceiveTarget(StreamTarget, frozen=True, tag="receive"):
+    """The receiver of the transfer ``name``: for volumes of the node, or for a backup in a lent ``folder``.
+
+    The node first takes in the volumes that it has of ``similar``, so that only what differs has to come.
+    """
+
+    name: str
+    folder: str = ""
+    similar: tuple[Owner, ...] = ()
+
+
+class InstallTarget(StreamTarget, frozen=True, tag="install"):
+    """Makes the received trees of ``source`` the volumes of ``owners``, all or none; answers as ``volumes``.
+
+    Without owners the transfer is discarded. ``used_ms`` becomes the time of their last use.
+    """
+
+    name: str
+    source: str = ""
+    owners: tuple[Owner, ...] = ()
+    used_ms: int = 0
+
+
+class ArchiveTarget(StreamTarget, frozen=True, tag="archive"):
+    """Writes the received trees of ``sources`` as a backup, and keeps the last ``keep`` ones, or all.
+
+    The answer is one :class:`Written`, and then the end.
+    """
+
+    name: str
+    folder: str
+    sources: tuple[str, ...]
+    made_ms: int
+    keep: int = 0
+
+
+class Written(msgspec.Struct, frozen=True, kw_only=True):
+    """A backup in a folder: its path, its bytes, and the names of the earlier ones that were deleted."""
+
+    path: str
+    size: int
+    deleted: tuple[str, ...] = ()
+
+
+class FetchTarget(StreamTarget, frozen=True, tag="fetch-backup"):
+    """The sender of a backup in a lent ``folder``: the file ``name``, or the last of that application."""
+
+    name: str
+    folder: str
+
+
+class MarkTarget(StreamTarget, frozen=True, tag="mark"):
+    """Records the last backup of some replicas' volumes, and a use of unused ones; answers as ``volumes``."""
+
+    owners: tuple[Owner, ...]
+    backed_up_ms: int = 0
+    used_ms: int = 0
+
+
+#: Targets that copy volumes.
+TransferTarget = ExportTarget | ReceiveTarget | InstallTarget | ArchiveTarget | FetchTarget | MarkTarget
+#: Targets in one replica, and those that concern all workloads of a node.
+ReplicaTarget = PortTarget | DatagramsTarget | CommandTarget | FilesTarget
+NodeTarget = UsageTarget | VolumesTarget | ImageTarget | TransferTarget
 #: Targets that the workloads of a node serve.
-WorkTarget = (
-    PortTarget | DatagramsTarget | ContentTarget | CommandTarget | FilesTarget | UsageTarget | VolumesTarget
-)
+WorkTarget = ReplicaTarget | NodeTarget | ContentTarget
 #: Every kind of target.
-AnyTarget = WorkTarget | MetricsTarget
+AnyTarget = WorkTarget | MetricsTarget | UpdateTarget

@@ -74,6 +74,14 @@ def server_context(chain: bytes, key: bytes) -> Context:
     return context
 
 
+def download_context(certificate: bytes, key: bytes) -> Context:
+    """Return a server's context for public files. It allows TLS 1.2, for the ``curl`` of old systems."""
+    context = server_context(certificate, key)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_TICKET
+    return context
+
+
 def node_context(chain: bytes, key: bytes, root: str) -> Context:
     """Return a coordinator's context for connections of nodes, whose certificates have the same root.
 

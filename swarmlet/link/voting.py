@@ -69,7 +69,10 @@ def decode(payload: bytes) -> Word:
     Raises:
         msgspec.MsgspecError: The payload has no message.
     """
-    return _decoder.decode(payload)
+    try:
+        return _decoder.decode(payload)
+    except UnicodeDecodeError as fault:
+        raise msgspec.DecodeError(str(fault)) from None
 
 
 def ballots(message: bytes) -> Iterator[Ballot]:

@@ -28,7 +28,8 @@ class Converted(NamedTuple):
     """A file of ours that a Compose file stands for: ``lost`` is not kept, ``faults`` cannot be.
 
     ``secrets`` has, by their names in the cluster, the secrets whose values come from here; ``builds``, by
-    workload, the images that are built here; ``asks`` what owners of devices have to allow.
+    workload, the images that are built here; ``asks`` what owners of devices have to allow;
+    ``volumes`` the names of the volumes that belong to the whole project.
     """
 
     root: Value
@@ -37,6 +38,7 @@ class Converted(NamedTuple):
     secrets: Mapping[str, Value] = MappingProxyType({})
     builds: Mapping[str, Build] = MappingProxyType({})
     asks: Sequence[Ask] = ()
+    volumes: tuple[str, ...] = ()
 
 
 def is_compose(root: Value) -> bool:
@@ -115,9 +117,10 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     else:
         workloads = connected(workloads, readers, faults)
     workloads = {to_node_name(name) or name: workload for name, workload in workloads.items()}
-    workloads, not_kept, refused = placed(workloads, parts_of(top.get("volumes")), paths, text_of(app))
+    workloads, not_kept, refused, named = placed(workloads, parts_of(top.get("volumes")), paths, text_of(app))
     lost += not_kept
     faults += refused
+    backup = {"backup": fill(top["x-backup"], variables, missing)} if "x-backup" in top else {}
     if is_own:
         missing.report()
     used = {
@@ -126,12 +129,13 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     typos = list(misspelt(root))
     places = {value.path for value in typos}
     return Converted(
-        Value(1, "", {"app": app, "workloads": top["services"]._replace(content=workloads)}),
+        Value(1, "", {"app": app, "workloads": top["services"]._replace(content=workloads), **backup}),
         [value for value in lost if value.path not in places],
         faults + typos,
         {name: source for name, source in sources.items() if name in used},
         builds,
         [ask for service in readers.values() for ask in service.asks],
+        named,
     )
 
 

@@ -20,6 +20,7 @@ from swarmlet.manifests.compose_ports import distinct
 from swarmlet.manifests.compose_secrets import secrets_of
 from swarmlet.manifests.compose_values import items_of, pairs_of, parts_of, text_of
 from swarmlet.manifests.document import Value
+from swarmlet.model.pulls import PULL
 from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES, Ulimit
 
 _NO_DEVICE: Final = "it has to be below /dev, or named as its owner lends it:  devices: [zigbee]"
@@ -41,7 +42,7 @@ _SILENT: Final = frozenset({
     "logging", "profiles", "stdin_open", "tty", "version",
     # Shares, priorities and reserves beside the limits, and notes for engines:
     "blkio_config", "cgroup_parent", "cpu_shares", "cpuset", "isolation", "label_file", "mem_reservation",
-    "mem_swappiness", "memswap_limit", "oom_kill_disable", "oom_score_adj", "pull_policy", "storage_opt",
+    "mem_swappiness", "memswap_limit", "oom_kill_disable", "oom_score_adj", "storage_opt",
 })  # fmt: skip
 _CONDITIONS: Final = {
     "": "started",
@@ -84,6 +85,7 @@ class Service(Placement):
 
     def workload(self, keys: Mapping[str, Value]) -> dict[str, Value]:
         """Return the fields; what is lost or refused is added to the lists."""
+        keys = self._without_built_image(keys)
         is_pulled = text_of(keys.get("image")) != ""
         keys_filled = {
             name: value if name == "build" and is_pulled else self._filled(value)
@@ -93,7 +95,7 @@ class Service(Placement):
             self._environment(keys_filled.pop("env_file", None), keys_filled.pop("environment", None))
         for name, value in keys_filled.items():
             convert = getattr(self, f"_on_{name}", None)
-            if value.content is None or name in _SILENT or name.startswith("x-"):
+            if value.content is None or name in _SILENT or (name.startswith("x-") and name not in _AS_IT_IS):
                 continue
             if name == "build" and is_pulled:
                 self._lose(value, "the image that it names is pulled. To build it here, leave  image  out")
@@ -114,9 +116,21 @@ class Service(Placement):
 
     # ---- what it runs and with what
 
+    def _without_built_image(self, keys: Mapping[str, Value]) -> Mapping[str, Value]:
+        """Return the keys without ``image``, if ``pull_policy`` says that it is built."""
+        policy = text_of(self._filled(keys["pull_policy"])) if "pull_policy" in keys else ""
+        is_built = policy == "build" and "build" in keys
+        return {name: value for name, value in keys.items() if name != "image" or not is_built}
+
     def _on_build(self, value: Value) -> None:
         """Keep ``build`` for whoever converts the file: the image gets its name when it is built."""
         self._fields |= {"build": value, "image": value._replace(content="built")}
+
+    def _on_pull_policy(self, value: Value) -> None:
+        if re.search(PULL, text_of(value)):
+            self._fields["pull"] = value
+        elif text_of(value) not in {"", "missing", "if_not_present", "build"}:
+            self._lose(value, "it may be always, daily, weekly, every_12h, missing, never or build")
 
     def _environment(self, files: Value | None, environment: Value | None) -> None:
         variables: dict[str, Value] = {}
@@ -130,6 +144,11 @@ class Service(Placement):
                     self._missing.needed(path, ".env" if is_env else "", str(fault))
                 continue
             variables |= {name: path._replace(content=text, quoted=True) for name, text in loaded.items()}
+        source = environment or files or self._where
+        self._fields["env"] = source._replace(content=variables | self._variables_of(environment))
+
+    def _variables_of(self, environment: Value | None) -> dict[str, Value]:
+        variables: dict[str, Value] = {}
         for name, value in pairs_of(environment):
             if value.content is not None:
                 variables[name] = value
@@ -137,8 +156,23 @@ class Service(Placement):
                     self._lost.append(value.fault(_NO_TEMPLATE))
             elif name in self._variables:  # a name alone stands for the variable around the program
                 variables[name] = value._replace(content=self._variables[name])
-        source = environment or files or self._where
-        self._fields["env"] = source._replace(content=variables)
+        return variables
+
+    def _on_pre_start(self, value: Value) -> None:
+        steps = []
+        for entry in items_of(value):
+            step: dict[str, Value] = {}
+            for key, part in parts_of(entry).items():
+                if key in _OF_STEPS:
+                    step[_OF_STEPS[key]] = part
+                elif key == "environment":
+                    step["env"] = part._replace(content=self._variables_of(part))
+                elif key == "privileged" and text_of(part) != "false":
+                    self._refuse(part, _REFUSED[key])
+                elif key not in {"per_replica", "privileged"}:
+                    self._lose(part)
+            steps.append(entry._replace(content=step))
+        self._fields["before"] = value._replace(content=steps)
 
     def _on_tmpfs(self, value: Value) -> None:
         paths = [entry._replace(content=text_of(entry).partition(":")[0]) for entry in items_of(value)]
@@ -395,7 +429,10 @@ class Service(Placement):
                 self._lose(entry, "the sandbox is the same for all work, and most programs run in it")
 
 
+#: Keys of a step of ``pre_start``, with their names here.
+_OF_STEPS: Final = {"command": "command", "image": "image", "user": "user", "working_dir": "directory"}
 #: Keys that have the same meaning here, under another name at most.
 _AS_IT_IS: Final[Mapping[str, str]] = {
     "image": "image", "command": "command", "user": "user", "stop_signal": "stop_signal", "scale": "replicas",
+    "x-backup": "backup", "x-secret_env": "secret_env", "x-health": "health",
 }  # fmt: skip

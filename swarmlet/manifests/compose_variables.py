@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Final
 
@@ -12,6 +13,11 @@ from swarmlet.model.names import few
 _FILE: Final = ".env"
 #: Most missing variables that one message names.
 _NAMED: Final = 12
+#: Paths of values, each with the text of a value that has lost a part which it needs.
+_BROKEN: Final = (
+    (re.compile(r"services\..+\.image"), re.compile(r"\A[:/]|[:@]\Z")),
+    (re.compile(r"services\..+\.volumes\[\d+\]"), re.compile(r"\A:")),
+)
 
 
 class Missing:
@@ -76,6 +82,14 @@ def fill(value: Value, variables: Mapping[str, str], missing: Missing) -> Value:
     except NotSetError as fault:
         missing.needed(value, fault.name, str(fault))
         return value._replace(content=None)
+    is_broken = any(path.fullmatch(value.path) and part.search(text) for path, part in _BROKEN)
+    if unset and is_broken:
+        for name in sorted(unset):
+            missing.needed(
+                value, name, f"needs {name}, which is not set: add a line  {name}=VALUE  to {_FILE}"
+            )
+        # The file is refused. With a word in the gap, no second fault follows from the first.
+        return value._replace(content=filled(value.content, {**variables, **dict.fromkeys(unset, "unset")}))
     for name in sorted(unset):
         missing.unset(value, name)
     return value._replace(content=text)

@@ -6,7 +6,7 @@ import enum
 import posixpath
 import re
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, Protocol
 
 from swarmlet.manifests.compose_values import items_of, parts_of, text_of
@@ -16,7 +16,7 @@ from swarmlet.model.volume_paths import free_name, name_of
 
 _ENGINE: Final = (
     "with the engine's socket it could do anything on the device. Instead,  ports  publishes services, "
-    " stratoswarm ui  shows them, and  stratoswarm deploy  updates them"
+    " stratoswarm ui  shows them, and  stratoswarm deploy --pull --every night  updates them"
 )
 _MEASURED: Final = "the cluster measures its nodes itself:  stratoswarm top, and its metrics for Prometheus"
 #: Endings of names that files have, and folders do not.
@@ -103,6 +103,10 @@ class Paths(Protocol):
         """Return the folder that a device lends under a path from the root, if there is one."""
         ...
 
+    def has_data(self, app: str, volume: str) -> bool:
+        """Return whether a volume of an application has its data otherwise than from its folder here."""
+        ...
+
 
 class _NoPaths:
     def kind(self, path: str) -> PathKind:  # noqa: ARG002 - as above
@@ -116,6 +120,9 @@ class _NoPaths:
 
     def lent(self, path: str) -> LentPath | None:  # noqa: ARG002 - as above
         return None
+
+    def has_data(self, app: str, volume: str) -> bool:  # noqa: ARG002 - as above
+        return False
 
 
 #: A machine where nothing is there.
@@ -146,11 +153,15 @@ class Mount(NamedTuple):
 
 
 class Placed(NamedTuple):
-    """The fields of workloads with their volumes and files; ``lost`` is not kept, ``faults`` cannot be."""
+    """The fields of workloads with their volumes and files; ``lost`` is not kept, ``faults`` cannot be.
+
+    ``named`` has the volumes of the whole project: all that have a source.
+    """
 
     workloads: dict[str, Value]
     lost: list[Fault]
     faults: list[Fault]
+    named: tuple[str, ...]
 
 
 def mount_of(entry: Value) -> Mount:
@@ -190,7 +201,13 @@ def placed(
     }
     placing = _Placing(mounts, volumes, paths, app)
     changed = {name: placing.workload(name, fields) for name, fields in workloads.items()}
-    return Placed(changed, [*placing.lost, *placing.notices(), *_begun_empty(volumes)], placing.faults)
+    empty = [value for name, value in volumes.items() if not _is_adopted(value, name, paths, app)]
+    lost = [*placing.lost, *placing.notices(), *_begun_empty(empty)]
+    return Placed(changed, lost, placing.faults, tuple(sorted(placing.named)))
+
+
+def _is_adopted(volume: Value, name: str, paths: Paths, app: str) -> bool:
+    return "external" in parts_of(volume) and paths.has_data(app, name_of(name))
 
 
 class _Told(NamedTuple):
@@ -210,6 +227,7 @@ class _Placing:
         self._app = app
         self.lost: list[Fault] = []
         self.faults: list[Fault] = []
+        self.named: set[str] = set()
         self._mounts = mounts
         self._paths = paths
         every = [mount for of_workload in mounts.values() for mount in of_workload]
@@ -284,10 +302,16 @@ class _Placing:
             return self._elsewhere(mount)
         return ""
 
+    def _has_data(self, mount: Mount) -> bool:
+        """Return whether a folder that a service writes to is a volume already, whatever is in it here."""
+        return mount.source in self._written and self._paths.has_data(self._app, self._names[mount.source])
+
     def _beside(self, mount: Mount) -> str:
         """Return what becomes of a path from the folder of the Compose file."""
         path, kind = mount.source, self._paths.kind(mount.source)
         is_written = path in self._written
+        if kind is PathKind.FOLDER and self._has_data(mount):
+            return "volume"
         if kind is PathKind.FOLDER and (trouble := self._paths.trouble(path)):
             self.faults.append(mount.where.fault(trouble))
             return ""
@@ -308,6 +332,8 @@ class _Placing:
             self.faults.append(mount.where.fault(notice))
             return ""
         name = to_node_name(posixpath.basename(path)) or "files"
+        if self._has_data(mount):
+            return "volume"
         if mount.source in self._written:
             if any(entry.path != path and entry.advice.startswith(f"{name}=") for entry in self._unlent):
                 name = to_node_name(self._names[mount.source]) or name
@@ -335,10 +361,16 @@ class _Placing:
     def _volume(self, mount: Mount, workload: str) -> Value:
         # One without a name is called after its place, so that the next version finds it.
         fields = {"name": self._names.get(mount.source) or name_of(mount.target), "path": mount.target}
+        if mount.source:
+            self.named.add(fields["name"])
         owner = self._owners.get(mount.source, workload)
         if owner != workload:
             fields["of"] = owner
-        elif mount.is_beside and self._paths.kind(mount.source) is PathKind.FOLDER:
+        elif (
+            mount.is_beside
+            and self._paths.kind(mount.source) is PathKind.FOLDER
+            and not self._has_data(mount)
+        ):
             fields["initial"] = mount.source
             source = f"{self._paths.whole(mount.source)}/."
             copy = shlex.join(
@@ -377,11 +409,13 @@ def _names(mounts: Sequence[Mount], volumes: Mapping[str, Value]) -> dict[str, s
     return names
 
 
-def _begun_empty(volumes: Mapping[str, Value]) -> Iterator[Fault]:
+def _begun_empty(volumes: Iterable[Value]) -> Iterator[Fault]:
     """Yield what is lost of the volumes at the top of a file."""
-    for volume in volumes.values():
+    for volume in volumes:
         parts = parts_of(volume)
         if "external" in parts and text_of(parts["external"]) != "false":
-            yield volume.fault("begins empty:  stratoswarm cp  brings data into it")
+            yield volume.fault(
+                "begins empty:  deploy --adopt  takes its data along, and  stratoswarm cp  brings some later"
+            )
         elif "driver_opts" in parts or text_of(parts.get("driver")) not in {"", "local"}:
             yield volume.fault("is kept on the node of its service, without a driver")

@@ -10,7 +10,8 @@ from swarmlet.model.address import is_ip
 from swarmlet.model.cron import read
 from swarmlet.model.names import is_node_name
 from swarmlet.model.paths import from_root, is_in
-from swarmlet.model.spec import Isolation, Mode, Network, Order, Overlap, Volume, is_root
+from swarmlet.model.spec import BackupPolicy, Isolation, Mode, Network, Overlap, Volume, is_root
+from swarmlet.model.update_policy import Order
 from swarmlet.model.workload import Kind, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -48,6 +49,29 @@ def contradictions(request: SubmitRequest) -> Iterator[FieldFault]:
     yield from _host_network(request)
     yield from _schedule(request)
     yield from _together(request)
+    yield from _backup(request)
+
+
+def _backup(request: SubmitRequest) -> Iterator[FieldFault]:
+    policy, example = request.backup, 'backup: {schedule: "0 3 * * *", folder: backups}'
+    if not policy:
+        return
+    if policy.command and not policy.command[0].strip():
+        yield FieldFault("backup.command", "backup.command begins with an empty word", "name a program")
+    if not policy.schedule:
+        for name in ("folder", "node", "timezone", "keep"):
+            if getattr(policy, name) != getattr(BackupPolicy(), name):
+                detail = f"backup.{name} is for backups at set times, and backup.schedule is missing"
+                yield FieldFault(f"backup.{name}", detail, example)
+                break
+        return
+    if not policy.folder:
+        detail = "backup.schedule needs backup.folder, which a node lends by SWARM_FOLDERS"
+        yield FieldFault("backup.schedule", detail, example)
+    try:
+        read(policy.schedule)
+    except ValueError as fault:
+        yield FieldFault("backup.schedule", f"backup.schedule {fault}", example)
 
 
 def _together(request: SubmitRequest) -> Iterator[FieldFault]:
@@ -72,17 +96,30 @@ def _devices(request: SubmitRequest) -> Iterator[FieldFault]:
 
 
 def _secret_files(request: SubmitRequest) -> Iterator[FieldFault]:
-    for file, secret in (request.secret_files or {}).items():
-        if secret not in request.secrets:
-            yield FieldFault(
-                "secret_files", f"secret_files has {secret}, which is not among the secrets", "name it there"
-            )
-        if file.startswith("/") and request.kind is not Kind.CONTAINER:
-            yield FieldFault(
-                "secret_files",
-                f"secret_files has the path {file[:80]!r}, and a process finds its secrets in $SWARM_SECRETS",
-                "the name of a file",
-            )
+    for file in request.secret_files or ():
+        if "/" in file and (problem := _wrong_secret_path(file, request)):
+            hint = "/etc/app/key" if request.kind is Kind.CONTAINER else "./etc/key"
+            yield FieldFault("secret_files", f"secret_files has the path {file[:80]!r}, {problem}", hint)
+
+
+def _wrong_secret_path(file: str, request: SubmitRequest) -> str:
+    """Return why a secret cannot be at a path; empty when it can."""
+    is_container, place = request.kind is Kind.CONTAINER, file.removeprefix(".")
+    if file.startswith("/") and not is_container:
+        return "and a process finds its secrets in $SWARM_SECRETS, or in its own directory from ./"
+    if file.startswith(".") and is_container:
+        return "and a path in a container begins with /"
+    if {"", ".", ".."} & {*place.split("/")[1:]}:
+        return "which has an empty part, . or .."
+    others = [other.removeprefix(".") for other in request.secret_files or () if other != file]
+    others += (from_root(volume.path) for volume in request.volumes)
+    if taken := next((other for other in others if is_in(other, place)), None):
+        return f"and {taken[:80]!r} needs a directory there"
+    closed = [volume.path for volume in request.volumes if volume.read_only or not is_container]
+    closed += (folder.path for folder in request.folders or ())
+    if outer := next((path for path in closed if is_in(place, from_root(path))), None):
+        return f"and no file can be added to {outer[:80]!r}"
+    return ""
 
 
 def _network(request: SubmitRequest) -> Iterator[FieldFault]:
@@ -344,15 +381,18 @@ def _health(request: SubmitRequest) -> Iterator[FieldFault]:
     check = request.health
     if check is None:
         return
-    ways = [name for name in ("http", "tcp", "command") if getattr(check, name)]
+    ways = [name for name in ("http", "tcp", "grpc", "command") if getattr(check, name)]
     if len(ways) != 1:
         kinds = " and ".join(ways) or "nothing"
         yield FieldFault(
             "health",
-            f"health checks by {kinds}: it may be one of http, tcp and command",
+            f"health checks by {kinds}: it may be one of http, tcp, grpc and command",
             "health: {http: /healthz}",
         )
-    asks = check.http is not None or check.tcp
+    if check.service and not check.grpc:
+        detail = "health.service (--health-service) is for a check by grpc"
+        yield FieldFault("health.service", detail, "health: {grpc: true, service: shop.Cart}")
+    asks = check.http is not None or check.tcp or check.grpc
     if asks and request.kind is Kind.CONTAINER and check.port is None and request.port is None:
         yield FieldFault(
             "health", "health has no port, and a container is given none", "health: {http: /, port: 8080}"
@@ -366,7 +406,7 @@ def _containers_only(request: SubmitRequest) -> Iterator[FieldFault]:
                 "user", "user is root, and with isolation: strict no container begins as root", "user: 1000"
             )
         return
-    for name in ("user", "scratch", "stop_signal", "container", "together", "folders"):
+    for name in ("user", "scratch", "stop_signal", "container", "together", "folders", "pull"):
         if getattr(request, name):
             yield FieldFault(
                 name, f"{name} is for containers, and this is a {request.kind}", f"leave {name} out"

@@ -18,13 +18,13 @@ import msgspec
 
 from swarmlet.config.parse import SIZES, in_units
 from swarmlet.errors import SwarmletError
-from swarmlet.manifests import body
+from swarmlet.manifests import backups, body
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.short_forms import RESTARTS, folder_of, published, volume_of
 from swarmlet.manifests.validation import refusals, workload_spec
 from swarmlet.model.spec import Folder, Port, Volume
-from swarmlet.model.workload_requests import SubmitRequest
+from swarmlet.model.workload_requests import MOST_WORKLOADS, SubmitRequest
 from swarmlet.tokens.durations import length_of_time
 
 _ID: Final = "0" * 16
@@ -55,6 +55,7 @@ _MEANT: Final[Mapping[str, str]] = {
     "environment": "env",
     "healthcheck": "health",
     "hostname": "container: {hostname: mail.example.com}",
+    "initContainers": "before",
     "instances": "replicas",
     "interval": "every",
     "limits": "resources",
@@ -97,21 +98,30 @@ def parse_workloads(root: Value) -> tuple[FileRequests, list[Fault]]:
                 place.fault(f"{problem}: write  {key}: {{NAME: {{image: ...}}}}, or NAME indented below")
             )
         return FileRequests(app, ()), faults
+    if (count := len(workloads.content)) > MOST_WORKLOADS:
+        problem = (
+            f"it has {count}, and one file may have {MOST_WORKLOADS}: split it into several applications"
+        )
+        return FileRequests(app, ()), [*faults, workloads.fault(problem)]
     together = root.content.get("together")
     if together is not None and _READERS[bool][0](_text(together, faults)) is not True:
         faults.extend([] if _lowered(together) == "false" else [together.fault("it may be true or false")])
         together = None
-    read = [
-        _workload(name, _placed_together(entry, together), app, faults)
+    backup = backups.for_all(root.content.get("backup"), faults)
+    entries = {
+        name: backups.with_backup(_placed_together(entry, together), backup)
         for name, entry in workloads.content.items()
-    ]
+    }
+    read = [_workload(name, entry, app, faults) for name, entry in entries.items()]
     requests = tuple(entry for entry in read if entry is not None)
     if len(requests) == len(read):
         for fault in sharing_faults(requests, app):
             place = _at(workloads.content[fault.workload], ("volumes", fault.position))
             faults.append(place.fault(fault.detail))
     faults.extend(_published_twice(requests, workloads.content))
-    return FileRequests(app, requests), faults
+    for name, field, detail in backups.disagreements(requests if app else ()):
+        faults.append(_at(entries[name], ("backup", field)).fault(detail))
+    return FileRequests(app, requests), list(dict.fromkeys(faults))
 
 
 def _published_twice(requests: Iterable[SubmitRequest], workloads: Mapping[str, Value]) -> Iterator[Fault]:
@@ -138,13 +148,13 @@ def _placed_together(workload: Value, together: Value | None) -> Value:
 
 
 def _is_unknown(name: str) -> bool:
-    return name not in {"app", "together", "workloads"} and not name.startswith("x-")
+    return name not in {"app", "backup", "together", "workloads"} and not name.startswith("x-")
 
 
 def _no_top_field(name: str) -> str:
     if name in {"apiVersion", "kind", "metadata", "spec"}:
         return "this is a manifest of Kubernetes: a file for  stratoswarm deploy  has app and workloads"
-    return _unknown(name, ("app", "together", "workloads"))
+    return _unknown(name, ("app", "together", "workloads", "backup"))
 
 
 def _workload(name: str, value: Value, app: str, faults: list[Fault]) -> SubmitRequest | None:
@@ -184,7 +194,7 @@ def _with_replicas(fields: dict[str, Value], faults: list[Fault]) -> dict[str, V
 def _without_faulty(decoded: dict[str, Any], value: Value, faults: Iterable[Fault]) -> dict[str, Any]:
     """Return the decoded fields that have no fault."""
     below = (fault.path.removeprefix(f"{value.path}.") for fault in faults)
-    faulty = {_written(re.split(r"[.[]", path)[0]) for path in below}
+    faulty = {_written(re.split(r"[.[]", path)[0].removeprefix("x-")) for path in below}
     return {field: content for field, content in decoded.items() if _written(field) not in faulty}
 
 
@@ -218,6 +228,9 @@ def _at(value: Value, path: Iterable[str | int]) -> Value:
     for name in path:
         if isinstance(value.content, list) and isinstance(name, int):
             value = value.content[name]
+            continue
+        if isinstance(value.content, list) and str(name).isdecimal():
+            value = value.content[int(name)]
             continue
         children = value.content if isinstance(value.content, dict) else {}
         written = next((key for key in children if _written(key) == _written(str(name))), None)

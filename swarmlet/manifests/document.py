@@ -138,6 +138,32 @@ def read(data: bytes, name: str = "", tags: Container[str] = ()) -> tuple[Value,
     Raises:
         FaultyError: It cannot be read.
     """
+    text = _decoded(data)
+    ending = name.rpartition(".")[2].lower()
+    if ending == "toml" or (ending not in {"yaml", "yml", "json"} and _TOML.match(text)):
+        return _Tree(tags).toml(text)
+    if ending == "json" or (text.lstrip().startswith("{") and _is_json(text)):
+        text = _json_as_yaml(text)
+    return _Tree(tags).yaml(text)
+
+
+def read_all(data: bytes, name: str) -> tuple[list[Value], list[Fault]]:
+    """Return the documents of YAML or JSON that are not empty, and their faults; lines name the file.
+
+    Raises:
+        FaultyError: It cannot be read.
+    """
+    try:
+        text = _decoded(data)
+        is_json = name.lower().endswith(".json") or (text.lstrip().startswith("{") and _is_json(text))
+        values, faults = _Tree(()).documents(_json_as_yaml(text) if is_json else text)
+    except FaultyError as error:
+        raise FaultyError(Line(error.fault.line, name), error.fault.text) from None
+    named = [fault._replace(line=Line(fault.line, name)) for fault in faults]
+    return [_in_file(value, name) for value in values if value.content], named
+
+
+def _decoded(data: bytes) -> str:
     try:
         text = text_of(data, MOST_BYTES)
     except UnclearError as fault:
@@ -145,12 +171,7 @@ def read(data: bytes, name: str = "", tags: Container[str] = ()) -> tuple[Value,
         raise FaultyError(int(at[1]) if at else 1, f"the file {fault}") from None
     if not text.strip():
         raise FaultyError(1, "the file is empty")
-    ending = name.rpartition(".")[2].lower()
-    if ending == "toml" or (ending not in {"yaml", "yml", "json"} and _TOML.match(text)):
-        return _Tree(tags).toml(text)
-    if ending == "json" or (text.lstrip().startswith("{") and _is_json(text)):
-        text = _json_as_yaml(text)
-    return _Tree(tags).yaml(text)
+    return text
 
 
 def read_further(data: bytes, name: str, tags: Container[str]) -> tuple[Value, list[Fault]]:
@@ -203,20 +224,16 @@ class _Tree:
     # ---- YAML, and JSON as a part of it
 
     def yaml(self, text: str) -> tuple[Value, list[Fault]]:
-        if control := _CONTROL.search(text):
-            line = text.count("\n", 0, control.start()) + 1
-            raise FaultyError(line, f"the character U+{ord(control[0]):04X}, which no text has")
-        try:
+        with _read_as_yaml(text):
             node = yaml.compose(text, Loader=_LOADER)
-        except yaml.MarkedYAMLError as fault:
-            raise _told(text, fault) from None
-        except yaml.YAMLError as fault:
-            raise FaultyError(1, f"it cannot be read as YAML: {fault}") from None
-        except RecursionError:
-            raise FaultyError(1, "it is nested too deep") from None
         if node is None:
             raise FaultyError(1, "the file has comments only")
         return self._value(node, 1, ""), self.faults
+
+    def documents(self, text: str) -> tuple[list[Value], list[Fault]]:
+        with _read_as_yaml(text):
+            nodes = list(yaml.compose_all(text, Loader=_LOADER))
+        return [self._value(node, _line(node), "") for node in nodes], self.faults
 
     def _value(self, node: Node, line: int, path: str) -> Value:
         self._counted(line, path)
@@ -369,6 +386,22 @@ def _unpaired(match: re.Match[str]) -> str:
 
 
 # ---- YAML's words
+
+
+@contextlib.contextmanager
+def _read_as_yaml(text: str) -> Iterator[None]:
+    """Raise :class:`FaultyError` for all that the reader of YAML refuses in a text."""
+    if control := _CONTROL.search(text):
+        line = text.count("\n", 0, control.start()) + 1
+        raise FaultyError(line, f"the character U+{ord(control[0]):04X}, which no text has")
+    try:
+        yield
+    except yaml.MarkedYAMLError as fault:
+        raise _told(text, fault) from None
+    except yaml.YAMLError as fault:
+        raise FaultyError(1, f"it cannot be read as YAML: {fault}") from None
+    except RecursionError:
+        raise FaultyError(1, "it is nested too deep") from None
 
 
 def _line(node: Node) -> int:

@@ -11,6 +11,7 @@ import msgspec
 
 from swarmlet.errors import invalid_request
 from swarmlet.manifests.contradictions import FieldFault, contradictions
+from swarmlet.manifests.step_faults import step_faults, variable_faults
 from swarmlet.model.assignment_size import fits
 from swarmlet.model.classification import NODE_CLASSES, parse_class
 from swarmlet.model.constraints import parse_constraint
@@ -67,6 +68,8 @@ def refusals(request: SubmitRequest) -> Iterator[FieldFault]:
         )
     yield from _program_refusals(request)
     yield from contradictions(request)
+    yield from variable_faults(request.secret_env or {}, request.env, "secret_env", "secret_env")
+    yield from step_faults(request)
     for text in request.constraints:
         try:
             parse_constraint(text)

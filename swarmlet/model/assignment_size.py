@@ -31,4 +31,18 @@ def _count(value: Assignment | str) -> int:
     if isinstance(value, str):
         return 1
     spec = value.spec
-    return 64 + len(spec.command) + 2 * len(spec.env) + len(spec.constraints)
+    steps = sum(
+        24 + len(step.command) + len(step.entrypoint) + 2 * (len(step.env) + len(step.secret_env))
+        for step in spec.before or ()
+    )
+    return (
+        steps
+        + 2 * len(spec.secret_env or ())
+        + (
+            64
+            + len(spec.command)
+            + 2 * len(spec.env)
+            + len(spec.constraints)
+            + 12 * len(value.published or ())
+        )
+    )

@@ -52,6 +52,7 @@ class NodeRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     ailments: tuple[str, ...] = ()
     since_ms: int = 0
     next_step: str = ""
+    behind: str | None = None
 
 
 class TokenRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):

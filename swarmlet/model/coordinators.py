@@ -14,6 +14,9 @@ from swarmlet.model.views import View
 API_PORT = 7947
 #: The header of an API response that lists the API addresses of all coordinators.
 OTHERS = "Swarmlet-Coordinators"
+#: The trouble of a coordinator with a full disk, as it reports it, and the consequence for a leader.
+DISK_FULL = "its disk is full"
+NO_ROOM = "nothing new starts until a disk has room"
 _NAME = {"takes": "a name of small letters, digits and inner hyphens, at most 63 characters"}
 _ADDRESS = {"takes": "HOST:PORT, at most 261 characters"}
 Address = Annotated[str, Meta(min_length=3, max_length=261, extra=_ADDRESS)]
@@ -72,6 +75,7 @@ class CoordinatorView(View, frozen=True, kw_only=True):
     """One coordinator in the view of the leader.
 
     ``behind`` counts the changes that the coordinator has not received; ``None`` while it does not answer.
+    ``trouble`` says why it leads only if no other one can, such as a full disk or a wrong clock.
     """
 
     name: str
@@ -82,6 +86,7 @@ class CoordinatorView(View, frozen=True, kw_only=True):
     endpoints: tuple[str, ...]
     added_ms: int
     version: str = ""
+    trouble: str = ""
 
 
 class CoordinatorList(View, frozen=True, kw_only=True):
@@ -91,6 +96,8 @@ class CoordinatorList(View, frozen=True, kw_only=True):
     bears: int
     #: Whether the coordinators share a log; a coordinator that never had others has no log.
     together: bool = True
+    #: Whether one of them leads and answers users and nodes.
+    decides: bool = True
 
 
 def is_odd(group: CoordinatorList) -> bool:
@@ -99,7 +106,17 @@ def is_odd(group: CoordinatorList) -> bool:
 
 
 def state_of_group(group: CoordinatorList) -> str:
-    """Return a sentence about the failures that the coordinators can survive."""
+    """Return a sentence about the coordinators' troubles, and the failures that they can survive."""
+    troubles = (
+        f"{member.name} leads only {'because' if member.part is Part.LEADS else 'if'} no other one can:"
+        f" {member.trouble}; "
+        for member in group.items
+        if member.trouble
+    )
+    return "".join(troubles) + _survival(group)
+
+
+def _survival(group: CoordinatorList) -> str:
     coordinators = [member for member in group.items if member.part not in OF_NODES]
     away = [
         f"{'the node ' if member.part in OF_NODES else ''}{member.name}"
@@ -110,22 +127,36 @@ def state_of_group(group: CoordinatorList) -> str:
     votes = [member.answers for member in group.items if member.part not in {Part.FOLLOWS, Part.WAITS}]
     if not any(member.part is Part.LEADS and member.answers for member in coordinators):
         if 2 * sum(votes) > len(votes):
-            return f"{down}the others choose which one decides; look again in a few seconds"
+            choice = (
+                "the others choose which one decides, if they reach each other; look again in a few seconds"
+            )
+            return f"nobody decides now: {down}{choice}"
         return (
-            f"{down}nothing new is decided until more than half of those that vote answer, and work goes on; "
-            "start them, or if they are lost for good:  stratoswarm cluster recover"
+            f"nobody decides now: {down}nothing new is decided until more than half of those that vote"
+            " answer, and work goes on; start them, or if they are lost for good:"
+            "  stratoswarm cluster recover"
         )
+    if any(member.part is Part.LEADS and member.trouble == DISK_FULL for member in coordinators):
+        return f"{down}{NO_ROOM}, and work goes on; free some space"
+    return _bearable(group, down, len(coordinators))
+
+
+def _bearable(group: CoordinatorList, down: str, coordinators: int) -> str:
+    """Return the failures that a group with a leader survives; ``down`` names the members that are away."""
     if group.bears:
-        which = "another" if away else "any"
+        which = "another" if down else "any"
         failures = f"{which} one fails" if group.bears == 1 else f"{which} {group.bears} fail together"
         return f"{down}the cluster goes on deciding when {failures}"
-    if len(coordinators) == 1:
+    if coordinators == 1:
         return "if it fails, work goes on and nothing new is decided; next: stratoswarm cluster members add"
     if len(group.items) == 2:
         return (
             f"{down}with a third one the cluster goes on deciding when one fails; a node can be that: "
             "stratoswarm cluster members add NODE --votes-only"
         )
+    names = ", ".join(member.name for member in group.items if member.part in {Part.FOLLOWS, Part.WAITS})
+    if names and not down and not any(member.trouble for member in group.items):
+        return f"one may fail as soon as three vote, usually within seconds; without a vote yet: {names}"
     return f"{down}if another one fails, work goes on and nothing new is decided until it is back"
 
 

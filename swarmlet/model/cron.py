@@ -34,6 +34,8 @@ _SHORT: Final = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
 }
+#: Words for the times of the cluster's own chores: pulls and backups.
+WORDS: Final = {"hour": "0 * * * *", "night": "0 4 * * *", "day": "0 4 * * *", "week": "0 4 * * sun"}
 _Span = tuple[float, float, int]
 
 

@@ -26,7 +26,8 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """One workload of a deployment: its changes, and the nodes of its replicas.
 
     ``detail`` names the differences. ``order`` says which copy goes first in an update. ``nodes`` counts new
-    replicas by node, as far as they have one; ``reason`` says why others wait.
+    replicas by node, as far as they have one; ``reason`` says why others wait. In a dry run ``unserved`` has
+    the published ports that the coordinator could not open now, with the reasons.
     """
 
     name: str
@@ -37,11 +38,13 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     order: str = ""
     nodes: dict[str, int] = msgspec.field(default_factory=dict)
     reason: str = ""
+    unserved: dict[int, str] = msgspec.field(default_factory=dict)
 
 
 class DeploymentView(View, frozen=True, kw_only=True):
-    """The changes that a deployment made, or would make (``dry_run``)."""
+    """The changes that a deployment made, or would make (``dry_run``), and what will not work in it."""
 
     app: str
     items: tuple[ChangeView, ...]
     dry_run: bool = False
+    warnings: tuple[str, ...] = ()

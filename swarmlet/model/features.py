@@ -78,14 +78,26 @@ SETTLES: Final = "settles"
 #: Stores volumes, and reports them.
 VOLUMES: Final = "volumes"
 
+#: Sends and receives volumes, and writes backups.
+TRANSFERS: Final = "transfers"
+
+#: Fetches an image on request.
+FETCHES: Final = "fetches"
+
 #: Starts a run of a schedule on request.
 TRIGGERS: Final = "triggers"
 
 #: Passes datagrams to its replicas.
 DATAGRAMS: Final = "datagrams"
 
+#: Lets an engine without root open the published ports of its containers at 127.0.0.1.
+FORWARDS: Final = "forwards"
+
 #: Votes among the coordinators on request (``link/voting.py``).
 VOTES: Final = "votes"
+
+#: Takes another version of itself on request, where ``Hello.updates`` names no obstacle.
+UPDATES: Final = "updates"
 
 #: Blocks containers from the credentials that clouds give to their machines.
 APART: Final = "apart"
@@ -117,6 +129,19 @@ def network_rights(spec: WorkloadSpec) -> tuple[str, ...]:
 def begins_as_root(spec: WorkloadSpec) -> bool:
     """Return whether a workload asks to run as root, whatever its image says."""
     return spec.user is not None and is_root(spec.user)
+
+
+def needs_root(spec: WorkloadSpec) -> bool:
+    """Return whether a workload or one of its steps asks to run as root."""
+    return begins_as_root(spec) or any(step.user and is_root(step.user) for step in spec.before or ())
+
+
+#: The beginnings of paths of secrets in a process's own directory, or within a container's other secrets.
+INNER_PATHS: Final = ("./", "/run/secrets/", "/var/run/secrets/")
+
+
+def _checks_by_grpc(spec: WorkloadSpec) -> bool:
+    return spec.health is not None and (spec.health.grpc, spec.health.service) != (UNSET, UNSET)
 
 
 def _limits_processes(spec: WorkloadSpec) -> bool:
@@ -154,6 +179,8 @@ FEATURES: tuple[Feature, ...] = (
     Feature(COMMANDS, "commands inside what runs there", _none),
     Feature("health", "health checks", lambda spec: spec.health is not None),
     Feature("health-restart", "health checks that restart nothing", _decides_restarts),
+    Feature("health-grpc", "health checks by gRPC", _checks_by_grpc),
+    Feature("steps", "steps that run before a start", lambda spec: bool(spec.before)),
     Feature("tasks", "tries, deadlines and numbers for tasks", _has_tasks),
     Feature("containers", "users, directories and signals by choice for containers", _has_container_options),
     Feature("starts", "ways to start a container otherwise than its image says", _starts_otherwise),
@@ -168,16 +195,24 @@ FEATURES: tuple[Feature, ...] = (
         "way to give containers more of the network",
         lambda spec: bool(network_rights(spec)),
     ),
-    Feature("root", "way to let containers begin as root", begins_as_root),
+    Feature("root", "way to let containers begin as root", needs_root),
     Feature("files", "files from the cluster", lambda spec: bool(spec.files)),
     Feature(OPENS, "ports that containers may open (SWARM_HOST_PORTS)", lambda spec: bool(host_ports(spec))),
     Feature(DATAGRAMS, "UDP ports", lambda spec: any(port.is_udp for port in spec.ports)),
+    Feature(FORWARDS, "way to reach the containers of an engine without root", _none),
     Feature("ports", "ports for workloads", lambda spec: spec.port is not None),
     Feature("secrets", "secrets of the cluster", lambda spec: bool(spec.secrets)),
     Feature(
         "secret-files", "names of their own for the files of secrets", lambda spec: bool(spec.secret_files)
     ),
+    Feature(
+        "secret-paths",
+        "secrets at any path",
+        lambda spec: any(file.startswith(INNER_PATHS) for file in spec.secret_files or ()),
+    ),
+    Feature("secret-env", "secrets as environment variables", lambda spec: bool(spec.secret_env)),
     Feature("images", "images from the cluster", lambda spec: spec.pushed is not None),
+    Feature(FETCHES, "way to fetch images ahead of time", _none),
     Feature("gpus", "GPUs for its workloads", lambda spec: spec.resources.gpus > 0),
     Feature("isolation", "way to keep work from networks, or strictly apart", _needs_isolation),
     Feature(
@@ -197,8 +232,10 @@ FEATURES: tuple[Feature, ...] = (
     Feature(TRIGGERS, "runs of a schedule out of turn", _none),
     Feature("python", "workloads that are Python", lambda spec: spec.kind is Kind.PYTHON),
     Feature(VOLUMES, "volumes", lambda spec: bool(spec.volumes)),
+    Feature(TRANSFERS, "way to copy volumes", _none),
     Feature("mounts", "volumes that several workloads share, or that begin with files", _needs_mounts),
     Feature(VOTES, "way to vote among coordinators", _none),
+    Feature(UPDATES, "way to update itself", _none),
     Feature(SETTLES, "way to hear of other coordinators while it is connected", _none),
 )
 

@@ -72,6 +72,11 @@ class Line(NamedTuple):
         return -1 if self.tag == NOBODY else int(self.tag.partition(".")[0])
 
 
+def beginning_of(step: str) -> str:
+    """Return the remark before the output of a step, or of the program after its steps."""
+    return f"step {step} begins" if step else "the program begins"
+
+
 def encode(line: Line) -> bytes:
     """Return the bytes of a line."""
     return f"{line.tag} {line.at_ms} {line.kind.value} ".encode() + line.text + b"\n"

@@ -145,10 +145,18 @@ def other_tags(image: str, pushed: Iterable[str]) -> list[str]:
     return (
         []
         if "@" in short
-        else [name for name in pushed if name != short and _untagged(name) == _untagged(short)]
+        else [name for name in pushed if name != short and untagged(name) == untagged(short)]
     )
 
 
-def _untagged(name: str) -> str:
-    folder, slash, last = name.rpartition("/")
+def digests_of(names: Iterable[str], image: str) -> tuple[str, ...]:
+    """Return the digests of those ``REPOSITORY@sha256:DIGEST`` that are in the repository of ``image``."""
+    repository = short_name(untagged(image))
+    parts = (name.partition("@sha256:") for name in names)
+    return tuple(digest for name, _, digest in parts if short_name(name) == repository)
+
+
+def untagged(name: str) -> str:
+    """Return the repository of an image: its name without tag and digest."""
+    folder, slash, last = name.partition("@")[0].rpartition("/")
     return f"{folder}{slash}{last.partition(':')[0]}"

@@ -10,11 +10,19 @@ RESERVE = "cluster.reserve"
 TOKEN_KEY = "token.key"  # noqa: S105 - a file name
 DATA_KEYS = "secrets/data.key"
 IDENTITY = "identity"
+#: The data directory of the node that ``stratoswarm up`` runs beside its coordinator.
+NODE = "node"
 CONTENT = "content"
+#: The updates of the program itself, in the data directory of a coordinator or a node.
+PROGRAMS = "programs"
 #: The kept output of workloads, in the coordinator's data directory.
 LOGS = "logs"
+#: The reason why the coordinator of a data directory ended for good.
+ENDED = "ended.json"
 LOCK = "coordinator.lock"
 SOCKET = "admin.sock"
+#: The path below which the port for other machines answers kubectl.
+KUBERNETES = "/k8s"
 
 
 def admin_socket(directory: str, owner: int) -> str:

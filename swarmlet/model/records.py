@@ -13,8 +13,9 @@ import msgspec
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.profile import Profile
 from swarmlet.model.rollout import Rollout, numbers_of
+from swarmlet.model.runs import Ran
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import AssignmentState, ClosedEnv, Ran, WorkloadSpec
+from swarmlet.model.workload import AssignmentState, ClosedEnv, WorkloadSpec
 
 
 class ClusterRecord(msgspec.Struct, frozen=True, gc=False):
@@ -41,6 +42,8 @@ class TokenRecord(msgspec.Struct, frozen=True, gc=False):
     uses: int
     revoked_ms: int | None
     nodes: tuple[str, ...]
+    labels: dict[str, str] = msgspec.field(default_factory=dict)  # its nodes get them
+    replaces: str | None = None  # uid of the node whose place its one node takes
 
 
 class NodeRecord(msgspec.Struct, frozen=True, gc=False):

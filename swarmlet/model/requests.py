@@ -14,9 +14,10 @@ from msgspec import UNSET, UnsetType
 
 from swarmlet.model.membership import Availability
 from swarmlet.model.names import LABEL_KEY, LABEL_VALUE
+from swarmlet.model.pulls import Finding
 from swarmlet.model.spec import Called, Text, limits
 from swarmlet.model.workload import MOST_REPLICAS
-from swarmlet.model.workload_requests import SubmitRequest
+from swarmlet.model.workload_requests import MOST_WORKLOADS, SubmitRequest
 
 _LONG_LIFE_S = 10 * 365 * 86400
 _LIFE = {"flag": "--expires", "takes": "1 to 315360000 seconds (1s to 3650d)"}
@@ -29,6 +30,8 @@ _VALUE = {"takes": "letters, digits and . _ : / @ + -, at most 253 characters"}
 MOST_SECRET = 48 * 1024
 
 Name = Annotated[str, limits(max_length=63)]
+_LabelKey = Annotated[str, limits(min_length=1, max_length=63, pattern=LABEL_KEY, **_KEY)]
+_LabelValue = Annotated[str, limits(max_length=253, pattern=LABEL_VALUE, **_VALUE)]
 
 
 class MintRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -36,6 +39,8 @@ class MintRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     ``expires_s`` is the token's life in seconds; past 7 days it needs ``force``. ``endpoints`` replaces the
     addresses the coordinator advertises. In ``allow``, ``docker`` also means ``root`` without ``no-root``.
+    The token's nodes get ``labels``. With ``replace``, the whole name or the id of a node, its one device
+    gets the name and the labels of that node and what it was allowed, and that node is removed then.
     """
 
     public_key: Annotated[bytes, limits(min_length=32, max_length=32, takes="base64 of 32 bytes")]
@@ -51,6 +56,14 @@ class MintRequest(msgspec.Struct, frozen=True, kw_only=True):
         tuple[Annotated[str, limits(max_length=261, **_PLACE)], ...], limits(max_length=4, flag="--endpoint")
     ] = ()
     force: Annotated[bool, limits(flag="--force")] = False
+    labels: Annotated[dict[_LabelKey, _LabelValue], limits(max_length=64, flag="--label")] | UnsetType = UNSET
+    replace: Annotated[str, limits(min_length=1, max_length=63, flag="--replace")] | UnsetType = UNSET
+
+
+class RenameRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """``POST /v1/nodes/{ref}/rename``."""
+
+    name: Annotated[str, limits(min_length=1, max_length=63, flag="NEW")]
 
 
 class RevokeRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,10 +94,7 @@ class LabelsRequest(msgspec.Struct, frozen=True, kw_only=True):
     """``PATCH /v1/nodes/{ref}/labels``; a value of ``null`` removes the label."""
 
     labels: Annotated[
-        dict[
-            Annotated[str, limits(min_length=1, max_length=63, pattern=LABEL_KEY, **_KEY)],
-            Annotated[str, limits(max_length=253, pattern=LABEL_VALUE, **_VALUE)] | None,
-        ],
+        dict[_LabelKey, _LabelValue | None],
         limits(min_length=1, max_length=64, flag="KEY=VALUE"),
     ]
 
@@ -131,13 +141,25 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     With ``prune`` all other workloads of the application end; with ``dry_run`` nothing changes. Each workload
     needs a name. ``new_secrets`` are for a dry run: it counts with other values of them.
+
+    With ``pull`` registries are asked what the tags of images mean now, unless ``found`` has the answers of
+    ``POST /v1/deployments/images``. ``every`` lets the cluster do that by itself, at times of cron by the
+    clock of ``timezone``; an empty text ends it.
+
+    ``app_volumes`` names the volumes that belong to the whole application, as those of a Compose project do:
+    they keep their data when the workloads that mount them are renamed or removed.
     """
 
-    workloads: Annotated[tuple[SubmitRequest, ...], limits(max_length=200)]
+    workloads: Annotated[tuple[SubmitRequest, ...], limits(max_length=MOST_WORKLOADS)]
     app: Name = ""
     prune: Annotated[bool, limits(flag="--prune")] = False
     dry_run: Annotated[bool, limits(flag="--dry-run")] = False
     new_secrets: Annotated[tuple[Called, ...], limits(max_length=200)] | UnsetType = UNSET
+    pull: Annotated[bool, limits(flag="--pull")] | UnsetType = UNSET
+    every: Annotated[str, limits(max_length=256, flag="--every")] | UnsetType = UNSET
+    timezone: Annotated[str, limits(min_length=1, max_length=64, flag="--timezone")] | UnsetType = UNSET
+    found: Annotated[tuple[Finding, ...], limits(max_length=MOST_WORKLOADS)] | UnsetType = UNSET
+    app_volumes: Annotated[tuple[Called, ...], limits(max_length=6400)] | UnsetType = UNSET
 
 
 class ScaleRequest(msgspec.Struct, frozen=True, kw_only=True):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import enum
 import functools
 from collections.abc import Collection, Iterable, Sequence
+from typing import Final
 
 import msgspec
 
@@ -21,6 +22,26 @@ class Phase(enum.StrEnum):
     ROLLING = "rolling"
     REVERTING = "reverting"  # the new version failed, and the last good one comes back
     PAUSED = "paused"  # until somebody resumes or reverts the update
+
+
+#: Phases in which replicas get the workload's version.
+EXCHANGING: Final = frozenset({Phase.CANARY, Phase.ROLLING, Phase.REVERTING})
+
+
+class Obstacle(enum.StrEnum):
+    """What an update waits for; of several the first one is shown."""
+
+    IMAGE = "image"  # a node fetches the new image, while the old copy runs
+    TROUBLE = "trouble"  # a node cannot start the new copy: its engine, its disk, a registry
+    NO_FIT = "no-fit"  # no node would take the new copy
+    AWAY = "away"  # the remaining replicas are on nodes that are down
+
+
+class Moved(msgspec.Struct, frozen=True, gc=False):
+    """The node to which the volumes of a replica were copied, and the replica's last epoch before that."""
+
+    node_uid: str
+    epoch: int
 
 
 class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -48,6 +69,13 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             ``reason`` names the window.
         opens_ms: The opening time of that window, as Unix milliseconds.
         at_once: Whether the update ignores the window.
+        moved: Replicas whose volumes were copied to a node: their next epoch begins there.
+        reserved: Replicas whose old copies were stopped, each with the node that keeps room for the new copy
+            until that is healthy.
+        obstacle: What the update waits for, while none of its replicas is under way.
+        why: That obstacle in words.
+        proven_ms: Copies placed until then were healthy when the update began to wait, and cannot fail it.
+        through: Whether all replicas had the version once, but for those on nodes that were down.
     """
 
     revision: int = 0
@@ -69,6 +97,12 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     next: int | None = None
     opens_ms: int = 0
     at_once: bool = False
+    moved: dict[int, Moved] = {}
+    reserved: dict[int, str] = {}
+    obstacle: Obstacle | None = None
+    why: str = ""
+    proven_ms: int = 0
+    through: bool = False
 
     @property
     def active(self) -> bool:
@@ -87,6 +121,7 @@ class UpdateView(msgspec.Struct, frozen=True, gc=False):
     ``updated`` counts the replicas that have the version and run. ``good`` is the version that a failure
     reverts to, ``failed`` the version that failed last, and ``reason`` the cause. While the version waits for
     its window the update is paused: ``opens_ms`` is the end of the wait, and ``reason`` describes it.
+    ``obstacle`` is what keeps an update from going on, and ``why`` describes that.
     """
 
     phase: Phase
@@ -98,6 +133,8 @@ class UpdateView(msgspec.Struct, frozen=True, gc=False):
     failed: int | None = None
     reason: str = ""
     opens_ms: int | None = None
+    obstacle: Obstacle | None = None
+    why: str = ""
 
 
 def format_numbers(numbers: Iterable[int]) -> str:
@@ -155,11 +192,17 @@ def sized(rollout: Rollout, numbers: Sequence[int], count: int) -> Rollout:
     )
 
 
+def untried(rollout: Rollout) -> Rollout:
+    """Return a rollout without what was learnt about its version."""
+    return msgspec.structs.replace(rollout, obstacle=None, why="", proven_ms=0, through=False)
+
+
 def begun(rollout: Rollout, before: int, now_ms: int, *, canary: bool) -> Rollout:
     """Return the rollout of a new version, which replaces version ``before``."""
-    settled = rollout.phase in {Phase.SETTLED, Phase.REVERTING}
+    is_good = rollout.through and rollout.failed != before
+    settled = is_good or rollout.phase in {Phase.SETTLED, Phase.REVERTING}
     return msgspec.structs.replace(
-        rollout,
+        untried(rollout),
         phase=Phase.CANARY if canary else Phase.ROLLING,
         newest=rollout.newest + 1,
         # A version whose update never finished is no version to revert to.
@@ -186,5 +229,8 @@ def waiting_rollout(rollout: Rollout, version: int, opens_ms: int, reason: str) 
         reason=reason,
         next=version,
         opens_ms=opens_ms,
+        reserved={},
+        obstacle=None,
+        why="",
         at_once=False,
     )

@@ -36,8 +36,9 @@ CALLED: Final = r"\A[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?\Z"
 HOSTNAME: Final = r"\A[A-Za-z0-9]([A-Za-z0-9_.-]{0,251}[A-Za-z0-9])?\Z"
 DAY_S: Final = 86400
 
-#: The name of a file in the directory of a replica's secrets, or for containers a path from the root.
-SECRET_FILE: Final = r"\A(/([^\0]*/)?)?(?!\.{1,2}\Z)[A-Za-z0-9._-]{1,255}\Z"  # noqa: S105 - a pattern
+#: The name of a file in the directory of a replica's secrets, or a path: for a container from its root, for a
+#: process from ``./``.
+SECRET_FILE: Final = r"\A(\.?/([^\0]*/)?)?(?!\.{1,2}\Z)[A-Za-z0-9._-]{1,255}\Z"  # noqa: S105 - a pattern
 
 Text = Annotated[
     str,
@@ -55,6 +56,15 @@ PathFromRoot = Annotated[
     str, limits(max_length=1024, pattern=r"\A/", takes="a path that begins with /, at most 1024 characters")
 ]
 PortNumber = Annotated[int, limits(ge=1, le=65535)]
+Variable = Annotated[str, limits(min_length=1, max_length=255)]
+User = Annotated[
+    str | None,
+    limits(
+        max_length=65,
+        pattern=r"\A[A-Za-z0-9_][A-Za-z0-9_.-]{0,31}(:[A-Za-z0-9_][A-Za-z0-9_.-]{0,31})?\Z",
+        takes="a user of the image by name or number, or user and group as 1000:1000",
+    ),
+]
 
 
 class Mode(enum.StrEnum):
@@ -74,13 +84,15 @@ class HealthCheck(msgspec.Struct, frozen=True, gc=False):
         http: A path that answers with a status of 200 to 399.
         tcp: Whether a connection is enough.
         command: A program that ends with 0, run inside the replica's own sandbox.
-        port: The port for ``http`` and ``tcp``; by default the replica's own port.
+        port: The port for ``http``, ``tcp`` and ``grpc``; by default the replica's own port.
         every_s: Seconds between two checks.
         timeout_s: Seconds that a check may take.
         retries: The number of failed checks in a row after which the replica is restarted.
         start_s: Seconds that the first success may take; failures do not count before.
         restart: Whether the node restarts a replica that fails the check, which is the default; else the
             check only tells whether the replica is healthy.
+        grpc: Whether ``grpc.health.v1.Health/Check`` has to answer ``SERVING``.
+        service: The service that ``grpc`` asks about; by default the server as a whole.
     """
 
     http: PathFromRoot | None = None
@@ -98,6 +110,8 @@ class HealthCheck(msgspec.Struct, frozen=True, gc=False):
         float, limits(ge=0, le=DAY_S, flag="--health-start-period", takes="0 to 86400 seconds (0s to 1d)")
     ] = 30.0
     restart: bool | UnsetType = UNSET
+    grpc: bool | UnsetType = UNSET
+    service: Annotated[str, limits(max_length=255, flag="--health-service")] | UnsetType = UNSET
 
     @property
     def only_tells(self) -> bool:
@@ -192,7 +206,7 @@ REGISTRY = "registry/"
 
 
 class Secret(msgspec.Struct, frozen=True, gc=False):
-    """A secret of the cluster that replicas find as a file; each change of it has another ``version``.
+    """A secret of the cluster that replicas get; each change of it has another ``version``.
 
     A secret without a version is for a registry (:data:`REGISTRY`): each pull fetches the newest.
     """
@@ -369,6 +383,37 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     pids: Annotated[int | None, limits(ge=1, le=MOST_PIDS)] = None
 
 
+class Step(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A program that runs to its end before each start of a replica, with its files, volumes and limits.
+
+    Attributes:
+        name: The name in reasons and in the output; by default the number of the step.
+        command: Its command; in a Python workload the program ``python`` is the workload's interpreter.
+        env: Variables beside those of the workload, which they replace.
+        secret_env: The same for variables with the values of secrets.
+        image: Its image; by default that of the workload, with the workload's user and working directory.
+        entrypoint: The program in place of the image's own.
+        user: The user of its container.
+        directory: The working directory of its container.
+        mounts: The paths at which its container has volumes, folders and scratch directories, each with its
+            path in the workload; by default it has all of them, at the same paths.
+        pushed: The image of the cluster that ``image`` names, if there is one.
+    """
+
+    name: Called = ""
+    command: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
+    env: Annotated[dict[Variable, Text], limits(max_length=256)] = msgspec.field(default_factory=dict)
+    secret_env: Annotated[dict[Variable, Called], limits(max_length=256)] = msgspec.field(
+        default_factory=dict
+    )
+    image: Annotated[str | None, limits(min_length=1, max_length=512)] = None
+    entrypoint: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
+    user: User = None
+    directory: PathFromRoot | None = None
+    mounts: Annotated[dict[PathFromRoot, PathFromRoot], limits(max_length=32)] | UnsetType = UNSET
+    pushed: Annotated[Pushed | None, SET_BY_COORDINATOR] = None
+
+
 class Condition(enum.StrEnum):
     """What another workload of the application has to have reached before this one begins."""
 
@@ -403,50 +448,21 @@ class LogsPolicy(msgspec.Struct, frozen=True, gc=False):
     keep_s: Annotated[int, limits(ge=60, le=365 * DAY_S, flag="--logs-keep", takes="1m to 365d")]
 
 
-class Order(enum.StrEnum):
-    """Whether the new copy of a replica begins before the old one ends."""
-
-    AUTO = "auto"  # start first where both copies may run side by side, and none needs the other's address
-    START_FIRST = "start-first"
-    STOP_FIRST = "stop-first"
-
-
-class OnFailure(enum.StrEnum):
-    """The reaction to an update that fails."""
-
-    REVERT = "revert"
-    PAUSE = "pause"
-
-
-class Window(msgspec.Struct, frozen=True, gc=False):
-    """The hours in which replicas may be replaced: ``Mon-Fri 02:00-05:00``, by the clock of ``zone``."""
-
-    hours: str
-    zone: str = "UTC"
-
-
-class UpdateFields(msgspec.Struct, frozen=True, gc=False):
-    """How replicas are replaced by those of a new version, except for the window.
+class BackupPolicy(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """How the volumes of a workload are backed up; its application has one schedule and one folder.
 
     Attributes:
-        order: Which copy starts or stops first.
-        max_unavailable: The most replicas that the update itself may stop at a time.
-        canary: The number of replicas that get the new version first; the others follow when those are
-            healthy.
-        healthy_for_s: Seconds for which a new replica has to be healthy before it counts.
-        deadline_s: Seconds without a step after which the update has failed.
-        on_failure: The reaction to a failure.
+        command: Runs inside each running replica before its volumes are read.
+        schedule: The times of backups, as cron has them.
+        timezone: The time zone of these times.
+        folder: The folder for the archives, by the name under which a node lends it.
+        node: The name of that node, where several lend the folder.
+        keep: How many archives stay.
     """
 
-    order: Order = Order.AUTO
-    max_unavailable: Annotated[int, limits(ge=0, le=1000)] = 1
-    canary: Annotated[int, limits(ge=0, le=1000)] = 0
-    healthy_for_s: Annotated[float, limits(ge=0, le=DAY_S)] = 10.0
-    deadline_s: Annotated[float, limits(ge=1, le=7 * DAY_S)] = 600.0
-    on_failure: OnFailure = OnFailure.REVERT
-
-
-class UpdatePolicy(UpdateFields, frozen=True, gc=False):
-    """How replicas are replaced, and in which hours; without ``window`` at any time, and it is not sent."""
-
-    window: Window | UnsetType = UNSET
+    command: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
+    schedule: Annotated[str, limits(max_length=256)] = ""
+    timezone: Annotated[str, limits(min_length=1, max_length=64)] = "UTC"
+    folder: Called = ""
+    node: Annotated[str, limits(max_length=63)] = ""
+    keep: Annotated[int, limits(ge=1, le=1000)] = 7

@@ -19,7 +19,8 @@ from msgspec import UNSET, UnsetType
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.profile import Profile
 from swarmlet.model.rollout import UpdateView
-from swarmlet.model.workload import AssignmentState, Ran, WorkloadSpec
+from swarmlet.model.runs import Ran
+from swarmlet.model.workload import AssignmentState, WorkloadSpec
 
 API_VERSION = "swarmlet/v1"
 
@@ -39,6 +40,7 @@ class ClusterView(View, frozen=True, kw_only=True):
     ``fingerprint`` is ``SHA256:<hex>`` of the root key, as in tokens. Nodes connect to ``endpoints``, people
     on other machines to ``api``; ``listeners`` are bound. ``notes`` describe unusual conditions in sentences.
     ``nodes`` and ``workloads`` count by state. With ``pairing``, devices without a token may ask to join.
+    ``downloads`` are the processors for which a new device gets its agent from the coordinator.
     """
 
     cluster_id: str
@@ -58,6 +60,7 @@ class ClusterView(View, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()
     reassignment_suspended: str | None = None
     pairing: bool = False
+    downloads: tuple[str, ...] = ()
     api: tuple[str, ...] = ()
     stats: dict[str, int] = msgspec.field(default_factory=dict)
 
@@ -72,6 +75,19 @@ class TokenState(enum.StrEnum):
     USED_UP = "used-up"
     EXPIRED = "expired"
     REVOKED = "revoked"
+
+
+#: The script that installs the agent, by HTTPS on the cluster's port.
+SCRIPT_PATH = "/join.sh"
+
+
+class Installer(msgspec.Struct, frozen=True, gc=False):
+    """Where a device fetches the cluster's agent; ``pin`` is the key there, as ``curl`` takes it."""
+
+    addresses: tuple[str, ...]
+    pin: str
+    script_sha256: str
+    processors: tuple[str, ...]
 
 
 class MintedView(View, frozen=True, kw_only=True):
@@ -89,6 +105,11 @@ class MintedView(View, frozen=True, kw_only=True):
     allow: tuple[str, ...] = ()
     cidrs: tuple[str, ...] = ()
     name_pattern: str = ""
+    installer: Installer | None = None
+    labels: dict[str, str] = msgspec.field(default_factory=dict)
+    #: The name of the node that the token replaces, and what will follow from that.
+    replaces: str = ""
+    notes: tuple[str, ...] = ()
 
 
 class NodeName(msgspec.Struct, frozen=True, gc=False):
@@ -116,6 +137,17 @@ class TokenView(View, frozen=True, kw_only=True):
     cidrs: tuple[str, ...] = ()
     name_pattern: str = ""
     nodes: tuple[NodeName, ...] = ()
+    labels: dict[str, str] = msgspec.field(default_factory=dict)
+    replaces: NodeName | None = None
+
+
+class RenamedView(View, frozen=True, kw_only=True):
+    """A node with a new name; the constraints or backups of ``workloads`` tell the two names apart."""
+
+    node_uid: str
+    name: str
+    was: str
+    workloads: tuple[str, ...] = ()
 
 
 class TokenList(View, frozen=True, kw_only=True):
@@ -175,7 +207,8 @@ class NodeView(View, frozen=True, kw_only=True):
     ``cpu_permille`` is of all cores together. ``heartbeat_age_ms`` is ``None`` when no heartbeat was received
     since this coordinator started. ``class_reason`` explains the node's class. ``next_step`` says what to do
     about a state that is not ready. ``ailments`` explains a health other than ok, with the words of
-    ``model/ailments.py``; nodes of ``c0fc4cf`` do not send it.
+    ``model/ailments.py``; nodes of ``c0fc4cf`` do not send it. ``behind`` is the version of the cluster's
+    agent, where the node has a lower one.
     """
 
     node_uid: str
@@ -214,6 +247,7 @@ class NodeView(View, frozen=True, kw_only=True):
     mesh: MeshNodeView | None
     profile: Profile
     ailments: tuple[str, ...] = ()
+    behind: str | None = None
 
 
 class NodeList(View, frozen=True, kw_only=True):
@@ -413,7 +447,7 @@ class RoundTripView(View, frozen=True, kw_only=True):
 
 
 class EventView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
-    """An event of a node, or an event that a user sent; ``source`` is lease or gossip."""
+    """An event of the cluster or of a user; ``source`` is lease, gossip, volumes, updates or images."""
 
     sequence: int
     at_ms: int

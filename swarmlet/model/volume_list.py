@@ -11,7 +11,9 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     """A volume of the cluster.
 
     ``used_by`` is the assignment that uses the volume, if there is one; ``limit`` is its most bytes. Where a
-    node does not answer, ``size`` is from its last report.
+    node does not answer, ``size`` is from its last report. ``backed_up_ms`` is the time of its last backup.
+    A volume that is ``lost`` is not on its node any more, or that node is no member. ``workload`` is unique
+    in the cluster; if it belongs to an application, that is ``app``, and ``service`` its name there.
     """
 
     name: str
@@ -23,6 +25,10 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     used_ms: int
     limit: int | None = None
     used_by: str | None = None
+    backed_up_ms: int | None = None
+    lost: bool = False
+    app: str = ""
+    service: str = ""
 
 
 class VolumeList(View, frozen=True, kw_only=True):

@@ -20,11 +20,13 @@ from swarmlet.model.workload import WorkloadSpec
 #: The most volumes in a node's report: the last used ones.
 MOST: Final = 256
 _NAME: Final = r"[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?"
+#: The beginning of the reason of a replica that waits for a lost volume.
+LOST: Final = "SWL-589"
 #: The key of a volume on its node: workload, replica and its own name.
 Key = tuple[str, int, str]
 
 
-class Kept(msgspec.Struct, frozen=True, gc=False):
+class Kept(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A volume on a node.
 
     Attributes:
@@ -33,6 +35,8 @@ class Kept(msgspec.Struct, frozen=True, gc=False):
         name: The name of the volume itself.
         used_ms: The last start of a replica with the volume, in Unix milliseconds.
         size: Bytes in the volume at the node's last count.
+        backed_up_ms: The time of its last backup, in Unix milliseconds; 0 without any.
+        lost: Whether the volume is not on the node any more; the other fields are the last known ones.
     """
 
     workload: str
@@ -40,6 +44,8 @@ class Kept(msgspec.Struct, frozen=True, gc=False):
     name: str
     used_ms: int = 0
     size: int = 0
+    backed_up_ms: int = 0
+    lost: bool = False
 
     @property
     def key(self) -> Key:
@@ -55,7 +61,13 @@ def latest(volumes: Iterable[Kept]) -> tuple[Kept, ...]:
 def plain(volumes: Iterable[Kept], now_ms: int) -> tuple[Kept, ...]:
     """Return the valid volumes of a node's report; ``now_ms`` (Unix milliseconds) bounds their times."""
     return latest(
-        Kept(*volume.key, min(volume.used_ms, now_ms), volume.size)
+        Kept(
+            *volume.key,
+            min(volume.used_ms, now_ms),
+            volume.size,
+            min(volume.backed_up_ms, now_ms),
+            volume.lost,
+        )
         for volume in volumes
         if is_node_name(volume.workload) and volume.replica >= 0 and re.fullmatch(_NAME, volume.name)
     )
@@ -76,7 +88,8 @@ def owners(spec: WorkloadSpec, replica: int) -> frozenset[tuple[str, int]]:
     return frozenset(key_of(spec, replica, volume)[:2] for volume in spec.volumes)
 
 
-class NodeVolumes(msgspec.Struct, frozen=True):
-    """All volumes of a node."""
+class NodeVolumes(msgspec.Struct, frozen=True, omit_defaults=True):
+    """All volumes of a node; ``used`` has those in use, each with the id of an assignment that uses it."""
 
     items: tuple[Kept, ...]
+    used: tuple[tuple[Key, str], ...] = ()

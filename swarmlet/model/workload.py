@@ -5,17 +5,19 @@ workload on one node; its epoch is a fencing token that grows with every new ass
 """
 
 import enum
-from collections.abc import Iterable
 from typing import Annotated, Any, Final
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
 from swarmlet.model.devices import ASKED
+from swarmlet.model.pulls import PULL, Pulled
+from swarmlet.model.runs import Ran
 from swarmlet.model.spec import (
     DAY_S,
     SECRET_FILE,
     SET_BY_COORDINATOR,
+    BackupPolicy,
     Called,
     ContainerOptions,
     File,
@@ -32,12 +34,15 @@ from swarmlet.model.spec import (
     Pushed,
     Schedule,
     Secret,
+    Step,
     Text,
     Together,
-    UpdatePolicy,
+    User,
+    Variable,
     Volume,
     limits,
 )
+from swarmlet.model.update_policy import UpdatePolicy
 
 #: Replicas that a workload may have.
 MOST_REPLICAS: Final = 10_000
@@ -128,7 +133,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         packages: Python packages beside the standard library, for each interpreter that nodes have.
         logs: Whether the coordinator keeps the output.
         devices: Devices of the node that the workload may use, by their owners' names or by their paths.
-        secrets: Secrets that replicas find as files.
+        secrets: Secrets that replicas find as files; as stored, all secrets that the workload uses.
         volumes: Directories that outlive the replicas.
         schedule: The times of its runs, for ``cron``.
         isolation: How strictly the sandbox has to be enforced.
@@ -138,6 +143,11 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         service: The name within its application, where another workload of the cluster has that name.
         secret_files: The files of secrets that are not called as their secrets: each file with its secret.
         folders: Folders of the node that a container may use, by the names that owners give them.
+        backup: How its volumes are backed up.
+        pull: When a deployment asks the registry what the tag of ``image`` means; by default on request.
+        pulled: What the registry said, and when the cluster asks again.
+        secret_env: Variables with the values of secrets: each variable with its secret.
+        before: Steps that run one after the other before each start of a replica.
     """
 
     name: Annotated[str, limits(max_length=63, flag="--name")] = ""
@@ -145,7 +155,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     command: Annotated[tuple[Text, ...], limits(max_length=256, flag="after --")] = ()
     image: Annotated[str | None, limits(max_length=512, flag="IMAGE")] = None
     env: Annotated[
-        dict[Annotated[str, limits(min_length=1, max_length=255)], Text],
+        dict[Variable, Text],
         limits(max_length=2000, flag="--env"),
     ] = msgspec.field(default_factory=dict)
     replicas: Annotated[int, limits(ge=1, le=MOST_REPLICAS, flag="--replicas")] = 1
@@ -169,15 +179,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         limits(ge=1, le=365 * DAY_S, flag="--deadline", takes="1 to 31536000 seconds (1s to 365d)"),
     ] = None
     port: Annotated[PortNumber | None, limits(flag="--port")] = None
-    user: Annotated[
-        str | None,
-        limits(
-            max_length=65,
-            pattern=r"\A[A-Za-z0-9_][A-Za-z0-9_.-]{0,31}(:[A-Za-z0-9_][A-Za-z0-9_.-]{0,31})?\Z",
-            flag="--user",
-            takes="a user of the image by name or number, or user and group as 1000:1000",
-        ),
-    ] = None
+    user: Annotated[User, limits(flag="--user")] = None
     scratch: Annotated[
         tuple[Annotated[PathFromRoot, limits(min_length=2)], ...], limits(max_length=32, flag="--tmpfs")
     ] = ()
@@ -225,7 +227,9 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
                 Annotated[
                     str,
                     limits(
-                        max_length=1024, pattern=SECRET_FILE, takes="the name of a file, or a path from /"
+                        max_length=1024,
+                        pattern=SECRET_FILE,
+                        takes="the name of a file, or a path from / or ./",
                     ),
                 ],
                 Called,
@@ -235,6 +239,16 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         | UnsetType
     ) = UNSET
     folders: Annotated[tuple[Folder, ...], limits(max_length=32, flag="--folder")] | UnsetType = UNSET
+    backup: BackupPolicy | UnsetType = UNSET
+    pull: (
+        Annotated[str, limits(pattern=PULL, takes="always, never, daily, weekly, or a time as in every_12h")]
+        | UnsetType
+    ) = UNSET
+    pulled: Annotated[Pulled | UnsetType, SET_BY_COORDINATOR] = UNSET
+    secret_env: Annotated[dict[Variable, Called], limits(max_length=256, flag="--secret-env")] | UnsetType = (
+        UNSET
+    )
+    before: Annotated[tuple[Step, ...], limits(max_length=16, flag="--before")] | UnsetType = UNSET
 
 
 class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
@@ -265,9 +279,12 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
 
 
 def for_node(spec: WorkloadSpec) -> WorkloadSpec:
-    """Return the part of a specification that a node needs."""
+    """Return the part of a specification that a node needs; the dispatcher adds a digest that came later."""
     trimmed = msgspec.structs.replace(
         spec,
+        image=spec.image if spec.pulled and spec.pulled.since_ms else pinned_image(spec),
+        pull=UNSET,
+        pulled=UNSET,
         mode=spec.mode if _depends_on_mode(spec) else None,
         app="" if spec.together is UNSET else spec.app,
         priority=0,
@@ -278,8 +295,14 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
             Port(port=port.port, host=port.host, protocol=port.protocol) for port in spec.ports if port.host
         ),
         service=UNSET,
+        backup=UNSET,
     )
     return spec if trimmed == spec else trimmed  # thousands are equal, and share one value
+
+
+def pinned_image(spec: WorkloadSpec) -> str | None:
+    """Return the name of a workload's image: by its digest if it was pulled, which every agent can run."""
+    return spec.pulled.name_for(spec.image or "") if spec.pulled and spec.pulled.digest else spec.image
 
 
 def _depends_on_mode(spec: WorkloadSpec) -> bool:
@@ -294,11 +317,38 @@ def host_ports(spec: WorkloadSpec) -> tuple[int, ...]:
     return tuple(port.host for port in spec.ports if port.host)
 
 
+def published_targets(spec: WorkloadSpec) -> tuple[Port, ...]:
+    """Return the ports of a container to which published ports lead, each once."""
+    ports = spec.ports if spec.kind.has_own_network else ()
+    targets = (Port(port.port, protocol=port.protocol) for port in ports if port.publish and port.port)
+    return tuple(dict.fromkeys(targets))
+
+
 def content_of(spec: WorkloadSpec) -> frozenset[str]:
     """Return the digests of all files that the cluster sends to the nodes of a workload."""
     packages = (file.digest for bundle in spec.packages for file in bundle.files)
-    pushed = () if spec.pushed is None else (spec.pushed.digest,)
+    pushed = (image.digest for image in pushed_images(spec).values())
     return frozenset((*(file.digest for file in files_of(spec)), *packages, *pushed))
+
+
+def pushed_images(spec: WorkloadSpec) -> dict[str, Pushed]:
+    """Return the images of the cluster that a workload and its steps run, by name."""
+    users: tuple[WorkloadSpec | Step, ...] = (spec, *(spec.before or ()))
+    return {user.image or "": user.pushed for user in users if user.pushed is not None}
+
+
+def secrets_in_variables(spec: WorkloadFields) -> tuple[str, ...]:
+    """Return the names of the secrets that variables of a workload or of its steps have."""
+    variables = (spec.secret_env or {}, *(step.secret_env for step in spec.before or ()))
+    return tuple(dict.fromkeys(name for secret_env in variables for name in secret_env.values()))
+
+
+def secret_files_of(spec: WorkloadSpec) -> dict[str, str]:
+    """Return each file of a replica's secrets with its secret; a variable's secret has none by default."""
+    files = spec.secret_files or {}
+    placed = {*files.values(), *secrets_in_variables(spec)}
+    others = (secret.name for secret in spec.secrets if secret.version and secret.name not in placed)
+    return {name: name for name in others} | files
 
 
 def files_of(spec: WorkloadSpec) -> tuple[File, ...]:
@@ -344,7 +394,11 @@ TERMINAL: frozenset[AssignmentState] = frozenset(
 
 
 class Assignment(msgspec.Struct, frozen=True, gc=False):
-    """One replica on one node, as desired. ``epoch`` fences every older assignment of the same replica."""
+    """One replica on one node, as desired. ``epoch`` fences every older assignment of the same replica.
+
+    ``published`` has the ports of a container that the coordinator leads to. They are no part of ``spec``, as
+    their change restarts nothing.
+    """
 
     assignment_id: str
     workload_id: str
@@ -352,40 +406,7 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     epoch: int
     spec: WorkloadSpec
     stop: bool = False
-
-
-class Ran(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """The result of one run of a schedule.
-
-    Attributes:
-        due: The planned time of the run, in Unix seconds; it identifies the run.
-        ended_ms: The end of the run, in cluster time.
-        reason: How the run ended, or why it was skipped.
-        exit_code: The exit code as a shell reports it; ``None`` for a run that did not begin.
-        failed: Whether the run failed.
-        lost: The number of earlier runs whose results are lost.
-    """
-
-    due: int
-    ended_ms: int
-    reason: str = ""
-    exit_code: int | None = None
-    failed: bool = False
-    lost: int = 0
-
-
-#: The most runs of a schedule that are stored.
-MOST_RUNS = 100
-
-
-def last_runs(runs: Iterable[Ran]) -> tuple[Ran, ...]:
-    """Return each run once, in order, the last :data:`MOST_RUNS`; the first counts the dropped ones."""
-    ordered = sorted({run.due: run for run in runs}.values(), key=lambda run: run.due)
-    dropped, kept = ordered[:-MOST_RUNS], ordered[-MOST_RUNS:]
-    if dropped:
-        lost = len(dropped) + sum(run.lost for run in dropped)
-        kept[0] = msgspec.structs.replace(kept[0], lost=kept[0].lost + lost)
-    return tuple(kept)
+    published: tuple[Port, ...] | UnsetType = UNSET
 
 
 class Observation(msgspec.Struct, frozen=True, gc=False):

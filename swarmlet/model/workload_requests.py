@@ -7,20 +7,19 @@ from typing import Annotated
 import msgspec
 
 from swarmlet.model.interpreter import Interpreter
-from swarmlet.model.spec import (
-    Called,
-    File,
-    Mode,
-    Overlap,
-    Packages,
-    Schedule,
-    Secret,
-    UpdateFields,
-    UpdatePolicy,
-    Window,
-    limits,
+from swarmlet.model.spec import Called, File, Mode, Overlap, Packages, Schedule, Secret, Step, limits
+from swarmlet.model.update_policy import UpdateFields, UpdatePolicy, Window
+from swarmlet.model.workload import (
+    Kind,
+    OnPartition,
+    RestartPolicy,
+    WorkloadFields,
+    WorkloadSpec,
+    secrets_in_variables,
 )
-from swarmlet.model.workload import Kind, OnPartition, RestartPolicy, WorkloadFields, WorkloadSpec
+
+#: The most workloads of one deployment.
+MOST_WORKLOADS = 200
 
 
 class PackagesRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,6 +54,9 @@ class SubmitRequest(WorkloadFields, frozen=True, kw_only=True, omit_defaults=Tru
         """Return the requested workload under ``name``; its mode decides about fields that were left out."""
         lasting, single = self.mode not in {None, Mode.BATCH, Mode.CRON}, self.mode is Mode.SINGLETON
         fields = {field: getattr(self, field) for field in WorkloadFields.__struct_fields__}
+        files, in_variables = self.secret_files or {}, secrets_in_variables(self)
+        both = {name: name for name in self.secrets if name in in_variables and name not in files.values()}
+        implied = (name for name in (*files.values(), *in_variables) if name not in self.secrets)
         fields |= {
             "name": name,
             "restart": self.restart or (RestartPolicy.ALWAYS if lasting else RestartPolicy.NEVER),
@@ -65,12 +67,24 @@ class SubmitRequest(WorkloadFields, frozen=True, kw_only=True, omit_defaults=Tru
             "packages": tuple(
                 Packages(Interpreter(bundle.abi, bundle.platform), bundle.files) for bundle in self.packages
             ),
-            "secrets": tuple(map(Secret, self.secrets)),
+            "secrets": tuple(map(Secret, (*self.secrets, *dict.fromkeys(implied)))),
+            "secret_files": both | files if both else self.secret_files,
+            "secret_env": self.secret_env or msgspec.UNSET,
+            "before": self.steps() or msgspec.UNSET,
             "schedule": (
                 None if self.schedule is None else Schedule(self.schedule, self.timezone, self.overlap)
             ),
         }
         return WorkloadSpec(**fields)
+
+    def steps(self) -> tuple[Step, ...]:
+        """Return the steps, each with a name, and with an image only if that is not the workload's."""
+        return tuple(
+            msgspec.structs.replace(
+                step, name=step.name or str(number), image=None if step.image == self.image else step.image
+            )
+            for number, step in enumerate(self.before or (), 1)
+        )
 
     def _update_policy(self) -> UpdatePolicy:
         """Return the policy; without a ``zone`` the window has the time zone of the schedule."""

@@ -23,7 +23,7 @@ _MOST_PATH = 107
 
 
 class Command(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The command of a client: ``status``, ``health`` or ``leave``."""
+    """The command of a client: ``status``, ``health``, ``settings`` or ``leave``."""
 
     do: str
     force: bool = False
@@ -99,7 +99,7 @@ def unpack(line: bytes, data_dir: str) -> object:
     """Return the result in a response; errors as :func:`ask`."""
     try:
         answer = msgspec.json.decode(line, type=Answer)
-    except msgspec.MsgspecError:
+    except (msgspec.MsgspecError, UnicodeDecodeError):
         raise error("SWL-308", path=data_dir) from None  # the agent ended during its response
     if answer.code:
         raise error(answer.code, **_without(answer.fields, "code", "self"))

@@ -75,7 +75,7 @@ def read_invitation(text: str) -> Invitation | None:
         return None
     try:
         return msgspec.msgpack.decode(content, type=Invitation)
-    except msgspec.MsgspecError:
+    except (msgspec.MsgspecError, UnicodeDecodeError):
         return None
 
 

@@ -71,9 +71,9 @@ async def watch(  # noqa: PLR0913 - one function for each outcome
 async def check_once(run: Run, check: HealthCheck) -> str | None:
     """Check once; return the problem in words, or an empty text.
 
-    Return ``None`` when the container engine is unavailable: no replica ends for that.
+    Return ``None`` when the container engine is unavailable or the replica was paused: none ends for that.
     """
-    port = check.port or run.port
+    port, began = check.port or run.port, asyncio.get_running_loop().time()
     try:
         problem = await _answer(run, check, port)
     except TimeoutError:
@@ -89,6 +89,8 @@ async def check_once(run: Run, check: HealthCheck) -> str | None:
         # A fault of the agent must not end the checks of a replica.
         logger.exception("a health check failed", extra={"port": port})
         problem = f"could not be asked: {type(fault).__name__}"
+    if problem and run.paused_until >= began:
+        return None
     return problem and f"{health.asked(check, port)} {problem}"
 
 
@@ -100,22 +102,36 @@ async def _answer(run: Run, check: HealthCheck, port: int | None) -> str:
         return health.command_wrong(outcome, output.data())
     if port is None:
         return "cannot be asked: it has no port"
-    host = await run.address()
-    if host is None:
+    address = await run.address(port)
+    if address is None:
         return "cannot be asked: it has no network"
     writer: asyncio.StreamWriter | None = None
     try:
         async with asyncio.timeout(check.timeout_s):
-            reader, writer = await asyncio.open_connection(host, port, limit=_LINE_BYTES)
+            reader, writer = await asyncio.open_connection(*address, limit=_LINE_BYTES)
+            if check.grpc:
+                return await _grpc_answer(reader, writer, check.service or "", f"localhost:{port}")
             if check.http is None:
                 return ""
-            writer.write(health.http_request(check.http, host, port))
+            writer.write(health.http_request(check.http, *address))
             line = await _first_line(reader)
         await _read_rest(reader)
         return health.http_wrong(line)
     finally:
         if writer is not None:
             writer.close()
+
+
+async def _grpc_answer(
+    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, service: str, authority: str
+) -> str:
+    from swarmlet.workloads import grpc_health  # noqa: PLC0415 - few checks are by gRPC
+
+    answer = grpc_health.Answer()
+    writer.write(grpc_health.request(service, authority))
+    while answer.problem is None:
+        writer.write(answer.feed(await reader.read(_LINE_BYTES)))
+    return answer.problem
 
 
 async def _first_line(reader: asyncio.StreamReader) -> bytes:

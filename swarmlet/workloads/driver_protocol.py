@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Collection
+from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
 from swarmlet.errors import SwarmletError
@@ -38,8 +39,12 @@ class NotYetError(Exception):
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}\Z")
 
 
-class Node(NamedTuple):
-    """The node that owns workloads; several agents may share one machine and one engine."""
+@dataclass(slots=True)
+class Node:
+    """The node that owns workloads; several agents may share one machine and one engine.
+
+    Its name changes when the cluster renames it.
+    """
 
     cluster_id: str
     node_uid: str
@@ -81,12 +86,14 @@ class Job(NamedTuple):
         bounds: The job's limits, within what the node lends.
         uid: The user, and group, that a process runs as; ``None`` for the agent's own.
         declared: The paths of volumes that the image of a container declares, and the node keeps.
+        step: The number of the step whose specification ``assignment`` has; 0 for the workload's program.
     """
 
     assignment: Assignment
     bounds: Resources
     uid: int | None = None
     declared: tuple[str, ...] = ()
+    step: int = 0
 
 
 class Measure(NamedTuple):
@@ -138,8 +145,25 @@ class Run(Protocol):
         """The port that the program was told to listen on, if any."""
         ...
 
-    async def address(self) -> str | None:
-        """Return the address at which this node reaches the replica, ``None`` when it has no network.
+    @property
+    def paused_until(self) -> float:
+        """The end of its last pause, by the event loop's clock; infinite during a pause."""
+        ...
+
+    async def pause(self) -> None:
+        """Freeze all processes of the replica, until it is resumed or asked to end.
+
+        Raises:
+            SwarmletError: It cannot be paused.
+        """
+        ...
+
+    async def resume(self) -> None:
+        """Let the replica go on if it is paused; never raises."""
+        ...
+
+    async def address(self, port: int, *, udp: bool = False) -> tuple[str, int] | None:
+        """Return the host and port at which this node reaches a replica's port; ``None`` without a network.
 
         Raises:
             SwarmletError: The address cannot be found now.

@@ -9,10 +9,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from swarmlet.clock import SystemClock
+from swarmlet.errors import error
 from swarmlet.model.gpus import Card
 from swarmlet.model.workload import Kind
 from swarmlet.workloads.devices import DeviceProvider
-from swarmlet.workloads.driver_protocol import Driver, Settings
+from swarmlet.workloads.driver_protocol import Driver, Run, Settings
 from swarmlet.workloads.folders import FolderProvider
 from swarmlet.workloads.gpus import Gpus
 from swarmlet.workloads.granting import ResourceProviders
@@ -25,11 +26,23 @@ from swarmlet.workloads.secrets import Secrets
 from swarmlet.workloads.volumes import Volumes
 
 if TYPE_CHECKING:
+    from swarmlet.workloads.containers.delivering import Deliveries
     from swarmlet.workloads.containers.engine import Engine
+    from swarmlet.workloads.containers.fetching import Fetcher
     from swarmlet.workloads.containers.layers import Layers
     from swarmlet.workloads.containers.volumes import EngineVolumes
+    from swarmlet.workloads.transfers import Transfers
 
+Runs = Callable[[], Mapping[str, Run]]
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
+
+
+def _no_fetcher() -> Fetcher:
+    raise error("SWL-503", detail="this node runs no containers")
+
+
+def _no_transfers(_runs: Runs) -> Transfers:
+    raise error("SWL-576", detail="this node keeps no volumes")
 
 
 class Drivers:
@@ -49,6 +62,10 @@ class Drivers:
         self.volumes = volumes or Volumes(Path("/nonexistent"), SystemClock())
         #: What containers write to their root file systems; nothing before the first one.
         self.layers: Layers | None = None
+        #: Returns what fetches images on request.
+        self.fetcher: Callable[[], Fetcher] = _no_fetcher
+        #: Returns what copies volumes, for a function that returns the running replicas.
+        self.transfers: Callable[[Runs], Transfers] = _no_transfers
 
     @staticmethod
     def real(settings: Settings, work: WorkDirs, contents: Contents, spawn: Spawn) -> Drivers:
@@ -79,13 +96,35 @@ class Drivers:
         folders = FolderProvider(settings.folders, node, settings.data_dir)
         providers = ResourceProviders((gpus, devices, folders, volumes, secrets))
 
+        @cache
+        def deliveries() -> Deliveries:
+            from swarmlet.workloads.containers.delivering import Deliveries  # noqa: PLC0415 - as above
+
+            return Deliveries(engine(), contents)
+
+        def fetcher() -> Fetcher:
+            from swarmlet.workloads.containers.fetching import Fetcher  # noqa: PLC0415 - as above
+
+            drivers[Kind.CONTAINER]  # closes the engine in the end
+            return Fetcher(engine(), node, deliveries(), secrets.login)
+
+        @cache
+        def transfers(runs: Runs) -> Transfers:
+            from swarmlet.workloads.containers.volume_copies import VolumeCopies  # noqa: PLC0415 - rarely needed
+            from swarmlet.workloads.transfers import Transfers  # noqa: PLC0415 - as above
+
+            def copies() -> VolumeCopies:
+                drivers[Kind.CONTAINER]  # closes the engine in the end
+                return VolumeCopies(engine(), engine_volumes())
+
+            return Transfers(settings, volumes, copies, runs, lambda: sum(work.usage().values()))
+
         def containers() -> Driver:
-            from swarmlet.workloads.containers.delivering import Deliveries  # noqa: PLC0415
             from swarmlet.workloads.containers.driver import ContainerDriver  # noqa: PLC0415 - only for containers
             from swarmlet.workloads.containers.filling import Filling  # noqa: PLC0415
 
-            deliveries, filling = Deliveries(engine(), contents), Filling(engine(), node, contents)
-            driver = ContainerDriver(engine(), node, spawn, clock, guard, deliveries, filling, providers)
+            filling = Filling(engine(), node, contents)
+            driver = ContainerDriver(engine(), node, spawn, clock, guard, deliveries(), filling, providers)
             driver.host_ports, driver.login = settings.host_ports, secrets.login
             driver.allows_root, driver.volumes = settings.allows_root, volumes
             drivers.layers, work.layers = driver.layers, driver.layers.usage
@@ -96,6 +135,7 @@ class Drivers:
             work, readable, node, settings.limits, contents, guard=guard, providers=providers
         )
         drivers = Drivers({Kind.PROCESS: processes, Kind.PYTHON: processes}, containers, guard, volumes)
+        drivers.fetcher, drivers.transfers = fetcher, transfers
         return drivers
 
     async def begin(self) -> float:

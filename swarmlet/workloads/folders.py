@@ -29,9 +29,10 @@ class FolderProvider:
             SwarmletError: ``SWL-555``, a folder is not lent, or is missing.
         """
         wanted = job.assignment.spec.folders or ()
-        return Grant(places=tuple([await asyncio.to_thread(self._place, folder) for folder in wanted]))
+        return Grant(places=tuple([await asyncio.to_thread(self.place, folder) for folder in wanted]))
 
-    def _place(self, wanted: Folder) -> HostPath:
+    def place(self, wanted: Folder) -> HostPath:
+        """Return a lent folder, or raise as :meth:`grant` does. Blocks on the disk."""
         folder = self._listed.get(wanted.name)
         if folder is None:
             hint = f"add  {wanted.name}=/PATH  to SWARM_FOLDERS and start the agent again"

@@ -31,6 +31,7 @@ class HostPath(NamedTuple):
         group: The group that the replica needs for a folder of the device.
         shared: Whether replicas of other users may write there too.
         begin: Puts the first content there, which has to happen before the replica starts.
+        is_scratch: Whether it is a scratch directory, which begins empty and is open to all users.
     """
 
     source: str
@@ -40,6 +41,7 @@ class HostPath(NamedTuple):
     shared: bool = False
     begin: Begin | None = None
     group: int | None = None
+    is_scratch: bool = False
 
 
 class Device(NamedTuple):
@@ -65,6 +67,7 @@ class Grant(NamedTuple):
         devices: Devices.
         requests: ``DeviceRequests`` for an engine that finds devices itself.
         labels: Labels from which the next agent reads the grant of a container.
+        secret_env: Variables with the values of secrets, which no message may show.
     """
 
     env: Mapping[str, str] = _NOTHING
@@ -72,6 +75,7 @@ class Grant(NamedTuple):
     devices: tuple[Device, ...] = ()
     requests: tuple[Mapping[str, Any], ...] = ()
     labels: Mapping[str, str] = _NOTHING
+    secret_env: Mapping[str, str] = _NOTHING
 
     def plus(self, other: Grant) -> Grant:
         """Return a grant with the contents of both."""
@@ -81,6 +85,7 @@ class Grant(NamedTuple):
             (*self.devices, *other.devices),
             (*self.requests, *other.requests),
             {**self.labels, **other.labels},
+            {**self.secret_env, **other.secret_env},
         )
 
 

@@ -80,12 +80,15 @@ def asked(check: HealthCheck, port: int | None) -> str:
     """Return a description of the check."""
     if check.command:
         return printable(check.command[0], _SHOWN)
+    if check.grpc:
+        return f"gRPC check of {printable(check.service or 'the server', _SHOWN)}"
     return f"port {port}" if check.http is None else f"GET {printable(check.http, _SHOWN)}"
 
 
 def unreached(check: HealthCheck, port: int | None, why: str) -> str:
     """Return the problem of a check that could not connect."""
-    return f"took no connection ({why})" if check.http is None else f"found nobody at port {port} ({why})"
+    only_connects = check.http is None and not check.grpc
+    return f"took no connection ({why})" if only_connects else f"found nobody at port {port} ({why})"
 
 
 def http_request(path: str, host: str, port: int) -> bytes:

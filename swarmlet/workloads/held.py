@@ -36,7 +36,11 @@ class Held(dict[Key, Replica]):
             replica.assignment.spec
             for replica in self.values()
             if not replica.ended
-            and (replica.phase not in started_phases or replica.assignment.spec.schedule is not None)
+            and (
+                replica.phase not in started_phases
+                or replica.step
+                or replica.assignment.spec.schedule is not None
+            )
         )
         return frozenset().union(*map(content_of, specs))
 

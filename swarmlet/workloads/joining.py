@@ -62,7 +62,8 @@ async def _files(run: Run, target: FilesTarget, spec: WorkloadSpec) -> ExecSessi
     """Start the copying of files, with the first command that can be run in the replica."""
     from swarmlet.workloads import copying  # noqa: PLC0415 - rarely needed
 
-    *others, last = copying.commands(spec.kind, target.path, _PYTHON, into=target.into)
+    volumes = [volume.path for volume in spec.volumes]
+    *others, last = copying.commands(spec.kind, target.path, _PYTHON, into=target.into, brought=volumes)
     for command in others:
         with contextlib.suppress(SwarmletError):
             return await run.exec_session(command, None)
@@ -79,13 +80,13 @@ async def port_of(run: Run, port: int | None, spec: WorkloadSpec) -> AsyncIterat
         SwarmletError: ``SWL-519``: the replica does not accept the connection.
     """
     name = spec.name
-    host, port = await _place_of(run, port, spec)
-    connection = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM)
+    address, port = await _place_of(run, port, spec), port or run.port
+    connection = socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET, socket.SOCK_STREAM)
     with connection:
         connection.setblocking(False)  # noqa: FBT003 - the parameter has no name
         try:
             async with asyncio.timeout(_CONNECT_S):
-                await asyncio.get_running_loop().sock_connect(connection, (host, port))
+                await asyncio.get_running_loop().sock_connect(connection, address)
         except TimeoutError:
             why = f"it did not answer within {_CONNECT_S:g} s"
             raise error("SWL-519", workload=name, port=str(port), detail=why) from None
@@ -103,7 +104,7 @@ async def _datagrams_of(run: Run, port: int | None, spec: WorkloadSpec) -> Async
     Raises:
         SwarmletError: ``SWL-519``: the replica has no such port.
     """
-    host, port = await _place_of(run, port, spec)
+    host, port = await _place_of(run, port, spec, udp=True)
     here, there = socket.socketpair()
     with here:
         with there:
@@ -111,8 +112,8 @@ async def _datagrams_of(run: Run, port: int | None, spec: WorkloadSpec) -> Async
         yield StreamDescriptors(here.fileno(), here.fileno(), _closed)
 
 
-async def _place_of(run: Run, port: int | None, spec: WorkloadSpec) -> tuple[str, int]:
-    """Return the address and the port of a replica.
+async def _place_of(run: Run, port: int | None, spec: WorkloadSpec, *, udp: bool = False) -> tuple[str, int]:
+    """Return the host and the port at which this node reaches a port of a replica.
 
     Raises:
         SwarmletError: ``SWL-519``: the replica has no such port.
@@ -121,11 +122,16 @@ async def _place_of(run: Run, port: int | None, spec: WorkloadSpec) -> tuple[str
     if not spec.kind.has_own_network and wanted not in {None, run.port}:
         why = f"this process is reached at its own port alone, {run.port}: --port {wanted} makes that another"
         raise error("SWL-519", workload=name, port=str(wanted), detail=why, own=str(run.port))
-    host = await run.address()
-    if port is None or host is None:
+    try:
+        address = None if port is None else await run.address(port, udp=udp)
+    except SwarmletError as failure:
+        if failure.code != "SWL-507":
+            raise
+        raise error("SWL-519", workload=name, port=str(port), detail=failure.fields["detail"]) from None
+    if address is None:
         why = "it has no port of its own: name one" if port is None else "it has no network"
         raise error("SWL-519", workload=name, port=str(port or "(none named)"), detail=why)
-    return host, port
+    return address
 
 
 async def _closed(carried: Carried) -> None:

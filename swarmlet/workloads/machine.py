@@ -12,6 +12,8 @@ The rules:
 5. ``Journal`` stands before actions that need the replica on disk: its preparation, the report that it ended,
    and the start of each run of a schedule, so that no run begins twice. Signals and timers never wait for a
    disk. When the journal cannot be written, only new replicas wait (``supervisor.py``).
+6. Steps run as the program does, each as an attempt of its own, and are reported as preparation. The number
+   of a step is on disk before the step starts. After any other end than a step's success all steps run again.
 
 Pure: time and jitter are arguments, as :class:`~swarmlet.workloads.replica.Now`.
 """
@@ -23,6 +25,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from swarmlet.model.steps import steps_of
 from swarmlet.model.workload import Assignment, AssignmentState, RestartPolicy
 from swarmlet.workloads import events as ev
 from swarmlet.workloads import schedule_runs, transitions
@@ -84,7 +87,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.LeaseLapsed: _phases(Phase.STARTING),
     },
     Phase.RUNNING: {
-        ev.Exited: _phases(Phase.BACKING_OFF, *_NEXT_RUN, Phase.ENDED),
+        ev.Exited: _phases(Phase.STARTING, Phase.BACKING_OFF, *_NEXT_RUN, Phase.ENDED),
         ev.Healthy: _phases(Phase.RUNNING),
         ev.Unhealthy: _phases(Phase.RUNNING),
         ev.GivenUp: _phases(Phase.STOPPING),
@@ -229,18 +232,37 @@ def _coming(replica: Replica, event: ev.Coming, now: Now) -> Step:
 
 
 def _prepared(replica: Replica, _event: ev.Prepared, _now: Now) -> Step:
+    if replica.assignment.spec.before:
+        return _start_step(replace(replica, started=0.0), 1)
     start = ev.Start(replica.attempt)
     # On disk first, so that no run of a schedule begins twice.
     actions = (ev.Journal(), start) if _is_scheduled(replica) else (start,)
     return replace(replica, phase=Phase.STARTING), actions
 
 
+def _start_step(replica: Replica, number: int) -> Step:
+    """Start the step of this number, or the program behind the last step."""
+    number %= len(steps_of(replica.assignment.spec)) + 1
+    after = replace(replica, phase=Phase.STARTING, attempt=replica.attempt + 1, step=number)
+    return after, (ev.Journal(), ev.Start(after.attempt))
+
+
+def _step_name(replica: Replica) -> str:
+    steps = steps_of(replica.assignment.spec)
+    return f"step {steps[replica.step - 1].name} ({replica.step} of {len(steps)})"
+
+
 def _started(replica: Replica, event: ev.Started | ev.Adopted, now: Now) -> Step:
-    is_older = isinstance(event, ev.Adopted) and 0 < replica.started < now.boot
+    goes_on = isinstance(event, ev.Adopted) or replica.assignment.spec.before  # a run begins with its steps
+    is_older = goes_on and 0 < replica.started < now.boot
     started = replica.started if is_older else now.boot
     running = replace(replica, phase=Phase.RUNNING, started=started, obstacle="")
     if running.ending or running.suspended or running.failing:
         return transitions.terminate(running, now)
+    if running.step:
+        reason = f"{_step_name(running)} runs"
+        after, actions = transitions.observed(running, now, AssignmentState.PREPARING, reason)
+        return after, (*actions, *_deadline(after, now))
     # An adopted container keeps the health that it had before this agent.
     after, actions = transitions.observed(
         running, now, AssignmentState.RUNNING, event.note, healthy_ms=replica.healthy_ms
@@ -267,8 +289,8 @@ def _unhealthy(replica: Replica, event: ev.Unhealthy, now: Now) -> Step:
 
 
 def _judged(replica: Replica, now: Now, reason: str, healthy_ms: int | None) -> Step:
-    """Record since when a running replica is healthy, or why it is not."""
-    if replica.phase is not Phase.RUNNING:
+    """Record since when a running replica is healthy, or why it is not; a step has no health."""
+    if replica.phase is not Phase.RUNNING or replica.step:
         return replica, ()
     after, actions = transitions.observed(
         replica, now, AssignmentState.RUNNING, reason, healthy_ms=healthy_ms
@@ -298,11 +320,17 @@ def _failed(replica: Replica, event: ev.Failed, now: Now) -> Step:
         return transitions.wait(replica, now, LAPSED)
     # A replica that ran here before is not given up because an engine starts late after a boot.
     patient = replica.recovered or replica.assignment.spec.restart is not RestartPolicy.NEVER
+    reason = _with_step(replica, event.reason)
     more = replica.failed < replica.assignment.spec.retries
     if event.waits or (event.passing and (patient or more)):
         failed = replica.failed + int(more and not event.waits)
-        return transitions.back_off(replace(replica, obstacle=event.reason, failed=failed), now, event.reason)
-    return _end_run(replica, now, event.reason)
+        return transitions.back_off(replace(replica, obstacle=reason, failed=failed), now, reason)
+    return _end_run(replica, now, reason)
+
+
+def _with_step(replica: Replica, reason: str) -> str:
+    """Add the step to why it could not start; the coordinator reads the code with which a reason begins."""
+    return f"{reason}; in {_step_name(replica)}" if replica.step else reason
 
 
 def _exited(replica: Replica, event: ev.Exited, now: Now) -> Step:
@@ -318,9 +346,13 @@ def _exited(replica: Replica, event: ev.Exited, now: Now) -> Step:
             replica = replace(replica, ending=ending)
         return transitions.end_as_asked(replica, now, event.exit)
     if event.exit.unstarted:
-        return _end_run(replica, now, event.exit.unstarted)
+        return _end_run(replica, now, _with_step(replica, event.exit.unstarted))
     why, code = replica.failing or describe(event.exit), shell_code(event.exit)
     success = event.exit.success and not replica.failing
+    if replica.step:
+        if success:
+            return _start_step(replica, replica.step + 1)
+        why = f"{_step_name(replica)} failed: {why}"
     return _over(replica, now, why, success=success, exit_code=code, unseen=event.exit.unseen)
 
 

@@ -14,8 +14,9 @@ from swarmlet.clock import SystemClock
 from swarmlet.errors import SwarmletError
 from swarmlet.link.saying import memory_source
 from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.link.stream_targets import VolumesTarget
 from swarmlet.model.usage import NodeUsage, Used
-from swarmlet.model.volumes import Key, NodeVolumes
+from swarmlet.model.volumes import NodeVolumes
 from swarmlet.workloads.driver_protocol import Measure, Run
 from swarmlet.workloads.volumes import Volumes
 
@@ -93,15 +94,18 @@ async def send_usage(runs: Mapping[str, Run]) -> AsyncIterator[StreamDescriptors
 
 
 @contextlib.asynccontextmanager
-async def volumes(node_volumes: Volumes, remove: Key | None) -> AsyncIterator[StreamDescriptors]:
-    """Send the list of volumes with their sizes as :class:`NodeVolumes`; first remove the volume ``remove``.
+async def volumes(node_volumes: Volumes, target: VolumesTarget) -> AsyncIterator[StreamDescriptors]:
+    """Send the list of volumes with their sizes as :class:`NodeVolumes`, after the changes in ``target``.
 
     Raises:
-        SwarmletError: The volume cannot be removed.
+        SwarmletError: A volume cannot be removed, or taken over.
     """
-    if remove is not None:
-        await node_volumes.remove(remove)
-    await node_volumes.count_engine()
-    await asyncio.to_thread(node_volumes.usage)
-    async with memory_source(msgspec.msgpack.encode(NodeVolumes(node_volumes.kept()))) as descriptors:
+    if target.remove is not None:
+        await node_volumes.remove(target.remove)
+    if target.inherit:
+        await node_volumes.inherit(target.inherit, target.earlier)
+    await node_volumes.measure()
+    kept = node_volumes.kept()
+    used = tuple((volume.key, user) for volume in kept for user in node_volumes.users(volume.key))
+    async with memory_source(msgspec.msgpack.encode(NodeVolumes(kept, used))) as descriptors:
         yield descriptors

@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from swarmlet.model.workload import Assignment, AssignmentState, Observation, Ran
+from swarmlet.model.runs import Ran
+from swarmlet.model.workload import Assignment, AssignmentState, Observation
 
 #: Observation numbers reserved by one journal write. A crash skips at most this many.
 RESERVE = 64
@@ -93,6 +94,7 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
         failing: Why this node ends the current run as failed.
         healthy_ms: The cluster time since when its health check passes.
         rota: The replica's progress in its schedule, if it has one.
+        step: The number of the step that starts or runs in place of the program, from 1; else 0.
     """
 
     assignment: Assignment
@@ -117,6 +119,7 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
     failing: str = ""
     healthy_ms: int | None = None
     rota: Rota = Rota()
+    step: int = 0
 
     @property
     def key(self) -> Key:

@@ -8,21 +8,28 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator
+from contextlib import AbstractAsyncContextManager
 from typing import Any
+
+from msgspec import UNSET
+from msgspec.structs import replace
 
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import (
-    CommandTarget,
     DatagramsTarget,
-    FilesTarget,
+    ImageTarget,
+    NodeTarget,
     PortTarget,
-    UsageTarget,
+    ReplicaTarget,
+    TransferTarget,
     VolumesTarget,
 )
 from swarmlet.model.cron import run_name
+from swarmlet.model.lines import beginning_of
 from swarmlet.model.spec import File, HealthCheck
+from swarmlet.model.steps import spec_of_step, steps_of
 from swarmlet.model.workload import Assignment
 from swarmlet.workloads import events as ev
 from swarmlet.workloads.driver_protocol import PASSING, WAITING, Job, NotYetError, Run, Settings
@@ -85,7 +92,7 @@ class Runner:
         """Run with ``drivers``; events go to ``feed``, and ``removed`` is called after a removal."""
         self._drivers = drivers
         self._limits = settings.limits
-        self._node = settings.node.name
+        self._node = settings.node
         self._allow_exec = settings.allow_exec
         self._feed = feed
         self._spawn = spawn
@@ -108,8 +115,7 @@ class Runner:
             case ev.Start(attempt=attempt):
                 activity.task = self._spawn(self._start(key, activity, replica, attempt))
             case ev.Adopt(attempt=attempt):
-                well = replica.healthy_ms is not None
-                activity.task = self._spawn(self._adopt(key, activity, assignment, attempt, well=well))
+                activity.task = self._spawn(self._adopt(key, activity, replica, attempt))
             case ev.Cancel():
                 self._cancel(activity)
             case ev.Terminate() | ev.Kill():
@@ -155,27 +161,17 @@ class Runner:
 
     @contextlib.asynccontextmanager
     async def open_target(
-        self, target: PortTarget | DatagramsTarget | CommandTarget | FilesTarget | UsageTarget | VolumesTarget
+        self,
+        target: ReplicaTarget | NodeTarget,
     ) -> AsyncIterator[StreamDescriptors]:
-        """Open a port, a command, files, the usage or the volumes for the length of a block.
+        """Open a target in a replica, or one of the whole node, for the length of a block.
 
         Raises:
             SwarmletError: ``SWL-504`` its assignment is not here, or does not run; ``SWL-525`` the owner does
                 not allow it; another code when it cannot be opened.
         """
-        if isinstance(target, UsageTarget | VolumesTarget):
-            from swarmlet.workloads import measuring  # noqa: PLC0415 - most agents are never asked
-
-            if isinstance(target, VolumesTarget):
-                measured = measuring.volumes(self._drivers.volumes, target.remove)
-            else:
-                runs = {
-                    key.assignment_id: entry.run
-                    for key, entry in self._activities.items()
-                    if entry.run is not None
-                }
-                measured = measuring.send_usage(runs)
-            async with measured as descriptors:
+        if isinstance(target, NodeTarget):
+            async with self._node_target(target) as descriptors:
                 yield descriptors
             return
         candidates = (
@@ -187,7 +183,7 @@ class Runner:
         if activity is None or activity.run is None:
             raise error("SWL-504", name=target.assignment_id, workload=target.assignment_id)
         if not isinstance(target, PortTarget | DatagramsTarget) and not self._allow_exec:
-            raise error("SWL-525", node=self._node, workload=activity.spec.name)
+            raise error("SWL-525", node=self._node.name, workload=activity.spec.name)
         from swarmlet.workloads import joining  # noqa: PLC0415 - most agents are never asked
 
         async with joining.joined(
@@ -195,16 +191,35 @@ class Runner:
         ) as descriptors:
             yield descriptors
 
-    def job(self, assignment: Assignment) -> Job:
-        """Return an assignment with its limits on this node."""
-        return Job(assignment, effective(assignment.spec.resources, self._limits))
+    def _node_target(self, target: NodeTarget) -> AbstractAsyncContextManager[StreamDescriptors]:
+        if isinstance(target, ImageTarget):
+            return self._drivers.fetcher().serve(target)
+        if isinstance(target, TransferTarget):
+            return self._drivers.transfers(self._runs).serve(target)
+        from swarmlet.workloads import measuring  # noqa: PLC0415 - most agents are never asked
+
+        if isinstance(target, VolumesTarget):
+            return measuring.volumes(self._drivers.volumes, target)
+        return measuring.send_usage(self._runs())
+
+    def _runs(self) -> dict[str, Run]:
+        """Return the running replicas by their assignments' ids."""
+        activities = self._activities.items()
+        return {key.assignment_id: activity.run for key, activity in activities if activity.run is not None}
+
+    def job(self, assignment: Assignment, step: int = 0) -> Job:
+        """Return an assignment, or one of its steps, with its limits on this node."""
+        if step:
+            assignment = replace(assignment, spec=spec_of_step(assignment.spec, step), published=UNSET)
+        return Job(assignment, effective(assignment.spec.resources, self._limits), step=step)
 
     # ---- tasks
 
     async def _prepare(self, key: Key, assignment: Assignment, attempt: int) -> None:
         progress = self._spawn(self._tell(key, assignment, attempt)) if assignment.spec.files else None
         try:
-            await self._drivers[assignment.spec.kind].prepare(self.job(assignment))
+            for step in range(len(steps_of(assignment.spec)) + 1):
+                await self._drivers[assignment.spec.kind].prepare(self.job(assignment, step))
         except Exception as failure:  # noqa: BLE001 - the replica must not hang after any failure
             self._failed(key, attempt, failure)
         else:
@@ -223,40 +238,39 @@ class Runner:
     async def _start(self, key: Key, activity: _Activity, replica: Replica, attempt: int) -> None:
         if self._closing:
             return
-        assignment, due = replica.assignment, replica.rota.due
+        assignment = replica.assignment
         buffer = self._logs.open(
             assignment.assignment_id, dies_with_agent=not assignment.spec.kind.outlives_agent
         )
-        remark = f"the run of {run_name(due)} begins" if due else "started again"
-        if activity.last is not None:
-            buffer.note(f"{describe(activity.last)}; {remark}")
-        elif due:
+        job = self.job(assignment, replica.step)
+        for remark in _remarks(replica, activity.last):
             buffer.note(remark)
         try:
-            run = await self._drivers[assignment.spec.kind].start(self.job(assignment), buffer)
+            run = await self._drivers[assignment.spec.kind].start(job, buffer)
         except Exception as failure:  # noqa: BLE001 - as above
             self._failed(key, attempt, failure)
             return
         activity.run, activity.is_ending = run, False
         self._feed(key, ev.Started(attempt, run.note))
-        self._ask(key, activity, assignment.spec.health, attempt)
+        self._ask(key, activity, job.assignment.spec.health, attempt)
         await self._until_exit(key, activity, run, attempt)
 
-    async def _adopt(
-        self, key: Key, activity: _Activity, assignment: Assignment, attempt: int, *, well: bool
-    ) -> None:
+    async def _adopt(self, key: Key, activity: _Activity, replica: Replica, attempt: int) -> None:
+        assignment, job = replica.assignment, self.job(replica.assignment, replica.step)
         buffer = self._logs.open(assignment.assignment_id)
         try:
-            run = await self._drivers[assignment.spec.kind].adopt(self.job(assignment), buffer)
+            run = await self._drivers[assignment.spec.kind].adopt(job, buffer)
         except Exception as failure:  # noqa: BLE001 - as above
             self._feed(key, ev.AdoptFailed(attempt, _sentence(failure)))
             return
         if run is None:
             self._feed(key, ev.NotFound(attempt))
             return
+        if assignment.spec.keeps_volumes:
+            await run.resume()  # the earlier agent may have ended during a backup
         activity.run = run
         self._feed(key, ev.Adopted(attempt, run.note))
-        self._ask(key, activity, assignment.spec.health, attempt, well=well)
+        self._ask(key, activity, job.assignment.spec.health, attempt, well=replica.healthy_ms is not None)
         await self._until_exit(key, activity, run, attempt)
 
     async def _until_exit(self, key: Key, activity: _Activity, run: Run, attempt: int) -> None:
@@ -320,6 +334,19 @@ class Runner:
         if activity is not None:
             self._cancel(activity)
         self._logs.end(assignment.assignment_id)
+
+
+def _remarks(replica: Replica, last: Exit | None) -> Iterator[str]:
+    """Yield the lines that announce a start in the output; ``last`` is the end of what ran before."""
+    steps, due = steps_of(replica.assignment.spec), replica.rota.due
+    if replica.step == 1 or not steps:
+        remark = f"the run of {run_name(due)} begins" if due else "started again"
+        if last is not None:
+            yield f"{describe(last)}; {remark}"
+        elif due:
+            yield remark
+    if steps:
+        yield beginning_of(steps[replica.step - 1].name if replica.step else "")
 
 
 def _stop_health_check(activity: _Activity) -> None:

@@ -10,8 +10,9 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from swarmlet.model.cron import last_run, next_run, run_name
+from swarmlet.model.runs import Ran, last_runs
 from swarmlet.model.spec import Overlap, Schedule
-from swarmlet.model.workload import AssignmentState, Ran, last_runs
+from swarmlet.model.workload import AssignmentState
 from swarmlet.workloads import events as ev
 from swarmlet.workloads.replica import Now, Phase, Replica, Rota
 from swarmlet.workloads.transitions import Step, counted, journal_first, observed

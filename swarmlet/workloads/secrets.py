@@ -1,4 +1,4 @@
-"""Grants replicas the secrets of the cluster, as files in memory that are removed with the replica.
+"""Grants replicas secrets of the cluster: as variables, or files in memory that are removed with them.
 
 ::
 
@@ -19,7 +19,7 @@ import shutil
 import stat
 import tempfile
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 
 import msgspec
@@ -29,6 +29,8 @@ from swarmlet.errors import SwarmletError, error
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.mounts import mount_of, parse_mounts
 from swarmlet.model.spec import REGISTRY, Secret
+from swarmlet.model.steps import login_of
+from swarmlet.model.workload import secret_files_of
 from swarmlet.workloads.driver_protocol import Job, Node, NotYetError, is_safe_name
 from swarmlet.workloads.granting import Grant, HostPath
 from swarmlet.workloads.persistence.sealed import Sealed
@@ -37,6 +39,8 @@ from swarmlet.workloads.persistence.sealed import Sealed
 INSIDE = "/run/secrets"
 VARIABLE = "SWARM_SECRETS"
 _SHARED = "/dev/shm"  # noqa: S108 - a directory of our own in it
+#: The most bytes of all variables with secrets: Linux starts no program with twice as much, by default.
+MOST_VARIABLE_BYTES = 1 << 20
 _IN_MEMORY = frozenset({"tmpfs", "ramfs"})
 
 
@@ -52,22 +56,28 @@ class Secrets:
         self._name = f"swarmlet-{os.geteuid()}-{node.node_uid[:8]}"
 
     async def grant(self, job: Job) -> Grant:
-        """Return the directory with a replica's secrets.
+        """Return the directory with a replica's secrets, and the variables that have secrets.
 
         Raises:
-            SwarmletError: ``SWL-542`` this node has no memory for secrets; as :meth:`Sealed.get`.
+            SwarmletError: ``SWL-542`` this node has no memory for secrets, or a value cannot be a
+                variable; as :meth:`Sealed.get`.
             NotYetError: The secrets have to be fetched, and cannot be fetched now.
         """
         wanted = [secret for secret in job.assignment.spec.secrets if secret.version]
         if not wanted:
             return Grant()
         sealed = {secret: await self._get(secret) for secret in wanted}
+        spec = job.assignment.spec
+        variables = await asyncio.to_thread(self._variables, job, sealed) if spec.secret_env else {}
+        files = secret_files_of(spec)
+        if not files:
+            return Grant(secret_env=variables)
         path = await asyncio.to_thread(self._open, job, sealed)
-        if job.assignment.spec.kind.needs_engine:
-            apart = [file for file in job.assignment.spec.secret_files or () if file.startswith("/")]
-            places = (HostPath(f"{path}/{_apart(file)}", file) for file in apart)
-            return Grant({VARIABLE: INSIDE}, (HostPath(path, INSIDE), *places))
-        return Grant({VARIABLE: path}, (HostPath(path),))
+        places = [
+            HostPath(f"{path}/{_name_of(file)}", file.removeprefix("./")) for file in files if "/" in file
+        ]
+        inside = INSIDE if spec.kind.needs_engine else ""
+        return Grant({VARIABLE: inside or path}, (HostPath(path, inside), *places), secret_env=variables)
 
     async def login(self, job: Job) -> str | None:
         """Return the login for the registry of a container's image, as engines accept it; it is not stored.
@@ -76,10 +86,10 @@ class Secrets:
             SwarmletError: As :meth:`grant`, also when the secret is not ``USER:PASSWORD``.
             NotYetError: As :meth:`grant`.
         """
-        for secret in job.assignment.spec.secrets:
-            if not secret.version:
-                return await asyncio.to_thread(self._login, job, secret, await self._get(secret))
-        return None
+        secret = login_of(job.assignment.spec)
+        if secret is None:
+            return None
+        return await asyncio.to_thread(self._login, job, secret, await self._get(secret))
 
     async def _get(self, secret: Secret) -> bytes:
         try:
@@ -93,14 +103,15 @@ class Secrets:
     async def take_back(self, assignment_id: str) -> None:
         """Remove the secrets of a replica, and those that a killed agent left."""
         if self._sealed.is_used:
-            needed = await self._sealed.tidy() - {assignment_id}
-            await asyncio.to_thread(self._remove, lambda name: name not in needed)
+            # Listed first, so that the directory of a replica that begins meanwhile stays.
+            present = {name for name, _ in await asyncio.to_thread(self._directories)}
+            await asyncio.to_thread(self._remove, (present - await self._sealed.tidy()) | {assignment_id})
 
     # ---- on a thread
 
     def _open(self, job: Job, sealed: Mapping[Secret, bytes]) -> str:
         assignment_id = job.assignment.assignment_id
-        self._remove(lambda other: other == assignment_id)
+        self._remove({assignment_id})
         outer = self._make(job)
         inner = outer / "secrets"
         inner.mkdir()
@@ -109,8 +120,9 @@ class Secrets:
             if not is_safe_name(secret.name):
                 why, hint = "it cannot be the name of a file", "set it under another name"
                 raise self._refusal(secret.name, why, hint)
-            for name in _files_of(job, secret):
-                self._unseal_into(secret, value, inner / name)
+            for file, name in secret_files_of(job.assignment.spec).items():
+                if name == secret.name:
+                    self._unseal_into(secret, value, _with_folders(inner, _name_of(file)))
         if job.uid is not None:
             os.chown(outer, job.uid, job.uid)
         return str(inner)
@@ -120,15 +132,35 @@ class Secrets:
         with self._directory_lock:
             return Path(tempfile.mkdtemp(prefix=f"{job.assignment.assignment_id}.", dir=self._home(job)))
 
-    def _login(self, job: Job, secret: Secret, value: bytes) -> str:
+    def _read(self, job: Job, secret: Secret, value: bytes) -> bytes:
+        """Return the value of a secret; no file stays."""
         directory = self._make(job)
         try:
-            self._unseal_into(secret, value, directory / "login")
-            user, colon, password = (
-                (directory / "login").read_text(errors="replace").rstrip("\r\n").partition(":")
-            )
+            self._unseal_into(secret, value, directory / "value")
+            return (directory / "value").read_bytes()
         finally:
             shutil.rmtree(directory, ignore_errors=True)
+
+    def _variables(self, job: Job, sealed: Mapping[Secret, bytes]) -> dict[str, str]:
+        variables, size = {}, 0
+        by_name = {secret.name: secret for secret in sealed}
+        for variable, name in (job.assignment.spec.secret_env or {}).items():
+            value = self._read(job, by_name[name], sealed[by_name[name]])
+            size += len(value)
+            variables[variable] = text = value.decode(errors="replace")
+            faults = {
+                "it holds a NUL byte": "\0" in text,
+                "it is no text in UTF-8": text.encode() != value,
+                "with it, secrets in variables are larger than 1 MiB": size > MOST_VARIABLE_BYTES,
+            }
+            for why in filter(faults.get, faults):
+                detail = f"{why}, so it cannot be the variable {variable}"
+                raise self._refusal(name, detail, f"give it as a file:  secrets: [{name}]")
+        return variables
+
+    def _login(self, job: Job, secret: Secret, value: bytes) -> str:
+        line = self._read(job, secret, value).decode(errors="replace").rstrip("\r\n")
+        user, colon, password = line.partition(":")
         if not colon:
             hint = f"stratoswarm secret set {secret.name}"
             raise self._refusal(secret.name, "it has to be  USER:PASSWORD", hint)
@@ -169,29 +201,44 @@ class Secrets:
         detail = "they are opened in memory alone, and neither /run nor /dev/shm is a tmpfs that it may use"
         raise self._refusal(names, detail, f"mount one there:  mount -t tmpfs tmpfs {_SHARED}")
 
-    def _remove(self, is_over: Callable[[str], bool]) -> None:
-        """Remove the directories of assignments for which ``is_over`` is true."""
+    def _directories(self) -> list[tuple[str, Path]]:
+        """Return the directories in memory, each with the id of its assignment."""
+        homes = (Path(place, self._name) for place in _places())
+        with self._directory_lock:
+            paths = [path for home in homes if home.is_dir() for path in home.iterdir()]
+        return [(path.name.rpartition(".")[0], path) for path in paths]
+
+    def _remove(self, assignment_ids: set[str]) -> None:
+        """Remove the directories of some assignments."""
+        for name, path in self._directories():
+            if name in assignment_ids:
+                shutil.rmtree(path, ignore_errors=True)
         for place in _places():
-            home = Path(place, self._name)
-            for path in list(home.iterdir()) if home.is_dir() else ():
-                if is_over(path.name.rpartition(".")[0]):
-                    shutil.rmtree(path, ignore_errors=True)
             with self._directory_lock, contextlib.suppress(OSError):  # it is not empty, or does not exist
-                home.rmdir()
+                Path(place, self._name).rmdir()
 
     def _refusal(self, name: str, detail: str, hint: str) -> SwarmletError:
         return error("SWL-542", node=self._node.name, name=name, detail=detail, hint=hint)
 
 
-def _files_of(job: Job, secret: Secret) -> list[str]:
-    """Return the names of the files that have the value of a secret."""
-    files = job.assignment.spec.secret_files or {}
-    return [_apart(file) for file, name in files.items() if name == secret.name] or [secret.name]
+def _name_of(file: str) -> str:
+    """Return the path of a file in the directory of secrets: a hidden name, if its own path is elsewhere.
+
+    A container cannot add to that directory, so the files that it mounts inside have to be there.
+    """
+    inner = file.removeprefix("/var").removeprefix(f"{INSIDE}/")
+    if inner != file.removeprefix("/var") and not {"", ".", ".."} & {*inner.split("/")}:
+        return inner
+    return f".{sha256_hex(file.encode())[:16]}" if "/" in file else file
 
 
-def _apart(file: str) -> str:
-    """Return the name in the directory of secrets of a file that a container finds elsewhere."""
-    return f".{sha256_hex(file.encode())[:16]}" if file.startswith("/") else file
+def _with_folders(directory: Path, name: str) -> Path:
+    """Create the folders of a file below a directory, open to all; return the path of the file."""
+    for folder in name.split("/")[:-1]:
+        directory /= folder
+        directory.mkdir(exist_ok=True)
+        directory.chmod(0o755)
+    return directory / name.rpartition("/")[2]
 
 
 def _places() -> tuple[str, ...]:

@@ -1,6 +1,7 @@
 """Keeps all workloads together within the disk that the owner lends, and volumes within their limits.
 
-The disk is checked as rarely as that allows.
+The disk is checked as rarely as that allows. Volumes are also checked for having vanished, and measured now
+and then, so that the cluster knows what a loss has cost.
 """
 
 from __future__ import annotations
@@ -8,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from swarmlet.workloads.limits import Limits, StorageLook, storage_refusal
 from swarmlet.workloads.persistence.contents import Contents
@@ -18,6 +19,13 @@ from swarmlet.workloads.volumes import Volumes
 
 if TYPE_CHECKING:
     from swarmlet.workloads.containers.layers import Layers
+
+#: Seconds between two checks of the volumes' directories, and of the engine's volumes that are missing.
+LOOK_S: Final = 15.0
+#: Most seconds between two measurements. They follow a start soon, and then ever more rarely.
+MEASURE_MOST_S: Final = 86_400.0
+#: The least pause after a measurement, as a multiple of its duration: large volumes keep a disk busy.
+_REST: Final = 1000
 
 
 class StorageWatch:
@@ -110,3 +118,21 @@ def grown_most(usage: Mapping[str, int], before: Mapping[str, int]) -> str:
     A workload with old data must not end because a new workload fills the disk.
     """
     return max(usage, key=lambda name: (usage[name] - before.get(name, 0), usage[name]), default="")
+
+
+async def watch_volumes(volumes: Volumes, until: Callable[[Callable[[], object]], Awaitable[None]]) -> None:
+    """Check and measure volumes until cancelled; ``until`` waits for a condition over the workloads."""
+    await until(volumes.kept)
+    clock = asyncio.get_running_loop().time
+    given, pause_s, due, rested = volumes.given, LOOK_S, 0.0, 0.0
+    while True:
+        await asyncio.sleep(LOOK_S)
+        if given != volumes.given:
+            given, pause_s, due = volumes.given, LOOK_S, 0.0
+        began = clock()
+        if began < max(due, rested):
+            await volumes.check(engine=False)
+            continue
+        await volumes.measure()
+        pause_s = min(pause_s * 4, MEASURE_MOST_S)
+        due, rested = clock() + pause_s, clock() + _REST * (clock() - began)

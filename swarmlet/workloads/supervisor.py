@@ -38,7 +38,7 @@ from swarmlet.workloads.processes.workdirs import WorkDirs
 from swarmlet.workloads.replica import OCCUPYING, Key, Now, Phase, Replica
 from swarmlet.workloads.replica_logs import ReplicaLogs
 from swarmlet.workloads.runner import Runner
-from swarmlet.workloads.storage import StorageWatch
+from swarmlet.workloads.storage import StorageWatch, watch_volumes
 from swarmlet.workloads.tasks import Notifier, begun, lasting
 
 __all__ = ["Settings", "Supervisor"]
@@ -310,6 +310,7 @@ class Supervisor:
                 self._work, self._settings.limits, *arguments, layers=lambda: self._drivers.layers
             )
             group.create_task(lasting(storage.run))
+            group.create_task(lasting(partial(watch_volumes, self.volumes, self._news.until)))
             ready.set()
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
@@ -374,13 +375,12 @@ class Supervisor:
                     self._committer.request()
                 case ev.Prepare(attempt=attempt) | ev.Start(attempt=attempt):
                     current = self._replicas.get(replica.key)
-                    if (
-                        current is not None
-                        and current.attempt == attempt
-                        and current.ending is None
-                        and not self._closing
-                    ):
+                    if current is None or current.attempt != attempt or self._closing:
+                        continue
+                    if current.ending is None:
                         self._runner.act(replica, action)
+                    else:  # it was asked to end while its start waited for the disk
+                        self._feed(replica.key, ev.Failed(attempt, current.ending.reason))
                 case _:
                     self._runner.act(replica, action)
 

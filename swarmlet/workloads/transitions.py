@@ -55,9 +55,10 @@ def observed(  # noqa: PLR0913 - the fields of an observation
 
 
 def counted(replica: Replica) -> Replica:
-    """Count a restart when a run is over: only then may the reported state go back (may_advance)."""
+    """Count a restart when a run, or a step, is over: only then may the state go back (may_advance)."""
     has_run = replica.state in {AssignmentState.RUNNING, AssignmentState.STOPPING}
-    return replace(replica, restarts=replica.restarts + 1) if has_run else replica
+    has_run |= replica.step > 0 and replica.phase is Phase.RUNNING
+    return replace(replica, restarts=replica.restarts + int(has_run), step=0)
 
 
 def lost(replica: Replica) -> Replica:
@@ -67,7 +68,9 @@ def lost(replica: Replica) -> Replica:
     are reported, so one more restart is more than was ever reported. The recovery raised the attempt once.
     """
     has_begun = replica.attempt > 1
-    return replace(replica, phase=Phase.WAITING, suspended=False, restarts=replica.restarts + int(has_begun))
+    return replace(
+        replica, phase=Phase.WAITING, suspended=False, restarts=replica.restarts + int(has_begun), step=0
+    )
 
 
 def journal_first(actions: tuple[ev.Action, ...]) -> tuple[ev.Action, ...]:

@@ -3,7 +3,7 @@
 Each replica has its own volumes, which are found again by names alone (``model/volumes.py``). Volumes of
 processes lie below the data directory; those of containers belong to their engine. In both cases a small file
 here describes the volume. Volumes belong to a cluster: a device that joins another cluster finds none, and a
-device that comes back has all.
+device that comes back has all. A volume that has vanished is not created anew until a user has removed it.
 """
 
 from __future__ import annotations
@@ -18,7 +18,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
-import msgspec
 from msgspec.structs import replace
 
 from swarmlet import _native
@@ -28,12 +27,13 @@ from swarmlet.model.spec import File, Volume
 from swarmlet.model.volume_paths import declared_volumes
 from swarmlet.model.volumes import Kept, Key, key_of
 from swarmlet.model.workload import Assignment, WorkloadSpec
-from swarmlet.workloads.driver_protocol import Job
+from swarmlet.workloads.driver_protocol import Job, NotYetError
 from swarmlet.workloads.granting import Grant, HostPath
 from swarmlet.workloads.persistence.room import used_below
+from swarmlet.workloads.persistence.volume_notes import About, Notes, directory_name
 
-_ABOUT: Final = "about"
 _DATA: Final = "data"
+_EARLIER: Final = "earlier"
 #: The label of a container with the names of the volumes that it has because its image declares them.
 LABEL: Final = "stratoswarm.image-volumes"
 #: Prefix of the name under which the bytes of an unused volume count.
@@ -49,6 +49,10 @@ class EngineVolumes(Protocol):
 
     async def has(self, name: str) -> bool:
         """Return whether a volume exists."""
+        ...
+
+    async def inherit(self, keys: Collection[Key], node_uids: Collection[str]) -> Mapping[Key, str]:
+        """Return the names of volumes that removed nodes left in the engine; end their containers."""
         ...
 
     async def make(self, key: Key, known_name: str) -> str:
@@ -75,22 +79,15 @@ class EngineVolumes(Protocol):
         ...
 
 
-class _About(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The description of a volume on disk: its last use by a replica, its name in the engine, and ``held``.
-
-    It is held while it belongs to a container that did not begin as root, as all did before ``held`` came.
-    While it is ``empty``, no replica could write to it, and its first content may be there in part; once that
-    is whole, replicas can ``read`` it.
-    """
-
-    used_ms: int = 0
-    engine: str = ""
-    held: bool = True
-    empty: bool = False
-    read: bool = False
+_NEW: Final = About(held=False)
 
 
-_NEW: Final = _About(held=False)
+class Stored(NamedTuple):
+    """The place of a volume's data: its name in the engine, or else a directory. ``held`` as above."""
+
+    engine: str
+    directory: Path
+    held: bool
 
 
 class TooFull(NamedTuple):
@@ -108,7 +105,9 @@ class Volumes:
         self._root = root
         self._clock = clock
         self._make_engine = engine
-        self._read: dict[Key, _About] | None = None
+        self._notes = Notes(root)
+        self._lost: set[Key] = set()
+        self._read: dict[Key, About] | None = None
         self._sizes: dict[Key, int] = {}
         self._in_engine: dict[Key, int] = {}
         #: Held while a volume gets its first content.
@@ -127,13 +126,23 @@ class Volumes:
     # ---- as a provider (granting.py)
 
     async def grant(self, job: Job) -> Grant:
-        """Return the places of a job's volumes; create missing volumes."""
+        """Return the places of a job's volumes; create new volumes.
+
+        Raises:
+            NotYetError: ``SWL-589``: a volume that replicas have used is not there.
+        """
         spec = job.assignment.spec
         declared = declared_volumes(spec, job.declared)
-        places = [
-            await self._mount(spec, volume, key_of(spec, job.assignment.replica, volume))
-            for volume in (*spec.volumes, *declared)
+        wanted = [
+            (volume, key_of(spec, job.assignment.replica, volume)) for volume in (*spec.volumes, *declared)
         ]
+        for _, key in wanted:
+            # A workload that was a container before does not need the engine's volume.
+            is_needed = spec.kind.needs_engine or not self._known.get(key, _NEW).engine
+            if is_needed and await self._is_lost(key):
+                name, last = f"{key[0]}/{key[2]}", "it was there at an earlier start"
+                raise NotYetError(error("SWL-589", volume=name, node="this node", last=last))
+        places = [await self._mount(spec, volume, key) for volume, key in wanted]
         names = [volume.name for volume in declared]
         self._take(job.assignment, names)
         return Grant(places=tuple(places), labels={LABEL: ",".join(names)} if names else {})
@@ -197,13 +206,14 @@ class Volumes:
     # ---- on the disk
 
     @property
-    def _known(self) -> dict[Key, _About]:
+    def _known(self) -> dict[Key, About]:
         if self._read is None:
-            self._read = dict(_written(self._root))
+            self._read = self._notes.read()
+            self._lost = set(self._without_directory())
         return self._read
 
     def _place(self, key: Key) -> Path:
-        return self._root / _directory_name(key)
+        return self._root / directory_name(key)
 
     def _make(self, key: Key, engine: str, **begun: bool) -> str:
         """Create a volume unless it exists, and record its use; return its path or engine name.
@@ -213,42 +223,54 @@ class Volumes:
         place, data = self._place(key), self._place(key) / _DATA
         before = self._known.get(key, _NEW)  # what is on the disk is read first
         try:
-            # Processes may pass these directories to their own volumes, but not list them.
-            for directory in (self._root.parent, self._root, place):
-                if not directory.is_dir():
-                    directory.mkdir(parents=True, exist_ok=True)
-                    directory.chmod(0o711)
+            self._make_directories(place)
             if not engine and not data.is_dir():
                 data.mkdir(mode=0o700)
         except OSError as failure:
-            if failure.errno in {errno.ENOSPC, errno.EDQUOT}:
-                raise error("SWL-302", path=str(self._root)) from None
-            raise error("SWL-301", path=str(place), detail=failure.strerror or str(failure)) from failure
-        about = replace(before, used_ms=self._clock.wall_ms(), engine=engine or before.engine, **begun)
+            raise self._unwritable(place, failure) from failure
+        # The cluster finds the newest copy by this time, which a wrong clock must not turn back.
+        used_ms = max(self._clock.wall_ms(), before.used_ms + 1)
+        about = replace(before, used_ms=used_ms, engine=engine or before.engine, **begun)
         try:
-            _write(place, about, sync=bool(begun))
+            self._notes.write(key, about, sync=bool(begun))
         except OSError as failure:
             # A full disk must not stop a replica that has its volume. But a volume that still counts as empty
             # would lose what replicas write.
             if begun:
                 raise error("SWL-301", path=str(place), detail=failure.strerror or str(failure)) from failure
         self._known[key] = about
+        self._lost.discard(key)
         return engine or str(data)
 
-    def hold(self, assignment_id: str, *, held: bool) -> None:
-        """Record whether the volumes belong to a container that did not begin as root. Blocks on the disk."""
+    def _make_directories(self, place: Path) -> None:
+        """Create the directories that processes may pass to their own volumes, but not list."""
+        for directory in (self._root.parent, self._root, place):
+            if not directory.is_dir():
+                directory.mkdir(parents=True, exist_ok=True)
+                directory.chmod(0o711)
+
+    def _unwritable(self, place: Path, failure: OSError) -> SwarmletError:
+        if failure.errno in {errno.ENOSPC, errno.EDQUOT}:
+            return error("SWL-302", path=str(self._root))
+        return error("SWL-301", path=str(place), detail=failure.strerror or str(failure))
+
+    def hold(self, assignment_id: str, workload: str, *, held: bool) -> None:
+        """Record whether a workload's own volumes belong to a user that is not root. Blocks on the disk."""
         for key in tuple(self._users.get(assignment_id, ())):
             about = self._known.get(key)
-            if about is not None and about.held != held:
+            if about is not None and key[0] == workload and about.held != held:
                 with contextlib.suppress(OSError):  # as above
-                    _write(self._place(key), replace(about, held=held), sync=False)
+                    self._notes.write(key, replace(about, held=held), sync=False)
                 self._known[key] = replace(about, held=held)
 
     # ---- list and removal
 
     def kept(self) -> tuple[Kept, ...]:
         """Return all volumes, each with its size at the last count."""
-        return tuple(Kept(*key, about.used_ms, self._size(key)) for key, about in sorted(self._known.items()))
+        return tuple(
+            Kept(*key, about.used_ms, self._size(key), about.backed_up_ms, key in self._lost)
+            for key, about in sorted(self._known.items())
+        )
 
     async def remove(self, key: Key) -> None:
         """Remove a volume with its content.
@@ -259,15 +281,109 @@ class Volumes:
         workload, replica, name = key
         if key not in self._known:
             raise error("SWL-591", name=name, workload=workload)
-        if any(key in volumes for volumes in self._users.values()):
+        if self.users(key):
             raise error("SWL-592", name=name, workload=workload, replica=str(replica))
         engine = self._known[key].engine
         if engine:
             await self._engine.remove(engine)
+        await asyncio.to_thread(self._notes.forget, key)
         if not await asyncio.to_thread(_native.remove_tree, str(self._place(key))):
             raise error("SWL-301", path=str(self._place(key)), detail="not all of it could be removed")
         for entries in (self._known, self._sizes, self._in_engine):
             entries.pop(key, None)
+        self._lost.discard(key)
+
+    # ---- lost volumes
+
+    async def check(self, *, engine: bool) -> None:
+        """Find out which volumes are lost; without ``engine`` that is asked only about those that were."""
+        known = dict(self._known)
+        missing = await asyncio.to_thread(self._without_directory)
+        for key, about in known.items():
+            is_suspect = key in self._lost or key in missing or (engine and about.engine)
+            if is_suspect:
+                with contextlib.suppress(SwarmletError):  # an engine that is down has lost nothing
+                    await self._is_lost(key)
+
+    def _without_directory(self) -> list[Key]:
+        used = (key for key, about in list(self._known.items()) if about.has_data and not about.engine)
+        return [key for key in used if not self._has_directory(key)]
+
+    def _has_directory(self, key: Key) -> bool:
+        return os.path.isdir(self._place(key) / _DATA)  # noqa: PTH112 - never raises
+
+    async def _is_lost(self, key: Key) -> bool:
+        """Return whether a volume that replicas have used is not there now, and record that."""
+        about = self._known.get(key)
+        if about is None or not about.has_data:
+            return False
+        if about.engine:
+            is_there = await self._engine.has(about.engine)
+        else:
+            is_there = await asyncio.to_thread(self._has_directory, key)
+        if self._known.get(key) is about:  # else it was replaced or removed meanwhile
+            (self._lost.discard if is_there else self._lost.add)(key)
+        return key in self._lost
+
+    async def inherit(self, volumes: Iterable[Kept], node_uids: Collection[str]) -> None:
+        """Take over those of ``volumes`` that the engine still has from removed nodes of this device.
+
+        Raises:
+            SwarmletError: The engine does not answer or refuses, or the disk cannot be written.
+        """
+        wanted = {volume.key: volume for volume in volumes if volume.key not in self._known}
+        for key, name in (await self._engine.inherit(wanted, node_uids) if wanted else {}).items():
+            await asyncio.to_thread(self.replace, key, Stored(name, Path(), held=False), wanted[key].used_ms)
+            await asyncio.to_thread(self.mark, key, wanted[key].backed_up_ms)
+
+    # ---- backups and moves
+
+    def users(self, key: Key) -> list[str]:
+        """Return the ids of the assignments that use a volume."""
+        return [assignment_id for assignment_id, volumes in self._users.items() if key in volumes]
+
+    def stored(self, key: Key) -> Stored | None:
+        """Return the place of a volume's data; ``None`` for one that is unknown, lost or not yet filled."""
+        about = self._known.get(key)
+        if about is None or key in self._lost or (about.empty and not about.read):
+            return None
+        return Stored(about.engine, self._place(key) / _DATA, about.held)
+
+    def replace(self, key: Key, copy: Stored, used_ms: int) -> None:
+        """Make a whole copy the data of a volume, whether the volume exists or not. Blocks on the disk.
+
+        An earlier directory is removed; the caller removes an earlier volume of the engine.
+
+        Raises:
+            SwarmletError: ``SWL-301``, ``SWL-302``: the disk cannot be written.
+        """
+        place = self._place(key)
+        about = replace(
+            _NEW, used_ms=used_ms, engine=copy.engine, held=copy.held, backed_up_ms=self._backed_up_ms(key)
+        )
+        try:
+            self._make_directories(place)
+            if not copy.engine:
+                _native.remove_tree(str(place / _EARLIER))
+                with contextlib.suppress(FileNotFoundError):
+                    (place / _DATA).rename(place / _EARLIER)
+                copy.directory.rename(place / _DATA)
+            self._notes.write(key, about, sync=True)
+        except OSError as failure:
+            raise self._unwritable(place, failure) from failure
+        self._known[key] = about
+        self._lost.discard(key)
+        _native.remove_tree(str(place / _EARLIER))
+
+    def mark(self, key: Key, backed_up_ms: int, used_ms: int = 0) -> None:
+        """Record the last backup of a volume, and a use if it has none. Blocks on the disk."""
+        if about := self._known.get(key):
+            self._known[key] = replace(about, backed_up_ms=backed_up_ms, used_ms=about.used_ms or used_ms)
+            with contextlib.suppress(OSError):  # the backup exists all the same
+                self._notes.write(key, self._known[key], sync=False)
+
+    def _backed_up_ms(self, key: Key) -> int:
+        return self._known.get(key, _NEW).backed_up_ms
 
     # ---- sizes
 
@@ -276,14 +392,24 @@ class Volumes:
         users = {key: name for name, volumes in list(self._users.items()) for key in volumes}
         totals: dict[str, int] = {}
         for key in list(self._known):
+            if key in self._lost:  # its last size stays known
+                continue
             self._sizes[key] = used_below(self._place(key) / _DATA)
-            name = users.get(key, FREE + _directory_name(key))
+            name = users.get(key, FREE + directory_name(key))
             totals[name] = totals.get(name, 0) + self._size(key)
         return totals
 
+    async def measure(self) -> None:
+        """Find out which volumes are there, and their sizes."""
+        await self.check(engine=True)
+        await self.count_engine()
+        await asyncio.to_thread(self.usage)
+
     async def count_engine(self) -> None:
         """Update the sizes of the engine's volumes; keep each size that the engine does not report."""
-        keys = {about.engine: key for key, about in self._known.items() if about.engine}
+        keys = {
+            about.engine: key for key, about in self._known.items() if about.engine and key not in self._lost
+        }
         if keys:
             with contextlib.suppress(SwarmletError):
                 for name, size in (await self._engine.sizes(keys)).items():
@@ -322,44 +448,3 @@ class Volumes:
 
 def _amount(size: int) -> str:
     return f"{size / 1e9:.3g} GB" if size >= 1e9 else f"{size / 1e6:.3g} MB"
-
-
-def _directory_name(key: Key) -> str:
-    """Return the name of a volume's directory; names of workloads have no dots."""
-    workload, replica, name = key
-    return f"{workload}.{replica}.{name}"
-
-
-def _write(place: Path, about: _About, *, sync: bool) -> None:
-    """Replace the description of a volume; with ``sync`` a power cut cannot bring the earlier one back."""
-    new = place / f"{_ABOUT}.new"
-    with new.open("wb") as file:
-        file.write(msgspec.json.encode(about))
-        if sync:
-            file.flush()
-            os.fsync(file.fileno())
-    new.replace(place / _ABOUT)
-    if sync:
-        folder = os.open(place, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            os.fsync(folder)
-        finally:
-            os.close(folder)
-
-
-def _written(root: Path) -> Iterator[tuple[Key, _About]]:
-    """Yield the volumes on disk; a missing or damaged description is written again at the next use."""
-    try:
-        names = sorted(os.listdir(root))  # noqa: PTH208 - names are all that is wanted
-    except OSError:
-        return
-    for directory in names:
-        workload, _, rest = directory.partition(".")
-        replica, _, name = rest.partition(".")
-        if not (workload and name and replica.isdecimal()):
-            continue
-        try:
-            about = msgspec.json.decode((root / directory / _ABOUT).read_bytes(), type=_About)
-        except (OSError, msgspec.MsgspecError):
-            about = _About()
-        yield (workload, int(replica), name), about

@@ -42,6 +42,7 @@ def run(*words: str, **options: object) -> subprocess.CompletedProcess[str]:
 def shown(document: str) -> list[str]:
     blocks = re.findall(r"```sh\n(.*?)```", (ROOT / document).read_text(), re.DOTALL)
     lines = [line.split(" #")[0].strip() for block in blocks for line in block.splitlines()]
+    lines = [line.removeprefix("dist/programs/") for line in lines]
     return [line for line in lines if line and not line.startswith("#")]
 
 
@@ -78,7 +79,7 @@ def check_docker(words: list[str]) -> None:
         image = next(i for i, word in enumerate(words) if word in {recipes.IMAGE, "swarmlet-arm64"})
         takes("swarmlet", words[image + 1 :])
     elif words[0] == "exec":
-        assert words[2] == "/swarmlet"
+        assert words[2] in {"swarmlet", "/swarmlet"}
         takes("swarmlet", words[3:])
     elif words[0] in {"build", "buildx"}:
         assert words[-1] == "."

@@ -14,7 +14,7 @@ from swarmlet.cli.parser import parse
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()
 LINES = [
-    line.split("#")[0].strip()
+    line.split("#")[0].strip().removeprefix("dist/programs/")
     for block in re.findall(r"```sh\n(.*?)```", README, re.DOTALL)
     for line in block.splitlines()
     if line.split("#")[0].strip()
@@ -35,17 +35,12 @@ def test_a_shown_make_target_exists_with_its_help_line(line: str) -> None:
     assert re.search(rf"^{target}:.*## ", (ROOT / "Makefile").read_text(), re.MULTILINE)
 
 
-def test_a_fresh_checkout_is_told_exactly_two_commands_first() -> None:
-    first = re.search(r"```sh\n(.*?)```", README, re.DOTALL)
-    assert first is not None
-    assert [line.split("#")[0].split() for line in first.group(1).splitlines()] == [
-        ["make", "demo"],
-        ["make", "test"],
-    ]
+def test_a_fresh_checkout_is_told_how_to_get_a_cluster_that_stays_and_then_demo_and_tests() -> None:
+    assert LINES[:4] == ["make programs", "stratoswarm up --at-boot", "make demo", "make test"]
 
 
 def test_every_shown_line_is_of_a_kind_that_is_tested() -> None:
-    assert {line.split()[0] for line in LINES} <= {"make", "pip", *BUILDERS}
+    assert {line.split()[0] for line in LINES} <= {"make", *BUILDERS}
 
 
 @pytest.mark.parametrize("link", sorted(set(re.findall(r"\]\((?!http)([^)#]+)\)", README))))

@@ -11,6 +11,7 @@ from typing import Any
 
 from swarmlet import _native
 from swarmlet.clock import SystemClock
+from swarmlet.coordinator.members.image_requests import FetchedImage
 from swarmlet.coordinator.members.node_states import NodeStates
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.sealing.values import DataKeys
@@ -126,10 +127,14 @@ async def inside(directory: Path, *, planning: bool = True) -> AsyncIterator[Ins
         cluster.load(snapshot.nodes, snapshot.workloads, snapshot.assignments)
         state_writer = StateWriter(store, cluster, tasks)
         registry = NodeStates(15_000)
-        planner = SchedulerLoop(cluster, state_writer, registry, clock, lambda: None)
+        planner = SchedulerLoop(cluster, state_writer, registry, clock, lambda: None, fetch_image=_has_image)
         state_writer.on_changed(lambda _command, _result: planner.wake())
         loop = tasks.create_task(planner.run()) if planning else None
         planner.wake()
         yield Inside(store, cluster, state_writer, registry, planner, tasks, clock, directory=directory)
         if loop is not None:
             loop.cancel()
+
+
+async def _has_image(_node_uid: str, _spec: object) -> FetchedImage:
+    return FetchedImage()

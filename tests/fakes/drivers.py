@@ -21,13 +21,20 @@ class FakeRun:
         self.note = ""
         self.port: int | None = None
         self.stubborn = stubborn
+        self.paused_until = 0.0
         self.ended: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
 
     async def wait(self) -> Exit:
         return await asyncio.shield(self.ended)
 
-    async def address(self) -> str | None:
-        return "127.0.0.1"
+    async def pause(self) -> None:
+        self.paused_until = float("inf")
+
+    async def resume(self) -> None:
+        self.paused_until = asyncio.get_running_loop().time()
+
+    async def address(self, port: int, *, udp: bool = False) -> tuple[str, int] | None:
+        return "127.0.0.1", port
 
     async def used(self, machine: object) -> Measure | None:
         return Measure(1.0, 2.0, 3)

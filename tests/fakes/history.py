@@ -328,6 +328,12 @@ def _history_secret(rng: random.Random, number: int, at_ms: int) -> c.AnyCommand
     return cw.SetSecret(at_ms=at_ms, actor="uid:0", name=name, version=at_ms, value=b"%d" % number)
 
 
+def _history_objects(rng: random.Random, number: int, at_ms: int) -> c.AnyCommand:
+    stored = cw.StoredObject("ConfigMap", "a", f"c{rng.randrange(9)}", 0, rng.choice((None, b"%d" % number)))
+    step = cw.SetSecret(at_ms=at_ms, actor="uid:0", name="b", version=at_ms, value=b"%d" % number)
+    return cw.ChangeObjects(at_ms=at_ms, actor="uid:0", name=stored.name, objects=(stored,), steps=(step,))
+
+
 def _history_people(rng: random.Random, number: int, at_ms: int) -> c.AnyCommand:
     who = {"at_ms": at_ms, "actor": "uid:0", "name": rng.choice(("ana", "ci"))}
     role, old = rng.choice(list(Granted)), f"{_some(rng, number)}"
@@ -380,6 +386,14 @@ _MAKERS = (
         at_ms=at_ms, actor="uid:0", key=f"k{rng.randrange(9)}", node_uid=uid(_some(rng, number)),
         labels={rng.choice("ab"): rng.choice(("x", None))},
     ),
+    lambda rng, number, at_ms: c.RenameNode(
+        at_ms=at_ms, actor="uid:0", node_uid=uid(_some(rng, number)), was="",
+        to=rng.choice(("pi", "pi-2", "nas")),
+    ),
+    lambda rng, number, at_ms: mint(
+        _jti(rng), at_ms=at_ms, expires_ms=at_ms + 40 * HOUR, labels={"a": "y"},
+        replaces=uid(_some(rng, number)),
+    ),
     lambda rng, number, at_ms: c.SetAvailability(
         at_ms=at_ms, actor="uid:0", node_uid=uid(_some(rng, number)),
         availability=rng.choice(list(Availability)),
@@ -401,6 +415,7 @@ _MAKERS = (
     _history_report,
     _history_report,
     _history_secret,
+    _history_objects,
     _history_tries,
     _history_people,
 )  # fmt: skip

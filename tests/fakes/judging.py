@@ -9,14 +9,21 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.fitting.facts import demand_of, facts_of
 from swarmlet.coordinator.fitting.filters import NodeRefusal, refuse
+from swarmlet.coordinator.scheduling.copies import Now
+from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.planner import Plan
+from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.scheduling.scoring import worth
+from swarmlet.coordinator.scheduling.successors import Successors
+from swarmlet.coordinator.scheduling.together import Applications
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.model import features
 from swarmlet.model.health import Health
 from swarmlet.model.membership import PAST
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.workload import AssignmentState, WorkloadSpec
-from tests.fakes.records import assignment
+from tests.fakes.records import CLUSTER, assignment, node
 
 
 class EveryNode:
@@ -71,6 +78,15 @@ def summarise(refused: Mapping[str, NodeRefusal]) -> str:
         told = ", ".join(nodes) if len(nodes) <= 3 else f"{nodes[0]}, {nodes[1]} and {len(nodes) - 2} others"
         parts.append(f"{told}: {reason}")
     return "; ".join(parts[:4]) + (f"; and {len(parts) - 4} more" if len(parts) > 4 else "")
+
+
+def planner_view(row: WorkloadRecord, record: AssignmentRecord, at_ms: int) -> Now:
+    """What the planner sees of a workload with one replica on the only node."""
+    made = ClusterState(CLUSTER)
+    made.put_features("uid-n", features.names())
+    made.load([node()], [row], [record])
+    pool = NodePool(made.groups, made.nodes, made.loads)
+    return Successors(made, pool, Applications(made, pool), PlanContext(at_ms)).observed(row)
 
 
 def apply(made: ClusterState, decided: Plan) -> None:

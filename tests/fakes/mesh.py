@@ -26,6 +26,9 @@ class QuietMesh:
     def events(self, after: int, most: int) -> tuple[Happening, ...]:
         return self.happenings.after(after, most)
 
+    def image_event(self, what: str, detail: str) -> None:
+        self.happenings.add(0, "images", what, "", detail)
+
     def broadcast(self, text: str, _key: str) -> None:
         if len(text.encode()) > 512:
             raise error("SWL-617", detail="it is too long")

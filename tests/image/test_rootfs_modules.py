@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import fnmatch
 import marshal
 import os
@@ -91,6 +92,14 @@ def test_the_walk_finds_what_the_agent_imports_lazily_and_nothing_of_the_coordin
     found = modules.reachable([*agent["roots"], *commands], known, LEFT_OUT)
     assert {"swarmlet.workloads.containers.engine", "swarmlet.report.metrics", "swarmlet.agent.app"} <= found
     assert not [name for name in found if name.startswith(("swarmlet.coordinator", "swarmlet.cli.cluster"))]
+
+
+def test_the_clusters_side_imports_nothing_that_its_image_leaves_out() -> None:
+    """Its image is not built for every change, and a module that is missing there ends a command."""
+    optional = {"cffi", "_sha256"}  # their imports are tried
+    for name, source in modules.sources([ROOT / "swarmlet"]).items():
+        imported = modules.imported(ast.parse(source.path.read_text()), f"swarmlet.{name}", source.package)
+        assert not set(imported) & MANIFEST["left_out"].keys() - optional, name
 
 
 def test_everything_that_is_left_out_or_stood_in_for_has_a_reason() -> None:

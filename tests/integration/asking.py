@@ -12,8 +12,8 @@ from typing import Any
 
 
 class _AdminConnection(http.client.HTTPConnection):
-    def __init__(self, path: Path) -> None:
-        super().__init__("coordinator", timeout=10)
+    def __init__(self, path: Path, timeout_s: float = 10) -> None:
+        super().__init__("coordinator", timeout=timeout_s)
         self._path = path
 
     def connect(self) -> None:
@@ -36,12 +36,14 @@ def ask(cluster_dir: Path, path: str) -> Any:
     return None if response.status == 503 else json.loads(answer)  # another one is about to decide
 
 
-def requested(cluster_dir: Path, method: str, path: str, body: Any = None) -> tuple[str, Mapping[str, Any]]:
+def requested(
+    cluster_dir: Path, method: str, path: str, body: Any = None, timeout_s: float = 10
+) -> tuple[str, Mapping[str, Any]]:
     """Ask a coordinator once; return what became of that, and the JSON of its answer.
 
     That is ``taken``, the code of a refusal, ``nobody there``, or ``no answer``: then it may be done.
     """
-    connection, is_there = _AdminConnection(cluster_dir / "admin.sock"), False
+    connection, is_there = _AdminConnection(cluster_dir / "admin.sock", timeout_s), False
     try:
         connection.connect()
         is_there = True

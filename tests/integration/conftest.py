@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,6 +13,7 @@ import pytest
 from swarmlet.workloads.containers import identity
 from tests.fakes.images import built_image, no_containers_left
 from tests.integration.harness import World
+from tests.integration.registries import Registry, forgotten, registry
 
 
 @pytest.fixture
@@ -44,3 +46,16 @@ def uid() -> Iterator[str]:
     for one in client.volumes(filters={"label": label})["Volumes"] or ():
         client.remove_volume(one["Name"], force=True)
     client.close()
+
+
+@pytest.fixture
+def engine() -> Iterator[docker.APIClient]:
+    with contextlib.closing(docker.APIClient(version="auto", timeout=60)) as client:
+        yield client
+
+
+@pytest.fixture
+def hub(tmp_path: Path, engine: docker.APIClient) -> Iterator[Registry]:
+    """A registry whose images are removed from the engine afterwards."""
+    with registry(tmp_path, 0) as made, forgotten(made, engine):
+        yield made

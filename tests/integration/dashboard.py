@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, ConsoleMessage, Error, Page, StorageState, sync_playwright
 
+from tests.integration import steady_chromium
 from tests.integration.harness import BIN, Running, World, eventually
 
-CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")
+CHROMIUM = steady_chromium.CHROMIUM
 #: Milliseconds for what a page is to show.
 _PATIENCE_MS = 30_000
 
@@ -20,7 +20,7 @@ _PATIENCE_MS = 30_000
 def chromium() -> Iterator[Browser]:
     """Start a browser that asks nothing of the network by itself."""
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
+        browser = playwright.chromium.launch(executable_path=steady_chromium.__file__, args=["--no-sandbox"])
         try:
             yield browser
         finally:

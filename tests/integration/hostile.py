@@ -79,6 +79,13 @@ def remount(place: Path, how: str) -> None:
 
 def fill(place: Path) -> Path:
     """Write until not one byte more fits; return the file that takes the room."""
+    filler = take_room(place)
+    assert shutil.disk_usage(place).free == 0
+    return filler
+
+
+def take_room(place: Path) -> Path:
+    """Fill a disk on which others may free room meanwhile; return the file that takes the room."""
     filler = place / "filler"
     handle = os.open(filler, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
     try:
@@ -88,7 +95,6 @@ def fill(place: Path) -> Path:
                     pass
     finally:
         os.close(handle)
-    assert shutil.disk_usage(place).free == 0
     return filler
 
 

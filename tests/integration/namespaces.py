@@ -6,11 +6,15 @@ made and removes. Needs root.
 
 from __future__ import annotations
 
+import ctypes
 import secrets
 import subprocess
 from collections.abc import Sequence
+from pathlib import Path
 from types import TracebackType
 from typing import Self
+
+_CLONE_NEWNET = 0x40000000
 
 
 def _ip(*words: str) -> None:
@@ -29,6 +33,12 @@ class Host:
     def command(self, words: Sequence[str]) -> list[str]:
         """Return ``words`` made to run on this host."""
         return ["ip", "netns", "exec", self.namespace, *words]
+
+    def enter(self) -> None:
+        """Move the calling thread to this host for the rest of its life."""
+        with Path("/var/run/netns", self.namespace).open("rb") as namespace:
+            if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), _CLONE_NEWNET) != 0:
+                raise OSError(ctypes.get_errno(), f"cannot enter {self.namespace}")
 
     def unplug(self) -> None:
         """Pull the cable: nothing arrives, nobody is told."""

@@ -8,6 +8,7 @@ Needs root.
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import os
 import resource
 import shlex
@@ -16,7 +17,8 @@ import socket
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import docker
@@ -64,6 +66,21 @@ class Cell:
             subprocess.run(
                 words, check=True, stdin=subprocess.DEVNULL, stdout=log, stderr=log, timeout=START_S
             )
+
+    def in_network(self, words: Sequence[str]) -> tuple[str, ...]:
+        """Return ``words`` made to run in its network."""
+        return ("nsenter", "-t", self.first, "--net", "--", *words)
+
+    def new_socket(self, kind: int) -> socket.socket:
+        """Return a new socket of its network."""
+
+        def made() -> socket.socket:
+            with Path(f"/proc/{self.first}/ns/net").open("rb") as network:
+                assert ctypes.CDLL(None).setns(network.fileno(), 0) == 0
+            return socket.socket(socket.AF_INET, kind)
+
+        with ThreadPoolExecutor(1) as thread:  # only this thread enters, and it ends
+            return thread.submit(made).result()
 
     def end(self) -> None:
         """End all that runs there."""

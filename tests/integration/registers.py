@@ -82,8 +82,13 @@ def contradiction(acts: Iterable[Act]) -> str | None:
 class People:
     """Threads that write and read labels of a node, through any coordinator, for a ``with`` block."""
 
+    #: Seconds for which a request waits for its answer.
+    TIMEOUT_S = 10.0
+
     def __init__(self, places: Sequence[Path], node: str, registers: int = 3) -> None:
         self._places = places
+        #: The longest pause of a thread between two requests, in seconds.
+        self.pause_s = 0.2
         self._path = f"/v1/nodes/{node}"
         self._lock = threading.Lock()
         self._over = threading.Event()
@@ -91,9 +96,12 @@ class People:
         self.answers: Counter[str] = Counter()
         #: When the last write was acknowledged, and the longest time without one.
         self.gap_s, self._acknowledged = 0.0, math.nan
-        works = [(self._write, f"r{number}") for number in range(registers) for _ in range(2)]
-        works += [(self._read, f"r{number}") for number in range(registers)]
+        works = [work for number in range(registers) for work in self._works(f"r{number}")]
         self._threads = [threading.Thread(target=self._work, args=work, daemon=True) for work in works]
+
+    def _works(self, register: str) -> list[tuple[Any, str, Sequence[Path]]]:
+        """Return the threads of a register: the action, the register, and the coordinators to ask."""
+        return [(act, register, self._places) for act in (self._write, self._write, self._read)]
 
     def __enter__(self) -> Self:
         for thread in self._threads:
@@ -101,6 +109,10 @@ class People:
         return self
 
     def __exit__(self, *_: object) -> None:
+        self.stop()
+
+    def stop(self) -> None:
+        """Stop writing and reading."""
         self._over.set()
         for thread in self._threads:
             thread.join(30)
@@ -110,15 +122,17 @@ class People:
         found = {register: contradiction(acts) for register, acts in self.acts.items()}
         return {register: why for register, why in found.items() if why is not None}
 
-    def _work(self, act: Any, register: str) -> None:
+    def _work(self, act: Any, register: str, places: Sequence[Path]) -> None:
         dice = random.Random()
-        while not self._over.wait(dice.uniform(0.02, 0.2)):
-            act(register, dice.choice(self._places))
+        while not self._over.wait(dice.uniform(0.1, 1) * self.pause_s):
+            act(register, dice.choice(places))
 
     def _write(self, register: str, place: Path) -> None:
         value = secrets.token_hex(6)
         asked = time.monotonic()
-        code = requested(place, "PATCH", f"{self._path}/labels", {"labels": {register: value}})[0]
+        code = requested(
+            place, "PATCH", f"{self._path}/labels", {"labels": {register: value}}, self.TIMEOUT_S
+        )[0]
         now = time.monotonic()
         with self._lock:
             self.answers[f"write {code}"] += 1
@@ -130,7 +144,7 @@ class People:
 
     def _read(self, register: str, place: Path) -> None:
         asked = time.monotonic()
-        code, node = requested(place, "GET", self._path)
+        code, node = requested(place, "GET", self._path, timeout_s=self.TIMEOUT_S)
         now = time.monotonic()
         with self._lock:
             self.answers[f"read {code}"] += 1

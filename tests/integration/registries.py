@@ -1,4 +1,4 @@
-"""A registry on loopback with one image, which it gives or refuses."""
+"""A registry on loopback with images, which it gives or refuses."""
 
 from __future__ import annotations
 
@@ -7,9 +7,12 @@ import gzip
 import hashlib
 import json
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+
+import docker
+import docker.errors
 
 from tests.fakes.images import build_program, image_tar
 
@@ -20,12 +23,14 @@ def _digest(data: bytes) -> str:
     return "sha256:" + hashlib.sha256(data).hexdigest()
 
 
-def _image(program: Path) -> tuple[bytes, dict[str, bytes]]:
+def _image(
+    program: Path, processor: str = "amd64", words: Sequence[str] = ()
+) -> tuple[bytes, dict[str, bytes]]:
     """Return the manifest of the image whose entry point is the program, and its parts by digest."""
     root = image_tar(program)
-    layer = gzip.compress(root, 1)
+    layer = gzip.compress(root, 1, mtime=0)
     config = json.dumps({
-        "architecture": "amd64", "os": "linux", "config": {"Entrypoint": ["/probe"]},
+        "architecture": processor, "os": "linux", "config": {"Entrypoint": ["/probe", *words]},
         "rootfs": {"type": "layers", "diff_ids": [_digest(root)]},
     }).encode()  # fmt: skip
     parts = {
@@ -37,6 +42,10 @@ def _image(program: Path) -> tuple[bytes, dict[str, bytes]]:
     return json.dumps(manifest).encode(), {_digest(data): data for data in parts.values()}
 
 
+def _error(code: str, message: str) -> bytes:
+    return json.dumps({"errors": [{"code": code, "message": message}]}).encode()
+
+
 class Registry(ThreadingHTTPServer):
     """``image`` is the name to pull; while ``refusal`` is a status, that is all it says of it."""
 
@@ -46,19 +55,35 @@ class Registry(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _Answer)
         self.image = f"127.0.0.1:{self.server_address[1]}/swarmlet/probe:1"
         self.refusal = refusal
-        self.manifest, self.parts = _image(program)
+        #: The ``Authorization`` that it wants, if any.
+        self.login = ""
+        self.manifests: dict[str, bytes] = {}
+        self.parts: dict[str, bytes] = {}
+        self._program = program
+        self.publish("1")
+
+    def publish(self, tag: str, *words: str, processor: str = "amd64") -> str:
+        """Let a tag mean an image whose program begins with ``words``; return the name to pull."""
+        manifest, parts = _image(self._program, processor, words)
+        self.parts |= parts
+        self.manifests |= {tag: manifest, _digest(manifest): manifest}
+        return f"{self.image.rpartition(':')[0]}:{tag}"
 
 
 class _Answer(BaseHTTPRequestHandler):
     server: Registry
 
     def do_GET(self) -> None:
+        if self.server.login and self.headers["Authorization"] != self.server.login:
+            return self._say(401, _error("UNAUTHORIZED", "authentication required"), "application/json")
         if self.path == "/v2/":
             return self._say(200, b"{}")
         if "/manifests/" in self.path:
             if self.server.refusal:
                 return self._say(self.server.refusal, b"busy")
-            return self._say(200, self.server.manifest, _MANIFEST)
+            if manifest := self.server.manifests.get(self.path.rpartition("/")[2]):
+                return self._say(200, manifest, _MANIFEST)
+            return self._say(404, _error("MANIFEST_UNKNOWN", "manifest unknown"), "application/json")
         return self._say(200, self.server.parts[self.path.rpartition("/")[2]])
 
     def do_HEAD(self) -> None:
@@ -67,6 +92,7 @@ class _Answer(BaseHTTPRequestHandler):
     def _say(self, status: int, body: bytes, kind: str = "application/octet-stream") -> None:
         self.send_response(status)
         self.send_header("Docker-Content-Digest", _digest(body))
+        self.send_header("WWW-Authenticate", 'Basic realm="tests"')
         self.send_header("Content-Type", kind)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
@@ -86,3 +112,17 @@ def registry(program_in: Path, refusal: int) -> Iterator[Registry]:
             yield made
         finally:
             made.shutdown()
+
+
+@contextlib.contextmanager
+def forgotten(made: Registry, engine: docker.APIClient) -> Iterator[None]:
+    """Remove the images of a registry from an engine at the end."""
+    repository = made.image.rpartition(":")[0]
+    try:
+        yield
+    finally:
+        for found in engine.images():
+            for name in (*(found["RepoTags"] or ()), *(found["RepoDigests"] or ())):
+                with contextlib.suppress(docker.errors.APIError):
+                    if name.startswith(repository):
+                        engine.remove_image(name, force=True)

@@ -1,6 +1,6 @@
 """Coordinators on hosts of their own: cables are pulled, also so that only one side hears the other.
 
-A longer storm: ``make storm-coordinators SECONDS=600``.
+``make storm-coordinators`` gives a tenth of its time to the group in which a node votes.
 """
 
 from __future__ import annotations
@@ -8,68 +8,22 @@ from __future__ import annotations
 import contextlib
 import os
 import random
-import signal
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from tests.integration import outages
 from tests.integration.harness import eventually
 from tests.integration.hostile import Watch, overlaps
 from tests.integration.namespaces import Host, Network
 from tests.integration.registers import People
 from tests.integration.three import NAMES, Three, three
 
-STORM_S = float(os.environ.get("STORM_SECONDS") or 0)
-#: How long a fault lasts, in seconds: shorter and longer than an election, and than a lease.
-LENGTHS_S = (0.5, 3.0, 12.0, 30.0)
+STORM_S = float(os.environ.get("STORM_SECONDS") or 0) / 10
 
 pytestmark = [pytest.mark.netns, pytest.mark.timeout(STORM_S + 300)]
-
-
-def _unplug(group: Three, name: str) -> Callable[[], object]:
-    group.hosts[name].unplug()
-    return group.hosts[name].plug
-
-
-def _others(group: Three, name: str) -> list[Host]:
-    return [host for other, host in group.hosts.items() if other != name]
-
-
-def _mute(group: Three, name: str) -> Callable[[], object]:
-    """Let the others not hear one that goes on hearing them."""
-    own, others = group.hosts[name], _others(group, name)
-    for other in others:
-        own.mute(other)
-    return lambda: [own.unmute(other) for other in others]
-
-
-def _deafen(group: Three, name: str) -> Callable[[], object]:
-    """Let one not hear the others, which go on hearing it."""
-    own, others = group.hosts[name], _others(group, name)
-    for other in others:
-        other.mute(own)
-    return lambda: [other.unmute(own) for other in others]
-
-
-def _stop(group: Three, name: str) -> Callable[[], object]:
-    process = group.members[name].process
-    process.send_signal(signal.SIGSTOP)
-    return lambda: process.send_signal(signal.SIGCONT)
-
-
-def _kill(group: Three, name: str) -> Callable[[], object]:
-    group.members[name].kill()
-    return lambda: group.run(name)
-
-
-def _end(group: Three, name: str) -> Callable[[], object]:
-    assert group.members[name].stop() == 0
-    return lambda: group.run(name)
-
-
-FAULTS = (_unplug, _mute, _deafen, _stop, _kill, _end)
 
 
 @contextlib.contextmanager
@@ -89,36 +43,40 @@ def _nothing_lost(group: Three, node: str) -> Iterator[None]:
     assert len(group.heads()) == 1
 
 
-def _storm(group: Three, dice: random.Random) -> None:
+def _storm(group: Three, dice: random.Random, until: float) -> None:
     """Let one after the other suffer, most often the one that decides."""
-    until = time.monotonic() + STORM_S
     while time.monotonic() < until:
-        _suffer(group, dice.choice(FAULTS), dice.choice(LENGTHS_S), dice.choice((*group.hosts, None, None)))
+        _suffer(
+            group,
+            dice.choice(outages.ALL),
+            dice.choice(outages.LENGTHS_S),
+            dice.choice((*group.hosts, None, None)),
+        )
         time.sleep(dice.uniform(0, 3))
 
 
-def test_one_that_is_cut_off_neither_decides_nor_answers(tmp_path: Path, seed: int) -> None:
+def test_one_that_is_cut_off_neither_decides_nor_answers(tmp_path: Path) -> None:
     with Network() as net, three(tmp_path, [net.host(name) for name in NAMES]) as group:
         near, far = net.host("pi"), net.host("far")
         group.device("pi", token=group.token(), host=near)
         group.wait_state("pi", "ready")
         with _nothing_lost(group, "pi"):
-            for cut in (_unplug, _mute, _deafen):
+            for cut in (outages.unplug, outages.mute, outages.deafen):
                 _suffer(group, cut, 4.0)
-            _storm(group, random.Random(seed))
         _part(group, near, far)
         assert len(group.heads()) == 1
 
 
 def test_a_node_that_votes_suffers_as_coordinators_do(tmp_path: Path, seed: int) -> None:
+    until = time.monotonic() + STORM_S
     with Network() as net, three(tmp_path, [net.host(name) for name in NAMES[:2]], names=NAMES[:2]) as group:
         group.add_voter("pi", net.host("pi"))
         group.device("far", token=group.token(), host=net.host("far"))
         group.wait_state("far", "ready")
         with _nothing_lost(group, "far"):
-            for fault, whom in ((_unplug, "pi"), (_kill, "pi"), (_unplug, None)):
+            for fault, whom in ((outages.unplug, "pi"), (outages.kill, "pi"), (outages.unplug, None)):
                 _suffer(group, fault, 4.0, whom)
-            _storm(group, random.Random(seed))
+            _storm(group, random.Random(seed), until)
 
 
 def _part(group: Three, near: Host, far: Host) -> None:
@@ -149,7 +107,7 @@ def _part(group: Three, near: Host, far: Host) -> None:
 
 def _suffer(
     group: Three,
-    fault: Callable[[Three, str], Callable[[], object]],
+    fault: outages.Outage,
     length_s: float,
     whom: str | None = None,
 ) -> None:

@@ -27,6 +27,16 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Three]:
         yield made
 
 
+def test_a_follower_that_is_to_accept_its_clock_takes_the_lead(three: Three) -> None:
+    leader = three.leader()
+    follower = next(name for name in three.names if name != leader)
+    three.members[follower].kill()
+    words = [*three.of_cluster.stratoswarm, "cluster", "start", "--accept-clock"]
+    three.members[follower] = three.start(words, f"{follower}.log", **three.env(follower))
+    assert three.leader(leader) == follower
+    three.settle()
+
+
 def test_one_that_was_removed_ends_and_its_machine_can_come_back(three: Three) -> None:
     three.cluster_dir = three.places["one"]
     three.stratoswarm_ok("cluster", "members", "remove", three.named("two"), "--yes")

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.integration.asking import requested
-from tests.integration.hostile import fill, small_disk, spoil
+from tests.integration.harness import eventually
+from tests.integration.hostile import fill, small_disk, spoil, take_room
 from tests.integration.three import NAMES, three
 
 pytestmark = [pytest.mark.netns, pytest.mark.timeout(240)]
@@ -24,8 +25,8 @@ def test_a_full_or_damaged_disk_stops_only_its_own_coordinator(tmp_path: Path) -
         group = disks.enter_context(three(tmp_path))
         leader = group.leader()
         filler = fill(group.places[leader])
-        group.device("pi", token=group.token())
         second = group.leader(leader)
+        group.device("pi", token=group.token())
         group.wait_state("pi", "ready")
         for number in range(80):
             value = {"value": b64encode(os.urandom(48_000)).decode()}
@@ -44,6 +45,30 @@ def test_a_full_or_damaged_disk_stops_only_its_own_coordinator(tmp_path: Path) -
         assert "SWL-732" in group.members[third].output
         group.leader(third)
         group.stratoswarm_ok("nodes", "label", "pi", "room=lab")
+
+
+def test_while_all_disks_are_full_commands_say_that_nothing_starts_and_logs_say_the_end(
+    tmp_path: Path,
+) -> None:
+    with ExitStack() as disks:
+        for name in NAMES:
+            disks.enter_context(small_disk(tmp_path / name, "64m"))
+        group = disks.enter_context(three(tmp_path))
+        fillers = [take_room(place) for place in group.places.values()]
+        for filler in fillers:  # too little to lead, and enough for a record
+            os.truncate(filler, filler.stat().st_size - (2 << 20))
+        no_room = "nothing new starts until a disk has room"
+        eventually(lambda: no_room in group.stratoswarm("cluster", "members").stderr, "members saying it")
+        group.leader()
+        assert no_room in group.stratoswarm("run", "-d", "--name", "late", "--", "true").stderr
+        for filler in fillers:
+            filler.unlink()
+        eventually(
+            lambda: all("its disk has room" in member.output for member in group.members.values()), "the logs"
+        )
+        eventually(
+            lambda: "when any one fails" in group.stratoswarm("cluster", "members").stderr, "all being well"
+        )
 
 
 def test_one_whose_files_are_an_older_copy_takes_no_part_any_more(tmp_path: Path) -> None:

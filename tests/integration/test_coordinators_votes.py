@@ -163,6 +163,19 @@ def test_a_node_with_an_older_copy_of_its_files_votes_anew_and_another_takes_its
     seat(two, "spare")
 
 
+def test_a_device_votes_in_place_of_the_node_that_it_replaces(two: Three) -> None:
+    def voters() -> list[str]:
+        found = (two.asked(two.leader(), "/v1/coordinators") or {}).get("items", ())
+        return [one["name"] for one in found if one["part"] == "only-votes" and one["answers"]]
+
+    name = "spare"
+    seat(two, name)
+    old = next(one for one in reversed(two.running) if one.log.stem == name)
+    two.device("heir", token=two.token("--replace", name))
+    assert old.process.wait(timeout=30) == Exit.REFUSED
+    eventually(lambda: voting(two) and voters() == [name], "the new device voting")
+
+
 def test_a_coordinator_that_comes_after_the_node_goes_on_with_it(tmp_path: Path) -> None:
     """The node was told of nothing new for a while, without need, and the newcomer has only what is new."""
     with three(tmp_path, early=["pi"], late=("two", "three")) as group:

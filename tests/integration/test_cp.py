@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import stat
 import subprocess
 from pathlib import Path
 
@@ -61,8 +62,11 @@ def test_what_cannot_be_copied_is_refused_by_name(world: World) -> None:
     assert not (here / "none").exists()
     assert "stratoswarm exec web -- ls -la . " in refused("web:nothere", str(here))
     assert "/dev/null is neither a file nor a folder, but a device" in refused("web:words", "/dev/null")
-    copied = world.stratoswarm("cp", str(here), "web:")
-    assert (copied.returncode, "here/queue was left out: it is a pipe" in copied.stderr) == (0, True)
+    os.mknod(here / "plug", stat.S_IFSOCK)
+    (here / "caf\udce9").write_text("2")
+    assert "here/plug: it is a socket" in refused(str(here), "web:")
+    world.stratoswarm_ok("cp", "web:here/caf\udce9", "web:words", str(world.directory))
+    assert [(world.directory / name).read_text() for name in ("caf\udce9", "words")] == ["2", "1\n"]
 
 
 def with_libraries(*names: str) -> dict[str, bytes]:
@@ -87,7 +91,7 @@ def test_files_and_folders_go_into_a_container_and_back(world: World, tmp_path: 
     (here / "themes" / "dark").mkdir(parents=True)
     (here / "themes" / "dark" / "style").write_text("black" * 1_000_000)
     (here / "settings").write_text("a = 1")
-    with built_image(tmp_path, files=with_libraries("sh", "tar")) as image:
+    with built_image(tmp_path, files=with_libraries("sh", "tar", "mkdir", "mv", "rm")) as image:
         world.stratoswarm_ok("run", "--name", "web", image, "--", "sleep", "forever")
         eventually(lambda: world.workload("web").get("running"), "it running")
         world.stratoswarm_ok("cp", str(here / "settings"), str(here / "themes"), "web:/tmp/")
@@ -102,6 +106,8 @@ def test_files_and_folders_go_into_a_container_and_back(world: World, tmp_path: 
         assert (refused.returncode, refused.stdout) == (1, "")
         assert "SWL-527" in refused.stderr
         assert "ead-only file system" in refused.stderr or "ermission denied" in refused.stderr
+        no_folder = world.stratoswarm("cp", str(here / "settings"), "web:/tmp/new/")
+        assert (no_folder.returncode, "there is no folder /tmp/new in web" in no_folder.stderr) == (1, True)
         missing = world.stratoswarm("cp", "web:/nowhere", str(here / "nothing"))
         assert missing.returncode == 1
         assert "o such file" in missing.stderr

@@ -34,13 +34,6 @@ pytestmark = [pytest.mark.docker, pytest.mark.timeout(180)]
 ROOT = Path(__file__).parents[2]
 
 
-@pytest.fixture
-def engine() -> Iterator[docker.APIClient]:
-    client = docker.APIClient(version="auto", timeout=60)
-    yield client
-    client.close()
-
-
 def listed(engine: docker.APIClient, uid: str) -> list[dict[str, Any]]:
     found: list[dict[str, Any]] = engine.containers(
         all=True, filters={"label": f"{identity.LABEL_NODE}={uid}"}

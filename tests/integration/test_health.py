@@ -75,7 +75,7 @@ def test_a_service_that_answers_is_well_and_one_that_stops_answering_well_starts
         assert any(one.endswith("answered 500; starts again in 1 s") for one in reasons)
         assert len({one.sequence for one in told if one.healthy_ms is not None}) == 1
         assert (await until_well(node)).restarts == 1
-        assert "asked GET /healthz HTTP/1.1" in await node.output()
+        await node.until_said("asked GET /healthz HTTP/1.1")
 
     play(tmp_path, act)
 
@@ -132,7 +132,7 @@ def test_replicas_of_one_service_on_one_node_have_ports_of_their_own(tmp_path: P
             await until_well(node, name)
             said = dict(
                 line.removeprefix("env ").split("=", 1)
-                for line in (await node.output(name)).splitlines()
+                for line in (await node.until_said("serves at", name)).splitlines()
                 if line.startswith("env ")
             )
             assert (said["SWARM_INDEX"], said["SWARM_COUNT"]) == (str(number), "3")
@@ -171,7 +171,7 @@ def test_a_command_is_asked_within_all_that_bounds_its_replica(tmp_path: Path, p
         checked = check(command=("/bin/sh", "-c", asks), every_s=0.3)
         await node.run(service("/bin/sh", "-c", runs, health=checked))
         await until_well(node)
-        own = (await node.output()).split("ready")[0]
+        own = (await node.until_said("ready")).split("ready")[0]
         said = (node.data / "work" / "w.0.1" / "tmp" / "said").read_text().split("asked\n")
         assert said[-1] == own
         assert not list(outside.iterdir())
@@ -251,7 +251,7 @@ def test_a_container_is_asked_at_its_own_address_and_stays_well_over_a_restart_o
     async def first(node: WorkloadNode) -> None:
         await node.run(web)
         since.append((await until_well(node)).healthy_ms)
-        assert "asked GET /up HTTP/1.1" in await node.output()
+        await node.until_said("asked GET /up HTTP/1.1")
 
     async def second(node: WorkloadNode) -> None:
         await node.until_state(State.RUNNING)

@@ -30,9 +30,9 @@ from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.persistence.contents import Contents
 from tests.fakes.images import built_image
 from tests.integration import own_engines as own
-from tests.integration.test_images import engine, forget, name, one_more_layer
+from tests.integration.test_images import forget, name, one_more_layer
 
-__all__ = ["engine", "name"]
+__all__ = ["name"]
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(180)]
 
 

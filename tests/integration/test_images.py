@@ -29,13 +29,6 @@ pytestmark = [pytest.mark.docker, pytest.mark.timeout(180)]
 
 
 @pytest.fixture
-def engine() -> Iterator[docker.APIClient]:
-    client = docker.APIClient(version="auto", timeout=60)
-    yield client
-    client.close()
-
-
-@pytest.fixture
 def name(engine: docker.APIClient) -> Iterator[str]:
     """A name for an image, which means nothing afterwards."""
     made = f"swarmlet-pushed-{uuid.uuid4().hex[:8]}"
@@ -133,7 +126,8 @@ def test_a_node_runs_a_pushed_image_without_a_registry(
         world.stratoswarm_ok("run", "--name", "one", "--wait", name, "--", "out", "from the cluster")
         assert world.stratoswarm_ok("logs", "one") == "from the cluster\n"
         assert len(ours(engine, name)) == 1
-        assert not [one for one in engine.images() if "127.0.0.1" in str(one)], "the random name is gone"
+        kept = engine.inspect_image(ours(engine, name)[0])
+        assert "127.0.0.1" not in str((kept["RepoTags"], kept["RepoDigests"])), "the random name is gone"
         # It has it now, and needs nobody.
         world.stratoswarm_ok("run", "--name", "two", "--wait", name, "--", "out", "again")
     finally:

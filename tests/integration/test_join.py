@@ -200,6 +200,9 @@ def test_a_removed_node_ends_with_its_reason_each_time_it_starts(cluster: World)
     again = cluster.device("pi")
     assert again.process.wait(timeout=10) == 4
     assert (cluster.directory / "pi" / "identity").exists()
+    status = cluster.swarmlet("status", "--data-dir", str(cluster.directory / "pi"))
+    assert "SWL-308" in status.stderr
+    assert "or let another device replace it" in " ".join(status.stderr.split())
 
 
 @pytest.mark.installed

@@ -12,7 +12,11 @@ from msgspec.structs import replace
 from swarmlet.model.spec import Condition, HealthCheck, Together, Volume
 from swarmlet.model.workload import Assignment, Resources
 from swarmlet.model.workload import AssignmentState as State
+from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.volumes import EngineVolumes
+from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.limits import Limits
+from swarmlet.workloads.persistence.contents import Contents
 from tests.integration import own_engines as own
 from tests.integration.test_container_files import Sent
 from tests.integration.workload_node import workload_node
@@ -91,6 +95,24 @@ def test_podman_keeps_what_the_image_of_a_service_declares(
             assert [kept.key for kept in node.supervisor.volumes.kept()] == [("w", 0, "data")]
 
     asyncio.run(run())
+
+
+def test_podman_gets_a_volume_that_many_containers_ask_for_at_the_same_moment(tmp_path: Path) -> None:
+    own.lacking("podman")
+
+    async def run(socket: Path) -> None:
+        node = Node("c" * 32, "u", "n")
+        engine = Engine(str(socket), node)
+        volumes = EngineVolumes(engine, node, Contents(tmp_path, lambda: None))
+        for key in (("w", replica, "book") for replica in range(10)):
+            names = await asyncio.gather(*(volumes.make(key, "") for _ in range(8)))
+            assert set(names) == {volumes.name_of(key)}
+        await engine.close()
+
+    with own.cell() as cell:
+        socket = own.podman(cell)
+        own.answering(socket, cell.place / "log").close()
+        asyncio.run(run(socket))
 
 
 def test_podman_tells_what_a_container_writes_and_too_much_ends_it(

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fakes.images import built_image
+from tests.fakes.images import built_image, shell_image
 from tests.integration.harness import World, eventually, free_port
 
 SERVER = """
@@ -231,7 +231,8 @@ def test_a_published_port_that_another_program_has_is_told_wherever_the_workload
         server = ("--", "/usr/bin/python3", "-c", SERVER)
         told = f"port {port} of the coordinator is taken by "
         done = world.stratoswarm("run", "--name", "web", "-p", f"{port}:", *server)
-        assert told in done.stderr
+        assert told.removesuffix(" by ") in done.stderr
+        eventually(lambda: told in world.stratoswarm_ok("ps"), "the name of the program, which follows")
         assert "web can be reached at" not in done.stderr
         for words in (("ps",), ("inspect", "web"), ("why", "web")):
             said = world.stratoswarm_ok(*words)
@@ -241,9 +242,40 @@ def test_a_published_port_that_another_program_has_is_told_wherever_the_workload
         world.stratoswarm_ok("stop", "web")
         shop = {"command": list(server[1:]), "ports": [{"publish": port}], "update": {"healthy_for": "1s"}}
         file.write_text(json.dumps({"workloads": {"shop": shop}}))
-        assert told in world.stratoswarm("deploy", str(file)).stderr
+        tried = world.stratoswarm("deploy", str(file), "--dry-run")
+        assert (tried.returncode, f"shop will not be reached as asked: {told}" in tried.stderr) == (0, True)
+        done = world.stratoswarm("deploy", str(file))
+        first, *_, last = done.stderr.splitlines()
+        assert (done.returncode, told in first, "is taken" in last) == (0, True, True), done.stderr
     assert eventually(lambda: _answers(port) and fetch(port), "the port being tried again").startswith("0")
     assert told not in world.stratoswarm_ok("ps")
+    assert world.stratoswarm("deploy", str(file), "--dry-run").stderr == ""
+
+
+@pytest.mark.docker
+def test_a_deployment_warns_once_of_published_ports_behind_which_nothing_listens(
+    world: World, tmp_path: Path
+) -> None:
+    world.start_coordinator()
+    world.device("pi-1", token=world.token("--allow", "docker"))
+    world.wait_state("pi-1", "ready")
+    file = tmp_path / "compose.json"
+    with shell_image() as image:
+        ports = [f"{free_port()}:{target}" for target in ("80", "8080", "53/udp")]
+        admin: dict[str, object] = {
+            "image": image,
+            "command": "httpd -f -p 8080",
+            "ports": ports,
+            "stop_grace_period": "0s",
+        }
+        admin["deploy"] = {"update_config": {"monitor": "0s"}}
+        file.write_text(json.dumps({"services": {"admin": admin}}))
+        done = world.stratoswarm("deploy", str(file))
+        (warning,) = (line for line in done.stderr.splitlines() if line.startswith("warning"))
+        assert done.returncode == 0
+        assert "nothing listens on port 80 of admin yet; its output:  stratoswarm logs" in warning
+        assert "warning" not in world.stratoswarm("deploy", str(file)).stderr
+        world.stratoswarm_ok("stop", "admin")
 
 
 @pytest.mark.docker

@@ -8,11 +8,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from swarmlet.model.spec import Isolation, Network, Volume
 from swarmlet.model.workload import Assignment, RestartPolicy
 from swarmlet.model.workload import AssignmentState as State
-from tests.fakes.images import shell_image
+from tests.fakes.images import built_image, shell_image
 from tests.integration import own_engines as own
 from tests.integration.workload_node import WorkloadNode, workload_node
 from tests.unit.workloads.samples import assignment
@@ -126,6 +127,30 @@ def test_what_ran_well_before_root_was_allowed_keeps_running_as_the_owner_of_its
 
     play(tmp_path, uid, before, root=False)
     play(tmp_path, uid, after, root=True)
+
+
+def test_an_image_with_a_volume_of_another_user_begins_as_root_unless_that_user_holds_the_data(
+    tmp_path: Path, uid: str
+) -> None:
+    async def user_of(node: WorkloadNode, name: str, *volumes: Volume) -> str:
+        workload, _, epoch = name.split(".")
+        job = probe(image, "id", name=name, workload=workload, epoch=int(epoch), volumes=volumes)
+        await node.run(replace(job, spec=replace(job.spec, name=workload)))
+        await node.until_state(State.SUCCEEDED, name)
+        return (await node.output(name)).split()[1]
+
+    async def before(node: WorkloadNode) -> None:
+        assert await user_of(node, "old.0.1", html) == "33"
+
+    async def after(node: WorkloadNode) -> None:
+        assert await user_of(node, "new.0.1", html) == "0"
+        assert await user_of(node, "cron.0.1", replace(html, of="old")) == "0"
+        assert await user_of(node, "old.0.2", html) == "33"
+
+    html = Volume("html", "/html")
+    with built_image(tmp_path, "VOLUME /html", places={"/html": 33}) as image:
+        play(tmp_path, uid, before, root=False)
+        play(tmp_path, uid, after, root=True)
 
 
 def test_what_failed_for_want_of_root_begins_as_root_once_that_is_allowed(

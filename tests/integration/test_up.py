@@ -127,3 +127,13 @@ def test_keys_without_their_database_found_no_second_cluster(world: World) -> No
         assert "backup" in done.stderr
         assert f"mv {world.cluster_dir} {world.cluster_dir}.old" in done.stderr
     assert not (world.cluster_dir / "cluster.db").exists()
+
+
+def test_a_folder_called_swarmlet_where_it_is_typed_is_not_run(world: World, monkeypatch) -> None:
+    package = world.directory / "checkout/swarmlet"
+    package.mkdir(parents=True)
+    (package / "__init__.py").write_text("raise SystemExit('the code of the folder')")
+    monkeypatch.chdir(package.parent)
+    world.forks = False
+    up(world)
+    assert world.stratoswarm("down").returncode == 0

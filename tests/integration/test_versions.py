@@ -12,6 +12,7 @@ import pytest
 
 from tests.integration.harness import TODAY, Programs, eventually
 from tests.integration.hostile import seen_off
+from tests.integration.kubectl import VERSIONS, Kubectl, program
 from tests.integration.released import FAKETIME, RELEASES, Dated, programs
 from tests.integration.three import Three
 
@@ -199,4 +200,31 @@ def test_several_coordinators_are_updated_one_after_the_other(tmp_path: Path, re
             group.leader(name)
             group.token()
             group.settle()
+        assert len(group.heads()) == 1
+
+
+@with_release("83b5fb21")
+def test_kubectl_stores_objects_once_no_coordinator_is_older(tmp_path: Path, released: Programs) -> None:
+    kubectl = Kubectl(program(VERSIONS[-1]), tmp_path / "kubeconfig")
+    with seen_off(Three(tmp_path)) as group:
+        group.of_cluster = released
+        group.begin((), ())
+        group.settle()
+        group.of_cluster = TODAY
+        for name in group.names:
+            assert group.members[name].stop() == 0
+            group.settle()
+            if name == "one":
+                if group.leader() != name:
+                    group.stratoswarm_ok("cluster", "members", "handover", group.named(name))
+                group.stratoswarm_ok(
+                    "kubeconfig", "--file", str(kubectl.config), "--address", group.api(name)
+                )
+                assert "SWL-736" in kubectl.run("create", "configmap", "page").stderr
+        kubectl("create", "configmap", "page")
+        leader = group.leader()
+        assert group.members[leader].stop() == 0
+        group.leader(leader)
+        group.settle()
+        assert "page" in kubectl("get", "configmaps")
         assert len(group.heads()) == 1

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 from pathlib import Path
 
 from swarmlet.model.spec import Volume
@@ -32,7 +33,7 @@ def test_work_goes_back_to_its_data_until_somebody_leaves_that_behind(world: Wor
     other = ({*devices} - {home}).pop()
     world.stratoswarm_ok("cp", "db:data", str(world.directory / "copy"))
     assert (world.directory / "copy" / "diary").read_text() == f"on {home}\n"
-    refused = world.stratoswarm("nodes", "drain", home).stderr
+    refused = world.stratoswarm("nodes", "rm", home).stderr
     assert f"would leave data behind on {home}: data of db, replica 0" in refused
 
     # Its node goes, and a new workload of its name waits for that one.
@@ -99,14 +100,19 @@ def test_a_service_keeps_what_its_image_declares_as_a_volume(world: World, tmp_p
         says("one\none\ntwo\n")
         (kept,) = world.ask("/v1/volumes")["items"]
         assert (kept["workload"], kept["name"]) == ("db", "var-lib-books")
-        remove = ("volume", "rm", "var-lib-books", "--node", kept["node"], "--yes")
+        app = world.workload("db")["spec"]["app"]
+        (row,) = (line.split() for line in world.stratoswarm_ok("volume", "ls").splitlines()[1:])
+        assert row[-3:] == ["now", "never", f"{app}/db"]
+        assert "SWL-591" in world.stratoswarm("volume", "rm", "other/db/var-lib-books", "--yes").stderr
+        remove = ("volume", "rm", f"{app}/db/var-lib-books", "--node", kept["node"], "--yes")
         assert "SWL-592" in world.stratoswarm(*remove).stderr
-        leaving = lambda: world.stratoswarm("nodes", "drain", kept["node"]).stderr  # noqa: E731
+        leaving = lambda: world.stratoswarm("nodes", "rm", kept["node"]).stderr  # noqa: E731
         assert f"would leave data behind on {kept['node']}: var-lib-books of db, replica 0" in leaving()
         world.stratoswarm_ok("stop", "db")
         deploy("three")
         says("one\none\ntwo\nthree\n")
         world.stratoswarm_ok("stop", "db")
+        assert world.ask("/v1/volumes")["items"][0]["used_by"] is None
         world.stratoswarm_ok(*remove)
         assert not world.ask("/v1/volumes")["items"]
 
@@ -130,3 +136,43 @@ def test_a_container_finds_what_the_one_before_it_wrote(tmp_path: Path, uid: str
             assert not node.supervisor.volumes.kept()
 
     asyncio.run(act())
+
+
+def test_a_replica_waits_for_a_volume_that_vanished_until_it_is_restored_or_removed(world: World) -> None:
+    world.start_coordinator()
+    device = world.device("a", token=world.token(), SWARM_ALLOW_EXEC="true")
+    world.wait_state("a", "ready")
+    world.stratoswarm_ok(
+        "run", "--name", "db", "--mode", "service", "--volume", "data:data", "--", "sh", "-c", DIARY
+    )
+    backup = str(world.directory / "db.tar")
+
+    def says(text: str) -> None:
+        eventually(lambda: world.stratoswarm("logs", "db").stdout == text, f"db saying {text!r}")
+
+    def waits() -> None:
+        eventually(
+            lambda: "db/data is not on a any more" in world.workload("db")["reason"], "a word about it"
+        )
+        assert [one["lost"] for one in world.ask("/v1/volumes")["items"]] == [True]
+
+    says("on a\n")
+    world.stratoswarm_ok("volume", "backup", "db", backup)
+    device.stop()
+    shutil.rmtree(world.directory / "a" / "volumes")
+    device = world.device("a", SWARM_ALLOW_EXEC="true")
+    waits()
+    world.stratoswarm_ok("volume", "restore", backup)
+    says("on a\non a\n")
+
+    # The device leaves for good, and the cluster remembers that over a restart.
+    world.device("b", token=world.token())
+    world.wait_state("b", "ready")
+    assert world.swarmlet("leave", "--data-dir", str(world.directory / "a")).returncode == 0
+    waits()
+    world.coordinator.stop()
+    world.start_coordinator()
+    waits()
+    assert "volume-lost" in world.stratoswarm_ok("events")
+    world.stratoswarm_ok("volume", "rm", "db/data", "--yes")
+    says("on b\n")

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from tests.fakes.waiting import DEADLINE_S
 from tests.integration.asking import ask
 from tests.integration.harness import Running, World, eventually, free_port
 from tests.integration.namespaces import Host
@@ -115,7 +116,7 @@ class Three(World):
         self.enter(name, self.stratoswarm_ok("cluster", "members", "add", "-q").strip())
         self.run(name)
 
-    def leader(self, *but: str) -> str:
+    def leader(self, *but: str, deadline_s: float = DEADLINE_S) -> str:
         """Return which one decides, once another one than ``but`` does; commands go there then."""
 
         def found() -> str | None:
@@ -126,7 +127,7 @@ class Three(World):
             )
             return next((name for name in leading if name not in but), None)
 
-        leads = eventually(found, f"another one than {but} deciding")
+        leads = eventually(found, f"another one than {but} deciding", deadline_s)
         self.cluster_dir = self.places[leads]
         return leads
 

@@ -15,6 +15,7 @@ from random import Random
 import pytest
 
 from swarmlet import _native
+from swarmlet.link.events import Https
 from tests.fakes.ends import End, Pair, end, pair
 from tests.fakes.pki import CLIENT, SERVER, Authority
 from tests.fakes.strangers import Stranger, dial, drain, stranger, tls_client, tls_server
@@ -401,3 +402,17 @@ def test_two_engines_do_not_share_numbers_or_fates(authority: Authority) -> None
         with end() as client:
             client.opened(conn=client.engine.connect(address, authority.client_tls()))
             assert isinstance(one, End)
+
+
+def test_the_socket_of_an_https_client_is_given_up_unread_and_frees_its_place(authority: Authority) -> None:
+    hello = (Path(__file__).parents[2] / "fuzz/corpus/hello/https").read_bytes()
+    with end() as server:
+        _, address = server.engine.listen("127.0.0.1:0", authority.server_tls(), max_unproven=1, https=True)
+        with dial(address) as client:
+            client.sendall(hello[:40])
+            eventually(lambda: server.engine.stats()["unproven"] == 1)
+            client.sendall(hello[40:])
+            with socket.socket(fileno=server.wait(Https).descriptor) as given:
+                assert given.recv(len(hello)) == hello
+                with raw_peer(address):
+                    assert server.opened().peer is None

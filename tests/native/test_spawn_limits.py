@@ -61,7 +61,8 @@ def group() -> str:
 
 
 def groups_named(beginning: str) -> list[Path]:
-    return [path for path in Path("/sys/fs/cgroup").rglob(f"{beginning}*") if path.is_dir()]
+    found = (Path(folder) for folder, _, _ in os.walk("/sys/fs/cgroup"))  # passes over what vanishes
+    return [path for path in found if path.name.startswith(beginning)]
 
 
 def group_oom_kills(name: str) -> int:

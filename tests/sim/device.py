@@ -70,8 +70,9 @@ class Device:
                 self._again(name)
         self._dial()
 
-    def _again(self, name: str) -> None:
-        self._observe(name, AssignmentState.PREPARING, restarts=self.seen[name].restarts + 1)
+    def _again(self, name: str, exit_code: int | None = None) -> None:
+        restarts = self.seen[name].restarts + 1
+        self._observe(name, AssignmentState.PREPARING, restarts=restarts, exit_code=exit_code)
         self._later(0.01, 0.5, name, self._run)
 
     def set_cut(self, *, cut: bool) -> None:
@@ -143,8 +144,9 @@ class Device:
         if not self._held or self.clock.now - self._acknowledged < PATIENCE_S - 1e-6:
             return
         self._held = False
-        for name in [one for one in self.running if self.journal[one].spec.on_partition is OnPartition.STOP]:
-            self._end(name, AssignmentState.STOPPED)
+        for name in sorted(self.running):
+            if self.journal[name].spec.on_partition is OnPartition.STOP:
+                self._end(name, AssignmentState.STOPPED)
         self._hang_up()
         self._dial()
 
@@ -153,7 +155,7 @@ class Device:
         if not (self._held and self._synced):
             return
         held_back, self._held_back = self._held_back, set()
-        for name in held_back & self.journal.keys():
+        for name in sorted(held_back & self.journal.keys()):
             if not self.journal[name].stop:
                 self._again(name)
 
@@ -170,7 +172,7 @@ class Device:
             case m.Goodbye(reason="revoked"):
                 self.revoked = True
                 self._life += 1  # nothing that was under way goes on
-                for name in list(self.running):
+                for name in sorted(self.running):
                     self._end(name, AssignmentState.STOPPED)
                 self._hang_up()
             case m.Desired():
@@ -180,6 +182,7 @@ class Device:
                     seen = self.unacknowledged.get(name)
                     if seen is not None and seen.sequence <= sequence:
                         del self.unacknowledged[name]
+                self._forget()
 
     def _desired(self, desired: m.Desired) -> None:
         if desired.full:
@@ -197,16 +200,19 @@ class Device:
             self._up(m.Resync(self.generation))
             return
         self.generation = desired.generation
-        gone = [name for name in self.journal if name not in listed]
+        for name in sorted(self.journal.keys() - listed.keys()):
+            self._end(name, AssignmentState.STOPPED)
         self.journal = listed
-        for name in gone:
-            self.running.discard(name)
-            self.seen.pop(name, None)
-            self.unacknowledged.pop(name, None)
+        self._forget()
         self._synced = self._synced or desired.full
         for name, one in listed.items():
             self._reconcile(name, one)
         self._release()
+
+    def _forget(self) -> None:
+        """Forget the replicas that are not listed any more, once their end is acknowledged, as agents do."""
+        for name in self.seen.keys() - self.journal.keys() - self.unacknowledged.keys():
+            del self.seen[name]
 
     # ---- work
 
@@ -232,7 +238,7 @@ class Device:
             return
         self.running.add(name)
         self.starts[name] = self.starts.get(name, 0) + 1
-        self._observe(name, AssignmentState.RUNNING)
+        self._observe(name, AssignmentState.RUNNING, exit_code=None)
         if self.journal[name].spec.command == ("missing",):
             self._end(name, AssignmentState.FAILED)
         if self.journal[name].spec.command == ("crash",) or self.breaks:
@@ -244,7 +250,7 @@ class Device:
     def _crash_again(self, name: str) -> None:
         if name in self.running and not self.journal[name].stop:
             self.running.discard(name)
-            self._again(name)
+            self._again(name, exit_code=1)
 
     def _end(self, name: str, state: AssignmentState) -> None:
         seen = self.seen.get(name)

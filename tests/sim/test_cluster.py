@@ -11,6 +11,7 @@ from swarmlet.coordinator.state.workload_status import workload_status
 from swarmlet.coordinator.store.commands import RemoveNode, SetAvailability
 from swarmlet.coordinator.store.work_commands import StopWorkload, SubmitWorkload
 from swarmlet.errors import SwarmletError
+from swarmlet.link.messages import Desired
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.views import FINISHED, WorkloadState
 from swarmlet.model.workload import TERMINAL, AssignmentState, OnPartition, Resources
@@ -252,3 +253,15 @@ def test_every_state_that_was_ever_acknowledged_is_terminal_only_once(tmp_path, 
     story.clock.run(300, look)
     story.settle()
     assert all(not is_live(record) for record in story.brain.cluster.assignments.values())
+
+
+def test_a_replica_that_a_late_snapshot_lacks_is_reported_as_ended(tmp_path, seed) -> None:
+    """A node that forgot the replica at once would number its reports anew, and none would count."""
+    story = Story(seed, tmp_path, nodes=1)
+    story.run(10)
+    story.submit("long")
+    story.run(10)
+    story.devices[0]._desired(Desired(generation=0, base=0, full=True, assignments=()))
+    story.act(StopWorkload(at_ms=story.clock.ms, actor="sim", workload_id="long"))
+    story.settle()
+    story.is_whole()

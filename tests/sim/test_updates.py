@@ -10,7 +10,8 @@ from swarmlet.coordinator.store.commands import SetAvailability
 from swarmlet.coordinator.store.work_commands import Asked, Deploy, Steer, SteerWorkload
 from swarmlet.model.membership import Availability
 from swarmlet.model.rollout import Phase, numbers_of, sized
-from swarmlet.model.spec import Mode, OnFailure, Order, UpdatePolicy
+from swarmlet.model.spec import Mode
+from swarmlet.model.update_policy import OnFailure, Order, UpdatePolicy
 from swarmlet.model.workload import RestartPolicy
 from tests.fakes.records import spec
 from tests.sim.test_cluster import Story
@@ -310,8 +311,8 @@ def test_an_update_gets_through_whatever_happens(tmp_path, seed, run) -> None:
     story.settle()
     story.run(400)
     assert story.web.rollout.phase is Phase.SETTLED, story.web.rollout
-    if story.web.rollout.failed is None:
-        assert story.commands() == {good}
+    assert story.web.rollout.failed is None
+    assert story.commands() == {good}
     assert story.serving() == 4
     story.is_whole()
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import functools
+
 import pytest
 from msgspec.structs import replace
 
@@ -11,7 +13,8 @@ from swarmlet.coordinator.store.commands import SetAvailability
 from swarmlet.coordinator.store.work_commands import Asked, Deploy
 from swarmlet.model.membership import Availability
 from swarmlet.model.rollout import Phase, numbers_of, sized
-from swarmlet.model.spec import Mode, OnFailure, Order, UpdatePolicy, Window
+from swarmlet.model.spec import Mode
+from swarmlet.model.update_policy import OnFailure, Order, UpdatePolicy, Window
 from swarmlet.model.workload import AssignmentState, RestartPolicy
 from tests.fakes.records import spec
 from tests.sim.test_updates import CRASHES, GOOD, Updates
@@ -25,12 +28,19 @@ OFTEN = Window(
 )
 
 
+@functools.cache
+def is_open_in(window: Window, minute: int) -> bool:
+    return wait_of(UpdatePolicy(window=window), minute * 60_000) is None
+
+
 class Nights(Updates):
     """A story that notes which replicas of ``web`` are exchanged outside their window."""
 
     def __init__(self, *given, **named) -> None:
         super().__init__(*given, **named)
         self.known: set[str] = set()
+        #: Replicas that lacked a copy while the window was open: their exchange has begun.
+        self.begun: set[int] = set()
         self.policy = UpdatePolicy()
 
     def watch(self) -> None:
@@ -50,7 +60,14 @@ class Nights(Updates):
                 assert self.is_open(), (record, self.clock.ms)
             begins = record.version == 2 and not record.stop and not self.replaces_lost(record)
             if self.policy.order is not Order.STOP_FIRST and begins:
-                assert self.is_open(), (record, self.clock.ms)
+                assert record.replica in self.begun or self.is_open(), (record, self.clock.ms)
+        self.note_begun()
+
+    def note_begun(self) -> None:
+        records = self.brain.cluster.latest("web").values()
+        placed = {record.replica for record in records if is_live(record) and not record.stop}
+        lacking = set(numbers_of(self.web.rollout, self.web.wanted)) - placed
+        self.begun = lacking if lacking <= self.begun or self.is_open() else lacking & self.begun
 
     def replaces_lost(self, record) -> bool:
         """Say whether the replica was lost with its node before: then none that runs well is exchanged."""
@@ -62,7 +79,7 @@ class Nights(Updates):
 
     def is_open(self) -> bool:
         """Say whether the window is open, or was when what is seen now was decided."""
-        return any(wait_of(self.policy, self.clock.ms - ago) is None for ago in (0, 100))
+        return any(is_open_in(self.policy.window, (self.clock.ms - ago) // 60_000) for ago in (0, 100))
 
     def versions(self) -> list[int]:
         records = self.brain.cluster.latest("web").values()
@@ -154,6 +171,10 @@ def test_a_version_that_fails_after_its_window_is_taken_back_at_once(tmp_path, s
     story.run(200)
     assert story.versions() == [1] * 6
     assert (story.web.version, story.web.rollout.next) == (1, None)
+
+
+def test_a_version_that_fails_between_windows_is_noticed_though_its_node_never_seemed_away(tmp_path) -> None:
+    test_a_version_that_fails_after_its_window_is_taken_back_at_once(tmp_path, 368007901, OnFailure.REVERT)
 
 
 def test_what_never_ran_well_is_exchanged_at_once(tmp_path, seed) -> None:
@@ -249,3 +270,7 @@ def test_whatever_happens_nothing_is_exchanged_outside_a_window_and_all_is_in_th
     assert story.web.rollout.phase is Phase.SETTLED, story.web.rollout
     assert story.versions() == [2] * 5
     story.is_whole()
+
+
+def test_replicas_that_found_no_node_in_the_window_get_the_new_version_after_it(tmp_path) -> None:
+    test_whatever_happens_nothing_is_exchanged_outside_a_window_and_all_is_in_the_end(tmp_path, 1200800002, 0)

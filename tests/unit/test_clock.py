@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swarmlet.clock import ClusterTime, SystemClock, boot_id, process_began, spoken
+from swarmlet.clock import ClusterTime, SystemClock, boot_id, process_began, spoken, spoken_offset
 
 
 class HandClock:
@@ -51,3 +51,8 @@ def test_a_boot_is_called_the_same_as_long_as_it_lasts() -> None:
 )
 def test_spoken_lengths_have_one_unit(seconds: float, words: str) -> None:
     assert spoken(seconds) == words
+
+
+def test_the_distance_of_two_clocks_is_not_a_unit_too_small_for_some_seconds() -> None:
+    offsets_s = (10 * 86_400 - 40, -(2 * 3_600 - 3), 9 * 86_400 + 43_200, 30)
+    assert [spoken_offset(seconds * 1000) for seconds in offsets_s] == ["10 d", "2 h", "9 d", "30 s"]

@@ -11,13 +11,17 @@ import pytest
 
 from swarmlet.agent.voting.log import VOTES, Log
 from swarmlet.clock import SystemClock
+from swarmlet.config.copied import displacement
+from swarmlet.coordinator.api.kube.records import opened
 from swarmlet.coordinator.authority import api_authority
 from swarmlet.coordinator.authority.api_authority import ApiAuthority
 from swarmlet.coordinator.authority.keys import Keys
+from swarmlet.coordinator.authority.restores import read_restores
 from swarmlet.coordinator.backups.restore import restore_backup
 from swarmlet.coordinator.group.opening import open_group
+from swarmlet.coordinator.host.ended import read_end
 from swarmlet.coordinator.sealing.environment import whole_spec
-from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store import node_updates, objects, queries
 from swarmlet.coordinator.store.replicated import Listener, Role
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.coordinator.store.sqlite import Store
@@ -25,11 +29,13 @@ from swarmlet.identity.store import Vault
 from swarmlet.mesh.removals import FILE, Removals
 from swarmlet.model.coordinators import CoordinatorRecord, VoterRecord
 from swarmlet.model.membership import NodeState
+from swarmlet.model.node_updates import Stage
 from swarmlet.model.people import Granted, PrincipalKind, Proof
 from swarmlet.model.rollout import Phase
 from swarmlet.tokens.access import read_token
 from swarmlet.workloads.persistence.journal import Journal
 from swarmlet.workloads.persistence.sealed import Sealed
+from swarmlet.workloads.persistence.volume_notes import About, Notes
 
 RELEASED = Path(__file__).parents[1] / "released"
 SAMPLE = RELEASED / "store-3.tar.gz"
@@ -170,6 +176,29 @@ def test_a_database_of_format_12_knows_which_node_votes(tmp_path: Path) -> None:
     assert [one.name for one in snapshot.nodes if one.node_uid == voter.node_uid] == ["lamp"]
 
 
+def test_a_database_of_format_13_knows_which_node_halted_an_update(tmp_path: Path) -> None:
+    update, steps = restored(
+        "store-13", tmp_path, lambda db: (node_updates.update(db), node_updates.steps(db))
+    )
+    assert (update.version, update.request.where, update.request.wave) == ("9.0.0", ("name==shop-*",), 5)
+    assert [(step.stage, step.wave) for step in steps.values()] == [(Stage.FAILED, 1)]
+    assert (tmp_path / "cluster/content" / update.releases[0].sha256).read_bytes() == b"the new agent"
+
+
+def test_a_database_of_format_14_knows_what_a_token_gives(tmp_path: Path) -> None:
+    (token, _), (node,) = restored("store-14", tmp_path, lambda db: (queries.tokens(db), queries.nodes(db)))
+    assert (token.labels, token.replaces) == ({"zone": "south"}, node.node_uid)
+    assert (node.name, node.labels) == ("station", {"role": "till"})
+
+
+def test_a_database_of_format_15_has_what_kubectl_applied(tmp_path: Path) -> None:
+    stored = restored("store-15", tmp_path, objects.objects)
+    page, web = (opened(Keys.open(tmp_path / "cluster").data, item) for item in stored)
+    assert [(item.kind, item.name) for item in stored] == [("ConfigMap", "page"), ("Deployment", "web")]
+    assert page.manifest["data"] == {"colour": "sample-green"}
+    assert (web.generation, web.waits) == (2, ("the Secret password is missing",))
+
+
 def test_a_node_that_votes_goes_on_from_what_it_kept(tmp_path: Path) -> None:
     with tarfile.open(RELEASED / "votes-1.tar.gz") as archive:
         archive.extractall(tmp_path / VOTES, filter="data")
@@ -210,3 +239,43 @@ def test_the_removals_that_a_node_keeps_are_read(tmp_path: Path) -> None:
     (tmp_path / FILE).parent.mkdir()
     (tmp_path / FILE).write_bytes(stored)
     assert Removals(str(tmp_path)).newest(0) == stored
+
+
+def test_a_node_knows_a_volume_by_the_file_that_lies_apart(tmp_path: Path) -> None:
+    (tmp_path / "volumes-known/cluster").mkdir(parents=True)
+    (tmp_path / "volumes-known/cluster/db.0.data").write_bytes(
+        (RELEASED / "volumes-known-1.json").read_bytes()
+    )
+    about = About(1798200000000, "swarmlet-db.0.data-0a1b2c3d", held=False, backed_up_ms=1798100000000)
+    assert Notes(tmp_path / "volumes/cluster").read() == {("db", 0, "data"): about}
+
+
+def test_a_coordinator_that_was_outranked_still_knows_by_whom(tmp_path: Path) -> None:
+    restored("store-14", tmp_path)
+    (tmp_path / "cluster/restores.json").write_bytes((RELEASED / "restores-1.json").read_bytes())
+    known = read_restores(tmp_path / "cluster")
+    assert (known.own.machine, known.outranked_by.machine) == ("cellar", "attic")
+
+
+def test_a_node_knows_that_a_restore_displaced_it_until_it_leaves(tmp_path: Path) -> None:
+    (tmp_path / "identity").mkdir(0o700)
+    (tmp_path / "identity/copied").write_bytes((RELEASED / "copied-1.json").read_bytes())
+    assert "restored on attic" in displacement(str(tmp_path), "ab" * 16).what
+    Vault(str(tmp_path)).wipe()
+    assert displacement(str(tmp_path), "ab" * 16) is None
+
+
+def test_a_coordinator_that_ended_for_good_knows_why_while_it_has_its_database(tmp_path: Path) -> None:
+    (tmp_path / "ended.json").write_bytes((RELEASED / "ended-1.json").read_bytes())
+    assert read_end(tmp_path) is None
+    (tmp_path / "cluster.db").touch()
+    assert "restored elsewhere, on attic" in read_end(tmp_path).what
+
+
+def test_a_node_knows_that_it_was_removed_until_it_leaves(tmp_path: Path) -> None:
+    (tmp_path / "identity").mkdir(0o700)
+    (tmp_path / "identity/removed").write_bytes((RELEASED / "removed-1").read_bytes())
+    vault = Vault(str(tmp_path))
+    assert vault.was_removed
+    vault.wipe()
+    assert not Vault(str(tmp_path)).was_removed

@@ -7,6 +7,7 @@
 mod base64;
 mod bytes;
 pub mod claims;
+pub mod client_hello;
 mod crc32;
 pub mod datagrams;
 pub mod deny;

@@ -129,6 +129,14 @@ impl SigningKey {
         kid
     }
 
+    /// Returns a secret for another `purpose`, which is the same wherever this key is and tells nothing about it.
+    pub fn derive(&self, purpose: &str) -> [u8; 32] {
+        scrubbed(|| {
+            let domain = Sha256::new_with_prefix(b"swarmlet/derived/v1\0").chain_update(purpose);
+            domain.chain_update(self.seed()).finalize().into()
+        })
+    }
+
     /// Returns `claims || signature`; the signature covers the domain prefix and the claims.
     pub fn sign_claims(&self, claims: &[u8]) -> Vec<u8> {
         scrubbed(|| swarmlet_core::token::sign_claims(&self.pair.seed, claims))

@@ -85,6 +85,8 @@ pub(crate) struct Conn {
     /// Serial number of the peer's certificate.
     pub serial: Option<Box<[u8]>>,
     pub first: FirstBytes,
+    /// Whether nothing may be read yet, because the peer may be an HTTPS client.
+    pub unsorted: bool,
     /// Events that wait for room in the event queue, oldest first.
     pub held: VecDeque<Event>,
     /// Whether CLOSED must follow: always for outbound connections, from OPENED on for inbound ones.
@@ -163,6 +165,7 @@ impl Conn {
             admitted: false,
             serial: None,
             first: FirstBytes::default(),
+            unsorted: false,
             held: VecDeque::new(),
             announced: false,
             stalled: false,

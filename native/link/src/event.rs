@@ -12,6 +12,8 @@ use swarmlet_core::frame::Kind;
 use swarmlet_core::lease::Millis;
 use swarmlet_core::Uid;
 
+use crate::limits::WAITING_SOCKETS;
+
 /// The most payload bytes that wait for Python, whatever the number of events.
 const MAX_BYTES: usize = 32 << 20;
 
@@ -28,8 +30,20 @@ pub struct Peer {
     pub expired: bool,
 }
 
+/// A socket that the engine has given up. It closes with its event unless somebody takes it.
+#[derive(Debug)]
+pub struct Socket(pub OwnedFd);
+
+impl PartialEq for Socket {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.as_raw_fd() == other.0.as_raw_fd()
+    }
+}
+
+impl Eq for Socket {}
+
 /// An event. `conn` is never 0 unless its description says so.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub enum Event {
     /// A handshake succeeded.
     Opened {
@@ -120,6 +134,8 @@ pub enum Event {
         /// The new value.
         health: u8,
     },
+    /// An HTTPS client connected to a listener; nothing was read from its socket.
+    Https(Socket),
 }
 
 impl Event {
@@ -145,6 +161,8 @@ pub struct EventQueue {
 struct Inner {
     events: VecDeque<Event>,
     bytes: usize,
+    /// The number of [`Event::Https`] among the events.
+    sockets: usize,
     signalled: bool,
     /// An event was refused: the engine waits for room.
     starved: bool,
@@ -196,12 +214,23 @@ impl EventQueue {
         Ok(())
     }
 
+    /// Adds the socket of an HTTPS client, or closes it when too many wait.
+    pub fn hand_over(&self, socket: OwnedFd) {
+        let mut inner = self.lock();
+        if inner.sockets < WAITING_SOCKETS {
+            inner.sockets += 1;
+            self.add(&mut inner, Event::Https(Socket(socket)));
+        }
+    }
+
     /// Removes and returns up to `limit` events.
     pub fn take(&self, limit: usize) -> Taken {
         let mut inner = self.lock();
         let count = limit.min(inner.events.len());
         let events: Vec<Event> = inner.events.drain(..count).collect();
         inner.bytes -= events.iter().map(Event::bytes).sum::<usize>();
+        let is_socket = |event: &&Event| matches!(event, Event::Https(_));
+        inner.sockets -= events.iter().filter(is_socket).count();
         if inner.events.is_empty() {
             if inner.signalled && !inner.failed {
                 let mut counter = [0u8; 8];

@@ -30,7 +30,7 @@ pub mod verify;
 
 pub use carry::Carriage;
 pub use engine::{Engine, EngineError, Outbound};
-pub use event::{Event, Peer, Taken};
+pub use event::{Event, Peer, Socket, Taken};
 pub use gossip::{Gossiper, MemberView};
 pub use listener::ListenerLimits;
 pub use meshing::Place;

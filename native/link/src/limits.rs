@@ -27,6 +27,8 @@ pub const READ_TURNS: usize = 4;
 pub const MUTE_MS: Millis = 1_000;
 /// Connections accepted in one turn.
 pub const ACCEPT_TURNS: usize = 64;
+/// Sockets of HTTPS clients that may wait for Python; more are closed (D1).
+pub const WAITING_SOCKETS: usize = 512;
 /// Bytes of the one read buffer.
 pub const READ_BUFFER: usize = 64 * 1024;
 /// Bytes of plaintext taken from TLS at once.

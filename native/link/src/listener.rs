@@ -23,6 +23,8 @@ pub struct ListenerLimits {
     pub handshake_ms: Millis,
     /// Time limit for a connection to be admitted, even if it is active.
     pub unproven_ms: Millis,
+    /// Whether the sockets of HTTPS clients go to Python; otherwise their handshakes fail.
+    pub https: bool,
 }
 
 /// A listening socket and its unproven connections.

@@ -369,6 +369,11 @@ impl Member {
             });
         }
         self.unwritten.push_back((number, must_write, held));
+        let has_changed = work.committed.iter().any(|one| one.members.is_some());
+        if has_changed && self.is_alone() && self.raft.raft.state == StateRole::Follower {
+            // The log removed the other voters after a start, and no time is counted for a member alone.
+            let _ = self.raft.campaign();
+        }
         // Messages without a write of their own wait only for earlier writes.
         self.written(0);
     }

@@ -93,7 +93,7 @@ class Conversation:
         """
         async with asyncio.TaskGroup() as group:
             streams = self._streams = Streams(
-                self._workloads, self._node.metrics, self._send_frame, self._connection.carry, group
+                self._workloads, self._node, self._send_frame, self._connection.carry, group
             )
             reader = group.create_task(self._read())
             try:
@@ -153,7 +153,7 @@ class Conversation:
         except msgspec.MsgspecError as fault:
             try:
                 return ev.Received(*salvage(payload, self._node.now_ms()))
-            except msgspec.MsgspecError:
+            except (msgspec.MsgspecError, UnicodeDecodeError):
                 return ev.Garbled(str(fault)[:200])
 
     # ---- actions

@@ -125,6 +125,7 @@ class Outcome(enum.Enum):
     SILENT = "silent"  # try the other coordinators at once; this connection stays until one answers
     SUPERSEDED = "superseded"  # another connection of this node replaced it
     REVOKED = "revoked"  # this node was removed
+    DISPLACED = "displaced"  # a restore gave its identity to another machine
     REFUSED = "refused"  # its certificate was refused, but the node was not removed
     LEFT = "left"  # the node asked to leave, and the cluster confirmed
     STOPPED = "stopped"

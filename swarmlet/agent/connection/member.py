@@ -10,20 +10,23 @@ import asyncio
 import logging
 import math
 import random
+from functools import partial
 from typing import NamedTuple
 
 from swarmlet._native import NativeError
 from swarmlet.agent.connection import events as ev
 from swarmlet.agent.connection.conversation import REPLACED, Conversation
 from swarmlet.agent.connection.node import Node
+from swarmlet.agent.connection.outranked import call_former_coordinators, tell
 from swarmlet.agent.connection.reconnect import Backoff, Lookout, rotate
-from swarmlet.agent.connection.session import Session
+from swarmlet.agent.connection.session import OUTRANKED, Session
 from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.clock import Clock
 from swarmlet.errors import CATALOGUE, SwarmletError, error
 from swarmlet.link.endings import ending_of
 from swarmlet.link.engine import Connection
 from swarmlet.link.messages import MeshWord
+from swarmlet.model.restores import Copied, has_moved
 from swarmlet.model.text import printable
 from swarmlet.model.volumes import latest
 from swarmlet.workloads.supervisor import Supervisor
@@ -36,7 +39,7 @@ CONNECT_S = 5.0
 #: Seconds for which a silent coordinator is skipped, while another one may take over.
 SHUNNED_S = 5.0
 #: Outcomes after which the node does not reconnect.
-FINAL = frozenset({ev.Outcome.LEFT, ev.Outcome.REVOKED, ev.Outcome.STOPPED})
+FINAL = frozenset({ev.Outcome.LEFT, ev.Outcome.REVOKED, ev.Outcome.DISPLACED, ev.Outcome.STOPPED})
 #: Outcomes in which the cluster answers but refuses this connection: the node waits longer.
 _UNWANTED = frozenset({ev.Outcome.SUPERSEDED, ev.Outcome.REFUSED})
 
@@ -59,6 +62,7 @@ class Member:
         self._workloads = parts.workloads
         self._connection_status = parts.connection_status
         self._clock = parts.clock
+        self._dice = parts.dice
         self._backoff = Backoff(parts.dice)
         self._lookout = Lookout(parts.dice)
         self._conversation: Conversation | None = None
@@ -131,19 +135,29 @@ class Member:
 
     async def run(self) -> ev.Outcome:
         """Stay connected until this node leaves, is removed, or the agent stops."""
+        calling = asyncio.create_task(call_former_coordinators(self._node, self._dice))
+        try:
+            return await self._stay_connected()
+        finally:
+            calling.cancel()
+
+    async def _stay_connected(self) -> ev.Outcome:
         while not self._stopping:
             end = await self._round()
             if end.outcome is ev.Outcome.SILENT:
                 self._shunned_until = self._clock.boot() + SHUNNED_S
                 _log.info("the coordinator does not answer; the others are asked")
             if end.outcome in REPLACED:
+                self._backoff = Backoff(self._dice)  # failures before that session must not delay the next
                 continue
             self._close_previous()
             if end.outcome in FINAL:
                 return end.outcome
             now = self._clock.boot()
             lasted_s = now - self._connection_status.since if self._connection_status.connected else 0.0
-            wait_s = self._backoff.after(lasted_s, now, superseded=end.outcome in _UNWANTED)
+            wait_s = self._backoff.after(
+                lasted_s, now, superseded=end.outcome in _UNWANTED, dismissed=end.reason == "shutdown"
+            )
             self._report(end, wait_s)
             if lasted_s or end.outcome in _UNWANTED or end.reason == "refused":
                 self._lookout.answered()
@@ -163,6 +177,10 @@ class Member:
 
     async def _round(self) -> ev.End:
         """Try all addresses until a session is established; return how it, or the last attempt, ended."""
+        copied = await self._node.copied()
+        if copied is not None and copied.displaces(self._node.credentials.memory.node_uid):
+            self._node.displaced_to = copied.machine
+            return ev.End(ev.Outcome.DISPLACED, "displaced", "")
         end = ev.End(ev.Outcome.LOST, "unreachable", "no address of a coordinator is known")
         for name in self._order():
             self._connection_status.connecting(name, self._clock.boot())
@@ -182,20 +200,21 @@ class Member:
             for address in addresses:
                 if self._stopping:
                     return ev.End(ev.Outcome.STOPPED, "closed", "")
-                end = await self._attempt(address)
+                end = await self._attempt(address, copied)
                 if self._connection_status.connected:
                     self._last_good = name
                 if self._connection_status.connected or end.outcome is not ev.Outcome.LOST:
                     return end
         return end
 
-    async def _attempt(self, address: str) -> ev.End:
+    async def _attempt(self, address: str, copied: Copied | None) -> ev.End:
         tls_identity = self._node.tls_identity()
         try:
             connection = self._node.dial(address, tls_identity.tls, CONNECT_S)
         except NativeError as fault:
             return ev.End(ev.Outcome.LOST, fault.args[0], fault.args[1])
-        session = Session(tls_identity.cluster_id, tls_identity.not_after_ms)
+        moved = partial(has_moved, self._node.credentials.memory.node_uid, copied)
+        session = Session(tls_identity.cluster_id, tls_identity.not_after_ms, self._node.restore, moved)
         conversation = Conversation(session, connection, self._node, self._workloads)
         conversation.takes_work = self._takes_work
         conversation.replaces = self._previous
@@ -209,6 +228,10 @@ class Member:
         if end.outcome in REPLACED:
             self._close_previous()
             self._previous = connection
+        elif end.reason == OUTRANKED:
+            await tell(self._node, address)
+        elif session.displaced_by is not None:
+            await self._node.displace(session.displaced_by)
         return end
 
     async def _search(self) -> None:
@@ -269,6 +292,8 @@ def trouble_of(end: ev.End, address: str) -> SwarmletError:
         return error("SWL-203", detail=end.detail or end.reason)
     if end.outcome in _UNWANTED_CODES:
         return error(_UNWANTED_CODES[end.outcome], address=address)
+    if end.reason == OUTRANKED:
+        return error("SWL-215", address=address)
     if end.reason in CATALOGUE:  # a problem of this device; an interface may still appear, as with a modem
         return error(end.reason, **{**end.told, "detail": f"{end.detail}; it is waited for"})
     if end.reason == "refused":

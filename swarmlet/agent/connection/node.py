@@ -10,6 +10,7 @@ import logging
 import random
 import zlib
 from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager
 from typing import NamedTuple
 
 import msgspec
@@ -20,11 +21,13 @@ from swarmlet.agent.connection.batches import batches
 from swarmlet.agent.connection.dialer import Dialer, coordinators
 from swarmlet.agent.connection.reconnect import GREETING_S
 from swarmlet.agent.connection.status import ConnectionStatus
+from swarmlet.agent.connection.updater import Updater
 from swarmlet.agent.place.device import Device
 from swarmlet.agent.place.lasting import dies_with_container
 from swarmlet.config import devices
+from swarmlet.config.copied import note_copy_elsewhere, read_copied
 from swarmlet.config.folders import lent_folders
-from swarmlet.errors import SwarmletError
+from swarmlet.errors import SwarmletError, error
 from swarmlet.hardware.engine import maps_root
 from swarmlet.identity import store as cr
 from swarmlet.identity.rotation import renewal_is_due
@@ -39,10 +42,13 @@ from swarmlet.link.messages import (
     Renewed,
     Settings,
 )
+from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.link.stream_targets import UpdateTarget
 from swarmlet.mesh.gossiping import Gossiping
 from swarmlet.model import features
 from swarmlet.model.devices import Lent
 from swarmlet.model.profile import Profile
+from swarmlet.model.restores import Copied, Restore, copied_by
 from swarmlet.model.volumes import latest
 from swarmlet.workloads.supervisor import Supervisor
 
@@ -82,8 +88,14 @@ class Node:
         self._ready: Callable[[str], None] | None = None
         #: The node's mesh, once it has one.
         self.gossiping: Gossiping | None = None
+        #: Takes the cluster's updates, unless the node only leaves.
+        self.updater: Updater | None = None
         #: Returns the text of the node's metrics, once there are any.
         self.exposition: Callable[[], bytes] = bytes
+        #: Gets the node's name when the cluster has changed it.
+        self.on_named: Callable[[str], None] = lambda _name: None
+        #: The machine that has this node's identity since a restore, once that is known.
+        self.displaced_to = ""
         self._jitter = random.random()  # noqa: S311 - spreads renewals
         self._next_key: KeyPair | None = None
         self._unsaved = False
@@ -112,6 +124,20 @@ class Node:
     def profile(self) -> Profile:
         """The hardware profile of this device."""
         return self._device.profile
+
+    @property
+    def restore(self) -> Restore | None:
+        """The latest restore of the cluster that this node knows."""
+        return self.credentials.memory.settings.restore or None
+
+    async def copied(self) -> Copied | None:
+        """Return this node's note of a restore; the coordinator of this machine may write it at any time."""
+        return await asyncio.to_thread(read_copied, self.data_dir)
+
+    async def displace(self, restore: Restore) -> None:
+        """Note that a restore gave this node's identity to another machine."""
+        self.displaced_to = restore.machine
+        await asyncio.to_thread(note_copy_elsewhere, self.data_dir, copied_by(restore, is_here=False))
 
     def lent(self) -> tuple[Lent, ...]:
         """Return the current state of what the owner lends: users may unplug devices and disks."""
@@ -173,7 +199,7 @@ class Node:
         """Return the first message of this node; observations that do not fit follow after the welcome."""
         if self._workloads is None:  # the node only leaves
             raise RuntimeError("the node has no workloads to speak for")
-        groups = batches(self._workloads.observations())
+        groups, updater = batches(self._workloads.observations()), self.updater
         return Hello(
             protocol=PROTOCOL_VERSION,
             version=__version__,
@@ -184,13 +210,14 @@ class Node:
             limits=self._dialer.config.limits(),
             observed=groups[0] if groups else (),
             features=features.names(
-                guarded=not dies_with_container(),
+                guarded=not dies_with_container(has_waiter=updater is not None and updater.parent.waits),
                 opens=bool(self._dialer.config.host_ports),
                 apart=can_bar(),
                 exports=self._dialer.config.log_export == "cluster",
                 maps_root=maps_root(self._dialer.config.docker_host),
             ),
             volumes=latest(self._workloads.volumes.kept()),
+            updates=None if updater is None else updater.status(),
         )
 
     def welcomed(self, name: str, settings: Settings) -> None:
@@ -203,6 +230,9 @@ class Node:
 
     def settled(self, name: str, settings: Settings) -> None:
         """Store settings of the cluster; new settings are saved soon."""
+        if name != self.credentials.memory.name:
+            _log.info("renamed", extra={"node": name, "was": self.credentials.memory.name})
+            self.on_named(name)
         updated = cr.updated(self.credentials, name, settings, self._connection_status.coordinator or "")
         self._unsaved |= updated is not self.credentials or not self._vault.is_twice_on_disk
         if updated is not self.credentials:
@@ -221,6 +251,12 @@ class Node:
     def metrics(self) -> bytes:
         """Return the node's metrics, compressed for slow connections."""
         return zlib.compress(self.exposition())
+
+    def serve_update(self, target: UpdateTarget) -> AbstractAsyncContextManager[StreamDescriptors]:
+        """Get another version of this agent ready; see :meth:`Updater.serve`."""
+        if self.updater is None:
+            raise error("SWL-518", node=self.credentials.memory.name, detail="it leaves the cluster")
+        return self.updater.serve(target)
 
     async def request_renewal(self) -> bytes:
         """Create a new key (C4) and return its request."""

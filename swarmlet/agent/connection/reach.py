@@ -15,7 +15,7 @@ from swarmlet.clock import SystemClock
 from swarmlet.config.node_settings import Config
 from swarmlet.discovery.direct import Resolver, candidates
 from swarmlet.errors import SwarmletError, error, usage_error
-from swarmlet.identity.store import Vault
+from swarmlet.identity.store import look_at
 from swarmlet.link.endings import ending_of
 from swarmlet.link.engine import Connection, ConnectionClosedError, Link
 from swarmlet.link.events import keys_in
@@ -61,7 +61,7 @@ def cluster_facts(config: Config, token: _native.Token | None) -> Known:
         claims = Claims.from_tuple(token.claims)
         return Known(claims.ca_pins, claims.cluster_id.hex(), claims.endpoints)
     try:
-        credentials = Vault(config.data_dir).load()
+        credentials = look_at(config.data_dir)
     except SwarmletError:
         return Known()
     if credentials is None:

@@ -53,15 +53,19 @@ class Backoff:
         self._away_since: float | None = None
         self.failures = 0
 
-    def after(self, lasted_s: float, now: float, *, superseded: bool = False) -> float:
+    def after(
+        self, lasted_s: float, now: float, *, superseded: bool = False, dismissed: bool = False
+    ) -> float:
         """Return the seconds to wait after an attempt or session ended.
 
         Args:
             lasted_s: Seconds for which the session was established; 0 when it never was.
             now: Seconds on any clock that never goes back.
             superseded: Whether it ended because another connection replaced this node's.
+            dismissed: Whether the coordinator ended it because it stops or hands over. Several handovers in a
+                row must not add up to a wait that costs the lease.
         """
-        if lasted_s >= STABLE_S or self._away_since is None:
+        if lasted_s >= STABLE_S or (dismissed and lasted_s) or self._away_since is None:
             # A session that breaks at once does not end an absence: else it would be tried again without a
             # pause.
             self.failures = 0

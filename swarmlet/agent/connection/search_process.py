@@ -90,7 +90,7 @@ def search_apart(config: Config, token: Token | None, how: Search) -> Told:
         os.waitpid(child, 0)
     try:
         return msgspec.msgpack.decode(output, type=Told)
-    except msgspec.MsgspecError:
+    except (msgspec.MsgspecError, UnicodeDecodeError):
         raise error("SWL-799", detail=output.decode(errors="replace")[:300] or "the search ended") from None
 
 

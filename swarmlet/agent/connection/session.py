@@ -13,6 +13,9 @@ The rules:
 5. An observation is sent once per connection and newer sequence, again when the coordinator could not record
    it, and again on the next connection until it is acknowledged (N2).
 6. ``End`` comes exactly once and is the last action ever.
+7. Nothing is taken from a coordinator that a restore has outranked, not even its time.
+8. A node whose identity a restore gave to another machine sends nothing: its hello or its leave would count
+   for that machine.
 
 This module must not import asyncio, read a clock or use files.
 """
@@ -22,6 +25,8 @@ from __future__ import annotations
 import enum
 from collections.abc import Callable
 from typing import Any
+
+import msgspec
 
 from swarmlet.agent.connection import events as ev
 from swarmlet.agent.connection.batches import batches
@@ -55,11 +60,15 @@ from swarmlet.link.streaming import (
     StreamOpen,
 )
 from swarmlet.model.devices import Lent
+from swarmlet.model.restores import Restore, outranks
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Observation
 
 #: Seconds to wait for the answer to a step of the greeting, a renewal or a leave.
 REPLY_S = 15.0
+
+#: The reason for the end of a session with a coordinator that a restore has outranked.
+OUTRANKED = "outranked"
 
 #: Code of a problem that sending the message again would not solve.
 _NOT_UNDERSTOOD = "SWL-608"
@@ -118,16 +127,28 @@ _VERDICTS = {
 class Session:
     """One connection. Pass events to :meth:`handle`; carry out the returned actions in order."""
 
-    def __init__(self, cluster_id: str, not_after_ms: int) -> None:
+    def __init__(
+        self,
+        cluster_id: str,
+        not_after_ms: int,
+        restore: Restore | None = None,
+        has_moved: Callable[[Restore], bool] = lambda _restore: False,
+    ) -> None:
         """Begin with a connection that is being dialled.
 
         Args:
             cluster_id: The cluster this node belongs to, hex.
             not_after_ms: When its certificate expires, in cluster time.
+            restore: The latest restore of the cluster that this node knows.
+            has_moved: Returns whether a restore gave this node's identity to another machine.
         """
         self.state = State.DIALLED
         self._cluster_id = cluster_id
         self._not_after_ms = not_after_ms
+        self._restore = restore
+        self._has_moved = has_moved
+        #: The restore that has displaced this node, once the session has ended for that.
+        self.displaced_by: Restore | None = None
         self._leaving = False
         self._renewing = False
         self._resyncing: int | None = None  # the generation in the last Resync, until its snapshot arrives
@@ -222,6 +243,14 @@ class Session:
                 else "it is another cluster"
             )
             return self._broken(problem)
+        if outranks(self._restore, message.restore):
+            return self._end(ev.Outcome.LOST, OUTRANKED, "", hangup=True)
+        if message.restore is not None and self._has_moved(message.restore):
+            self.displaced_by = message.restore
+            return self._end(ev.Outcome.DISPLACED, "displaced", "", hangup=True)
+        return self._greet(message, protocol)
+
+    def _greet(self, message: Challenge, protocol: int) -> list[ev.Action]:
         learn = ev.Learn(message.time_ms)
         if message.time_ms >= self._not_after_ms:
             self.state = State.RENEWING
@@ -235,6 +264,8 @@ class Session:
     def _take_welcome(self, message: object) -> list[ev.Action]:
         if isinstance(message, Refused):
             return self._take_refused(message)
+        if isinstance(message, Problem) and message.code in {"SWL-721", "SWL-730"}:  # it has just handed over
+            return self._end(ev.Outcome.LOST, "shutdown", "", hangup=True)
         if not isinstance(message, Welcome):
             return self._broken(f"it sent {type(message).__name__} before its welcome")
         self.state = State.READY
@@ -300,11 +331,12 @@ class Session:
         return [ev.Send(Observed((), ailments, devices))]
 
     def _on_keeps(self, event: ev.Keeps) -> list[ev.Action]:
-        # Sizes are ignored: they change all the time, and users request them when needed.
-        sent = [(volume.key, volume.used_ms) for volume in self.volumes]
-        if self.state is not State.READY or sent == [
-            (volume.key, volume.used_ms) for volume in event.volumes
-        ]:
+        # A size counts only when it has doubled or halved: it changes all the time, and users can request it.
+        sent, kept = (
+            [msgspec.structs.replace(volume, size=volume.size.bit_length()) for volume in volumes]
+            for volumes in (self.volumes, event.volumes)
+        )
+        if self.state is not State.READY or sent == kept:
             return []
         self.volumes = event.volumes
         return [ev.Send(Observed((), volumes=event.volumes))]

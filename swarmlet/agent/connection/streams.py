@@ -12,16 +12,19 @@ import contextlib
 import logging
 import struct
 from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager
 from functools import partial
 from typing import Protocol
 
 from swarmlet._native import KIND_CONTROL, KIND_DATA
+from swarmlet.agent.connection.node import Node
 from swarmlet.errors import SwarmletError
 from swarmlet.link.engine import WINDOW, ConnectionClosedError
 from swarmlet.link.events import Carried
 from swarmlet.link.messages import encode
 from swarmlet.link.saying import memory_source
-from swarmlet.link.stream_targets import MetricsTarget
+from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.link.stream_targets import AnyTarget, MetricsTarget, UpdateTarget
 from swarmlet.link.streaming import LogsOpen, StreamClose, StreamOpen, StreamOpened
 from swarmlet.model.lines import Range
 from swarmlet.workloads.supervisor import Supervisor
@@ -56,13 +59,13 @@ class Streams:
     def __init__(
         self,
         workloads: Supervisor,
-        metrics: Callable[[], bytes],
+        node: Node,
         send: SendFrame,
         carry: Carry,
         group: asyncio.TaskGroup,
     ) -> None:
         self._workloads = workloads
-        self._metrics = metrics
+        self._node = node
         self._send = send
         self._carry = carry
         self._group = group
@@ -130,19 +133,21 @@ class Streams:
         return None
 
     async def _join(self, request: StreamOpen) -> int | None:
-        number, target = request.stream, request.end
-        context = (
-            memory_source(self._metrics())
-            if isinstance(target, MetricsTarget)
-            else self._workloads.join(target)
-        )
-        async with context as descriptors:
+        number = request.stream
+        async with self._open(request.end) as descriptors:
             # Start this before the answer: the coordinator may send data right after it.
             carried = self._carry(
                 number, descriptors.source, descriptors.sink, ends_with_source=descriptors.ends_with_source
             )
             await self._send(KIND_CONTROL, 0, encode(StreamOpened(number, WINDOW)))
             return await descriptors.ended(await carried)
+
+    def _open(self, target: AnyTarget) -> AbstractAsyncContextManager[StreamDescriptors]:
+        if isinstance(target, MetricsTarget):
+            return memory_source(self._node.metrics())
+        if isinstance(target, UpdateTarget):
+            return self._node.serve_update(target)
+        return self._workloads.join(target)
 
     async def _send_chunk(self, number: int, chunk: bytes) -> None:
         rest = memoryview(chunk)

@@ -14,8 +14,8 @@ from swarmlet.agent.connection.events import Ails, RenewalDue
 from swarmlet.agent.connection.member import Member
 from swarmlet.agent.connection.node import Node
 from swarmlet.agent.connection.status import ConnectionStatus
-from swarmlet.agent.local.notify import Notifier
 from swarmlet.clock import Clock
+from swarmlet.config.notify import Notifier
 from swarmlet.hardware.readings import Sensors
 from swarmlet.link.engine import Link
 from swarmlet.model.ailments import Ailment

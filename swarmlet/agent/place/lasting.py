@@ -27,14 +27,19 @@ def contained() -> bool:
     return in_container() or is_container(reader, None, reader.text("/proc/self/cgroup"))
 
 
-def dies_with_container() -> bool:
+def dies_with_container(*, has_waiter: bool = False) -> bool:
     """Return whether the kernel ends every other process here together with this one, including its guard.
 
     That is the case for process 1 of a container, and below a small init that ends with its only child.
+    With ``has_waiter`` the parent ends with this process, as after an update, so the parent counts.
     """
-    if os.getpid() == 1:
+    reader, pid = Reader(), os.getppid() if has_waiter else os.getpid()
+    if pid == 1:
         return True
-    parent = Reader().text("/proc/1/comm") if os.getppid() == 1 else None
+    is_below_init = (
+        "\nPPid:\t1\n" in (reader.text(f"/proc/{pid}/status") or "") if has_waiter else os.getppid() == 1
+    )
+    parent = reader.text("/proc/1/comm") if is_below_init else None
     return parent is not None and parent.strip() in _SMALL_INITS
 
 

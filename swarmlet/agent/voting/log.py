@@ -150,5 +150,5 @@ def forget(directory: Path) -> None:
 def _read(path: Path) -> _LogPosition | None:
     try:
         return msgspec.json.decode(path.read_bytes(), type=_LogPosition)
-    except (FileNotFoundError, NotADirectoryError, msgspec.MsgspecError):
+    except (FileNotFoundError, NotADirectoryError, msgspec.MsgspecError, UnicodeDecodeError):
         return None

@@ -12,6 +12,7 @@ from swarmlet.cli.admin.polling import wait_until
 from swarmlet.cli.admin.shells import in_a_shell
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import CATALOGUE, CatalogueEntry, SwarmletError, WorkError, error
+from swarmlet.model.rollout import Phase
 from swarmlet.model.views import FINISHED, AssignmentView, WaitsFor, WorkloadState, WorkloadView
 from swarmlet.model.workload import TERMINAL
 
@@ -27,7 +28,7 @@ def until_placed(admin: Admin, path: str, item: WorkloadView, render: Renderer) 
     Raises:
         SwarmletError: ``SWL-500`` when no present node could take it, ``SWL-511`` after :data:`PLACE_S`.
     """
-    report_delay = _delay_reporter(render)
+    report_delay = delay_reporter(render)
     try:
         item = wait_until(
             lambda: report_delay(admin.get(WorkloadView, path)),
@@ -58,7 +59,7 @@ def until_over(
         SwarmletError: ``SWL-500`` when nothing of it runs and no node will ever fit, ``SWL-511`` after
             ``limit_s`` seconds.
     """
-    report_state, report_delay = _state_reporter(render), _delay_reporter(render)
+    report_state, report_delay = _state_reporter(render), delay_reporter(render)
 
     def fetch() -> WorkloadView:
         workload = report_delay(admin.get(WorkloadView, path))
@@ -115,7 +116,7 @@ def _state_reporter(render: Renderer) -> Callable[[WorkloadView], None]:
     return report
 
 
-def _delay_reporter(render: Renderer) -> Callable[[WorkloadView], WorkloadView]:
+def delay_reporter(render: Renderer) -> Callable[[WorkloadView], WorkloadView]:
     """Return a function that prints once why a workload is still starting, such as a pull that fails."""
     reported: list[str] = []
 
@@ -169,7 +170,12 @@ def _next_of(entry: CatalogueEntry, replica: AssignmentView) -> str:
 def late(seconds: float | None, item: WorkloadView) -> SwarmletError:
     """Return the error of a workload that did not get ready in time."""
     state = f"{item.state} ({item.reason})" if item.reason else str(item.state)
-    return error("SWL-511", workload=item.name, seconds=f"{seconds or 0:g}", state=state)
+    fields = {"workload": item.name, "seconds": f"{seconds or 0:g}", "state": state}
+    if item.update is None:
+        return error("SWL-511", **fields, command="stop")
+    # There is a version that works, which no advice may end.
+    is_new = item.update.phase in {Phase.CANARY, Phase.ROLLING}
+    return error("SWL-511", **fields, command="update revert" if is_new else "why")
 
 
 def why_failed(item: WorkloadView) -> str:

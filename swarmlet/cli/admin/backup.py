@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 import shlex
 import signal
 import sys
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 from swarmlet.cli.admin import contexts
+from swarmlet.cli.admin.admin_socket import socket_of
+from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.admin.context_files import LOCAL
+from swarmlet.cli.admin.newest import become_newest
 from swarmlet.cli.admin.passphrase import take_passphrase
 from swarmlet.cli.admin.up_record import check_directory
 from swarmlet.cli.parser import Parser, add_common
@@ -19,11 +24,20 @@ from swarmlet.cli.render import Renderer
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.cli.words import instant
 from swarmlet.clock import SystemClock
-from swarmlet.errors import Exit, usage_error
+from swarmlet.errors import Exit, SwarmletError, usage_error
+from swarmlet.model.coordinators import CoordinatorList
+from swarmlet.model.views import ClusterView
 from swarmlet.signals import asking_to_end
 
 #: For so long nodes remember a removed node, and tell a coordinator that forgot the removal.
 GOSSIPED_MS = 7 * 86_400_000
+#: Seconds for which a backup waits for the coordinator to name its addresses.
+_ASKING_S = 3.0
+_NODE_MOVES = (
+    "- the node beside the backed up coordinator runs here now, under its old name; an agent that stayed on"
+    " that machine ends with its work (SWL-216), and can join as a new node"
+)
+_TRIAL = "- this is a trial: no node comes here; start it, look at it, end it, and delete the directory"
 
 
 def add_backup(parser: Parser) -> None:
@@ -43,6 +57,13 @@ def add_restore(parser: Parser) -> None:
     """Add the arguments of ``cluster restore``."""
     add_common(parser)
     parser.add_argument("file", metavar="FILE", help="the backup, or - for standard input")
+    purposes = parser.add_mutually_exclusive_group()
+    purposes.add_argument(
+        "--trial",
+        action="store_true",
+        help="only try the backup: the copy stays off the network, and the living cluster keeps its nodes",
+    )
+    purposes.add_argument("--force", action="store_true", help="restore although the old coordinator answers")
     _add_passphrase(parser, "decrypts the keys in the backup")
     parser.set_defaults(run=restore)
 
@@ -64,6 +85,7 @@ def backup(args: argparse.Namespace, render: Renderer) -> Exit:
         detail = f"a backup is made on the cluster's own machine, and the context {name} is on another one"
         raise usage_error(detail, "run it there, or add  --data-dir  for a cluster of this machine")
     directory = _directory(args)
+    become_newest(load_cluster_settings(args).config)
     piped = args.file == "-"
     if piped and sys.stdout.isatty():
         raise usage_error("a terminal cannot show a backup", f"{_command('backup', args)} > FILE")
@@ -72,6 +94,7 @@ def backup(args: argparse.Namespace, render: Renderer) -> Exit:
         lambda: take_passphrase(args.passphrase_file, render, twice=True),
         SystemClock(),
         content=not args.without_content,
+        endpoints=_endpoints(directory),
     )
     _end_in_order()
     manifest = (
@@ -84,16 +107,31 @@ def backup(args: argparse.Namespace, render: Renderer) -> Exit:
     return Exit.DONE
 
 
+def _endpoints(directory: Path) -> tuple[str, ...]:
+    """Return the addresses of the cluster's coordinators for nodes, if the one in ``directory`` runs."""
+    endpoints: list[str] = []
+    with contextlib.suppress(SwarmletError):
+        admin = Admin(socket_of(str(directory)), timeout_s=_ASKING_S)
+        endpoints += admin.get(ClusterView, "/v1/cluster").endpoints
+        for coordinator in admin.get(CoordinatorList, "/v1/coordinators").items:
+            endpoints += coordinator.endpoints
+    return tuple(dict.fromkeys(endpoints))
+
+
 def restore(args: argparse.Namespace, render: Renderer) -> Exit:
     """Restore a cluster from a backup, on this machine or another."""
     from swarmlet._native import clock_is_synchronised  # noqa: PLC0415 - only here
-    from swarmlet.coordinator.backups.restore import restore_backup  # noqa: PLC0415 - loads cryptography
+    from swarmlet.cli.admin.living import refuse_living  # noqa: PLC0415 - as above
+    from swarmlet.coordinator.backups.restore import Purpose, restore_backup  # noqa: PLC0415 - slow to load
     from swarmlet.coordinator.host.timekeeper import Clocks, judge  # noqa: PLC0415 - as above
 
     directory = _directory(args)
     _end_in_order()
     restored = restore_backup(
-        args.file, directory, lambda: take_passphrase(args.passphrase_file, render, twice=False)
+        args.file,
+        directory,
+        lambda: take_passphrase(args.passphrase_file, render, twice=False),
+        purpose=Purpose(SystemClock(), args.trial, None if args.force else partial(refuse_living, render)),
     )
     manifest, start = restored.manifest, "up" if restored.has_node else "cluster start"
     render.out(manifest.cluster_id)
@@ -107,8 +145,10 @@ def restore(args: argparse.Namespace, render: Renderer) -> Exit:
             f"- {restored.missing} file(s) of images and workloads are not in the backup: push your images"
             " again (stratoswarm image push), and deploy again what brought files"
         )
-    for line in _about(manifest.made_ms, now_ms):
+    for line in (_TRIAL,) if args.trial else _about(manifest.made_ms, now_ms):
         render.say(line)
+    if restored.is_node_copied:
+        render.say(_NODE_MOVES)
     if judge(now_ms, manifest.made_ms, clock_is_synchronised) is Clocks.AHEAD:
         render.say(
             f"- this machine's clock says {instant(now_ms)}: if that is right, start with --accept-clock"

@@ -82,7 +82,10 @@ class Around:
 
     def text(self, content: str, target: str) -> File:
         """Return the request for a file with this text."""
-        data = content.encode()
+        return self.content(content.encode(), target)
+
+    def content(self, data: bytes, target: str) -> File:
+        """Return the request for a file with these bytes."""
         digest, size = _measure(iter((data,)))
         request = File(path=target, digest=digest, size=size)
         self._files[f"text {digest}"] = Local(request, target, lambda: iter((data,)))

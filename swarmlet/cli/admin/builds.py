@@ -14,7 +14,8 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from swarmlet.cli.admin.client import Admin, part
-from swarmlet.cli.admin.images import engine_socket, upload
+from swarmlet.cli.admin.images import upload
+from swarmlet.cli.admin.local_engine import engine_socket
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import error
 from swarmlet.manifests.compose_build import Build

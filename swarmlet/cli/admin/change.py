@@ -5,11 +5,11 @@ from __future__ import annotations
 import argparse
 from functools import partial
 
-from swarmlet.cli.admin import awaiting, replicas
+from swarmlet.cli.admin import apps, awaiting, replicas
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.for_each import with_each
 from swarmlet.cli.admin.polling import wait_until
-from swarmlet.cli.admin.progress import in_window, stayed, why_taken_back
+from swarmlet.cli.admin.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.cli.admin.rolling import until_settled
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
@@ -19,7 +19,7 @@ from swarmlet.model.membership import NodeState
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
 from swarmlet.model.rollout import Phase
 from swarmlet.model.views import WorkloadView
-from swarmlet.model.workload import TERMINAL, AssignmentState
+from swarmlet.model.workload import TERMINAL, AssignmentState, ends_by_itself
 from swarmlet.tokens.durations import length_of_time
 
 _WORKLOAD = "name, id or an unambiguous prefix"
@@ -81,19 +81,26 @@ def _counts(words: list[str]) -> list[tuple[str, int]]:
 def add_restart(parser: Parser) -> None:
     """Add the options of ``restart``."""
     add_common(parser)
-    parser.add_argument("workload", nargs="+", help=_WORKLOAD)
+    parser.add_argument("workload", nargs="*", help=_WORKLOAD)
+    apps.add_app(parser, "restart, one after the other, all services of")
     _add_waiting(parser)
     parser.set_defaults(run=restart)
 
 
 def restart(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     """Replace every replica by a new one, as an update does: a few at a time."""
+    if not args.workload and not args.app:
+        hint = "stratoswarm restart NAME,  or  restart --app APP  for all of it"
+        raise usage_error("nothing says what to restart", hint)
+    services = [item.name for item in apps.members(args.app, admin) if not ends_by_itself(item.spec)]
+    if not args.workload and not services:
+        raise usage_error("all workloads of that application run to their end", "stratoswarm trigger NAME")
 
     def renew(name: str) -> None:
         item = admin.change(WorkloadView, "POST", f"/v1/workloads/{part(name)}/restart")
         _follow(item, args, admin, render)
 
-    return with_each(args.workload, renew, render)
+    return with_each([*args.workload, *services], renew, render)
 
 
 def add_steer(parser: Parser, action: str) -> None:
@@ -152,7 +159,8 @@ def _status(item: WorkloadView) -> str:
         Phase.REVERTING: f"{item.name} goes back to version {update.version}: {progress}, {since}",
         Phase.PAUSED: f"the update of {item.name} is paused: {progress}, {since}",
     }[update.phase]
-    return f"{words}{failed}{stuck}"
+    waits = f"; {why_waiting(update)}" if update.why else ""
+    return f"{words}{failed}{waits}{stuck}"
 
 
 def add_trigger(parser: Parser) -> None:
@@ -163,12 +171,14 @@ def add_trigger(parser: Parser) -> None:
 
 
 def trigger(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
-    """Run scheduled workloads once outside their schedule."""
+    """Run scheduled workloads once outside their schedule, and ended batches again."""
 
     def trigger_one(name: str) -> None:
         item = admin.change(WorkloadView, "POST", f"/v1/workloads/{part(name)}/trigger")
         replica = next((replica for replica in item.assignments if replica.state not in TERMINAL), None)
-        if replica is None:
+        if ends_by_itself(item.spec):
+            when = "runs again"
+        elif replica is None:
             when = "runs as soon as a node can take it"
         elif replica.node_state is not NodeState.READY:
             when = f"runs as soon as {replica.node} is back, which is {replica.node_state}"
@@ -185,7 +195,7 @@ def trigger(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
 def add_migrate(parser: Parser) -> None:
     """Add the options of ``migrate``."""
     add_common(parser)
-    parser.add_argument("workload", help=_WORKLOAD)
+    parser.add_argument("workload", help=f"{_WORKLOAD}; or an application that runs together")
     parser.add_argument("--to", required=True, metavar="NODE", help="the node to move the replica to")
     parser.add_argument(
         "--replica", type=whole, metavar="N", help="the replica to move (needed if there are several)"
@@ -193,7 +203,7 @@ def add_migrate(parser: Parser) -> None:
     parser.add_argument(
         "--leave-volumes",
         action="store_true",
-        help="also if the replica has volumes: it begins there with empty ones",
+        help="leave the replica's volumes behind: it begins there with empty ones",
     )
     _add_waiting(parser)
     parser.set_defaults(run=migrate)
@@ -202,6 +212,8 @@ def add_migrate(parser: Parser) -> None:
 def migrate(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     """Move a replica to another node; where possible, the new copy starts before the old one ends."""
     args.workload, args.replica = replicas.meant(admin, args.workload, args.replica)
+    if not args.leave_volumes and _moves_with_volumes(args, admin, render):
+        return Exit.DONE
     path = f"/v1/workloads/{part(args.workload)}"
     request = MigrateRequest(node=args.to, replica=args.replica, leave_volumes=args.leave_volumes)
     item = admin.change(WorkloadView, "POST", f"{path}/migrate", request)
@@ -223,6 +235,19 @@ def migrate(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     live = [replica for replica in item.assignments if replica.state not in TERMINAL]
     render.out(f"{item.name}: {awaiting.places(live)}")
     return Exit.DONE
+
+
+def _moves_with_volumes(args: argparse.Namespace, admin: Admin, render: Renderer) -> bool:
+    """Move an application, or a replica that has volumes; return false for anything else."""
+    from swarmlet.cli.admin import transfers  # noqa: PLC0415 - other changes need none of it
+
+    limit_s = None if args.timeout is None else float(length_of_time(args.timeout))
+    job = transfers.begin_move(admin, args.to, args.workload, args.replica)
+    if job is not None and args.detach:
+        render.out(f"{args.workload} moves to {args.to}")
+    elif job is not None:
+        render.out(transfers.follow(admin, render, job, limit_s).stage)
+    return job is not None
 
 
 def _has_moved(item: WorkloadView) -> bool:

@@ -131,14 +131,22 @@ class Admin:
         except _LOST as failure:
             raise self._hung_up(failure) from failure
 
-    def stream(self, path: str, **query: str) -> Iterator[bytes]:
+    def stream(self, path: str, body: Any = None, /, **query: str) -> Iterator[bytes]:
         """Yield the body at ``path`` as it arrives (logs), until the coordinator ends it.
+
+        A ``body`` is posted; such a request has to do no harm twice.
 
         Raises:
             SwarmletError: As :meth:`get`, also in the middle; ``SWL-700`` when the coordinator goes away.
         """
         target = _with_query(path, query)
-        connection, response = self._elected(lambda: self._opened("GET", target, None, {}, patient=True))
+        method, payload, headers = "GET", None, {}
+        if body is not None:
+            method, payload = "POST", msgspec.json.encode(body)
+            headers = {"Idempotency-Key": os.urandom(16).hex(), "Content-Type": "application/json"}
+        connection, response = self._elected(
+            lambda: self._opened(method, target, payload, headers, patient=True)
+        )
         try:
             mark = response.headers.get("failure-mark", "").encode()
             yield from until_failure(response.pieces(), mark)
@@ -339,14 +347,14 @@ def _with_query(path: str, query: dict[str, str]) -> str:
 def _decode(kind: type[T], body: bytes) -> T:
     try:
         return msgspec.json.decode(body, type=kind)
-    except msgspec.MsgspecError as failure:
+    except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
         raise error("SWL-799", detail=f"the coordinator's answer is not as expected ({failure})") from failure
 
 
 def _refusal(body: bytes) -> SwarmletError:
     try:
         refusal = msgspec.json.decode(body, type=ErrorView).error
-    except msgspec.MsgspecError:
+    except (msgspec.MsgspecError, UnicodeDecodeError):
         return error("SWL-799", detail="the coordinator refused without a reason")
     if refusal.code not in CATALOGUE:
         return error("SWL-799", detail=f"{refusal.code}: {refusal.what}")

@@ -11,11 +11,14 @@ from typing import Final
 
 from swarmlet.cli.admin import packing
 from swarmlet.cli.admin.client import Admin
-from swarmlet.cli.admin.images import amount
-from swarmlet.errors import SwarmletError
+from swarmlet.errors import RefusedError, SwarmletError
 from swarmlet.manifests.compose_volumes import LentPath, PathKind
 from swarmlet.model.folder_list import FolderList, FolderView
 from swarmlet.model.names import to_node_name
+from swarmlet.model.sizes import amount
+from swarmlet.model.views import WorkloadList
+from swarmlet.model.volume_list import VolumeList, VolumeView
+from swarmlet.model.workload import WorkloadSpec
 
 #: Most bytes of a folder that is copied: the coordinator and the node each keep it.
 _MOST_BYTES: Final = 1_000_000_000
@@ -24,8 +27,12 @@ _MOST_BYTES: Final = 1_000_000_000
 class KnownPaths:
     """The paths of this machine, and the lent ones (``manifests/compose_volumes.py``: ``Paths``)."""
 
-    def __init__(self, folder: str, admin: Admin) -> None:
-        """Begin relative paths at ``folder``; ask ``admin`` for lent folders once a file names one."""
+    def __init__(self, folder: str, admin: Admin, *, adopts: bool = False) -> None:
+        """Begin relative paths at ``folder``; ask ``admin`` for lent folders once a file names one.
+
+        With ``adopts`` all volumes get their data from Docker Compose.
+        """
+        self._adopts = adopts
         self._folder = folder
         self._admin = admin
 
@@ -37,6 +44,8 @@ class KnownPaths:
                 return PathKind.FILE
             return PathKind.FOLDER if os.listdir(full_path) else PathKind.EMPTY
         except OSError:
+            if os.path.isdir(full_path):  # noqa: PTH112 - as above
+                return PathKind.FOLDER
             # What is there and cannot be read counts as a file, which is refused with the reason.
             return PathKind.FILE if os.path.lexists(full_path) else PathKind.MISSING
 
@@ -70,6 +79,28 @@ class KnownPaths:
         # Where owners differ, those who let containers write come first.
         found.sort(key=lambda folder: (folder.read_only, folder.name))
         return LentPath(found[0].name, found[0].read_only) if found else None
+
+    def has_data(self, app: str, volume: str) -> bool:
+        """Return whether a volume of an application has its data otherwise than from its folder here."""
+        if self._adopts:
+            return True
+        owners = {
+            spec.name
+            for spec in self._specs
+            if spec.app == app and any(own.name == volume and not own.initial for own in spec.volumes)
+        }
+        return bool(owners) and any(kept.name == volume and kept.workload in owners for kept in self._volumes)
+
+    @functools.cached_property
+    def _specs(self) -> list[WorkloadSpec]:
+        return [item.spec for item in self._admin.get(WorkloadList, "/v1/workloads", all="true").items]
+
+    @functools.cached_property
+    def _volumes(self) -> tuple[VolumeView, ...]:
+        try:
+            return self._admin.get(VolumeList, "/v1/volumes").items
+        except RefusedError:  # a user of a part of the cluster sees none
+            return ()
 
     @functools.cached_property
     def _lent(self) -> tuple[FolderView, ...]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import functools
 import os
-import re
 import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -40,10 +39,6 @@ _NAMED: Final = 6
 _NOT_BUILT: Final = (
     "no container engine here can build it: build it elsewhere,  stratoswarm image push  it, and name it as"
     "  image"
-)
-_KUBERNETES: Final = (
-    "this is a manifest of Kubernetes, which cannot be deployed: write what it runs as a Compose file, or"
-    " as a deploy file with  workloads:"
 )
 
 
@@ -84,6 +79,11 @@ def choose(names: Sequence[str]) -> Chosen:
                 return Chosen([str(place / name)], is_found=True)
     where = f"the folder {names[0]} has" if names else "this folder has"
     raise usage_error(f"{where} no compose.yaml, and no file was named", "stratoswarm deploy FILE")
+
+
+def has_project(folder: Path) -> bool:
+    """Return whether :func:`choose` finds a Compose file in a folder that was named."""
+    return bool(_settings(folder).get("COMPOSE_FILE")) or any((folder / name).is_file() for name in _NAMES)
 
 
 def _settings(folder: Path) -> dict[str, str]:
@@ -130,28 +130,22 @@ def read_first(data: bytes, name: str) -> tuple[Value, list[Fault]]:
     """Return what a deploy file or a Compose file holds, and its faults; standard input has no name.
 
     Raises:
-        FaultyError: It cannot be read, or is for Kubernetes.
+        FaultyError: It cannot be read.
     """
-    try:
-        root, faults = document.read(data, name)
-    except document.FaultyError:
-        if match := re.search(rb"(?m)^apiVersion:\s", data):
-            line = data.count(b"\n", 0, match.start()) + 1
-            raise document.FaultyError(line, _KUBERNETES) from None
-        raise
-    if "apiVersion" in (top := parts_of(root)):
-        raise document.FaultyError(top["apiVersion"].line, _KUBERNETES)
+    root, faults = document.read(data, name)
     return document.read(data, name, TAGS) if faults and compose.is_compose(root) else (root, faults)
 
 
 class Project:
     """A Compose file with all that belongs to it."""
 
-    def __init__(self, chosen: Chosen, root: Value, faults: list[Fault], admin: Admin) -> None:
-        """Begin with the first file, which was read already; ``admin`` knows the folders that nodes lend."""
+    def __init__(
+        self, chosen: Chosen, root: Value, faults: list[Fault], admin: Admin, *, adopts: bool = False
+    ) -> None:
+        """Begin with the first file, which was read already; the rest is for :class:`KnownPaths`."""
         self._first = root, faults
         self._typed = folder_of(chosen.paths[0])
-        self._admin, self._places = admin, KnownPaths(self._typed, admin)
+        self._admin, self._places = admin, KnownPaths(self._typed, admin, adopts=adopts)
         self._folder = Path(os.path.abspath(self._typed))  # noqa: PTH100 - a link to a folder keeps its name
         self.paths = [*chosen.paths]
         if not chosen.is_whole and chosen.paths[0] != "-":

@@ -1,41 +1,39 @@
-"""``stratoswarm up``, ``down`` and ``cluster init|start|status|metrics``."""
+"""``stratoswarm up`` and ``cluster init|start|status|metrics``."""
 
 from __future__ import annotations
 
 import argparse
-import contextlib
 import os
 import subprocess
 import sys
 import time
 from pathlib import Path
 
-from swarmlet.cli.admin import up, up_log
-from swarmlet.cli.admin.admin_socket import socket_of
+from swarmlet.cli.admin import at_boot, one_line, up, up_log
+from swarmlet.cli.admin.admin_socket import end_of, socket_of
 from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.admin.context_files import LOCAL
 from swarmlet.cli.admin.contexts import meant
 from swarmlet.cli.admin.up_record import Record, writing
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
+from swarmlet.cli.services import is_kept, last_line, service_of
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.cli.words import instant
 from swarmlet.clock import SystemClock
 from swarmlet.config import cluster_settings
+from swarmlet.config.load import CLUSTER
 from swarmlet.config.show import taken_flags
 from swarmlet.errors import Exit, SwarmletError, error
 from swarmlet.model import places
 from swarmlet.model.membership import NodeState
-from swarmlet.model.names import few
 from swarmlet.model.requests import MintRequest
-from swarmlet.model.views import ClusterView, MintedView, WorkloadList
+from swarmlet.model.views import ClusterView, MintedView
 
 _JOIN_LINE_LIVES_S = 3600
 _NODE_TIMEOUT_S = 10.0
 _UP = "the cluster is up:"
 _NAME = "stratoswarm"
-#: Workloads that a sentence names.
-_NAMED = 5
 _NODE_ENDED = "the local node ended with exit code"
 _MEND = "next: solve the node's problem above, then  stratoswarm down  and  stratoswarm up"
 
@@ -167,7 +165,7 @@ def metrics(_args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-# ---- up, down
+# ---- up
 
 
 def add_up(parser: Parser) -> None:
@@ -185,6 +183,9 @@ def add_up(parser: Parser) -> None:
     parser.add_argument(
         "--detach", "-d", action="store_true", help="run in the background;  stratoswarm down  stops it"
     )
+    parser.add_argument(
+        "--at-boot", action="store_true", help="run as a service, which the machine starts at every boot"
+    )
     _add_join(parser)
     _add_accept_clock(parser)
     # For  --detach  itself, to mark the process in the background: it does not detach again, and it writes to
@@ -195,14 +196,14 @@ def add_up(parser: Parser) -> None:
 
 def up_command(args: argparse.Namespace, render: Renderer) -> Exit | int:
     """Start a cluster on this machine and keep it running until interrupted."""
+    if args.at_boot:
+        return at_boot.install(args, render, _steps(args, render))
     config = load_cluster_settings(args).config
     record = Record(config.data_dir)
-    try:
-        record.check()
-    except SwarmletError as failure:
-        if failure.code == "SWL-306":  # people type  up -d  for an application, as with Docker Compose
-            render.say("the cluster runs already; an application starts by  stratoswarm deploy")
-        raise
+    manager = None if is_kept() else service_of(_NAME, config.data_dir)
+    _refuse_running(record, render)
+    if manager is not None:
+        return at_boot.start(manager, config.data_dir, args, render, _steps(args, render))
     for leftover in record.end_leftovers():
         render.warn(
             f"an earlier  stratoswarm up  was killed; stopped its {leftover}, which was still running"
@@ -210,16 +211,41 @@ def up_command(args: argparse.Namespace, render: Renderer) -> Exit | int:
     if args.join is not None and not args.no_invitation:
         _enter(args, render)
     _check_database(config.data_dir)
+    _warn_of_second(args, render)
     if args.no_invitation:
         render = Renderer(color=False)  # the parent waits for the messages, also with --quiet
     elif args.detach:
-        return _detach(config.data_dir, render)
+        return _detach(args, config.data_dir, render)
     with up.interruptible() as interrupted:
         node = None if args.no_node else _known_node(config.data_dir)
         has_cluster = os.path.exists(f"{config.data_dir}/{places.DATABASE}")  # noqa: PTH110
         if node is not None and not has_cluster:  # its coordinators run elsewhere
             return _only_node(node, config.data_dir, render, interrupted)
         return _up(args, config.data_dir, node, render, interrupted)
+
+
+def _refuse_running(record: Record, render: Renderer) -> None:
+    """Refuse a directory that another ``up`` keeps running; name the end of its coordinator, if any."""
+    try:
+        record.check()
+    except SwarmletError as failure:
+        if failure.code == "SWL-306" and (end := end_of(record.directory)):
+            render.say("only the node of this machine runs")
+            raise end from None
+        if failure.code == "SWL-306":  # people type  up -d  for an application, as with Docker Compose
+            render.say("the cluster runs already; an application starts by  stratoswarm deploy")
+        raise
+
+
+def _warn_of_second(args: argparse.Namespace, render: Renderer) -> None:
+    """Warn before a cluster is founded in the default directory while root has one as a service."""
+    from swarmlet.boot.present import has_data  # noqa: PLC0415 - for  up  alone
+    from swarmlet.cli.admin.other_clusters import beside_roots_service  # noqa: PLC0415 - as above
+
+    loaded = load_cluster_settings(args)
+    is_new = not loaded.chosen("data_dir") and not has_data(_NAME, loaded.config.data_dir)
+    if is_new and not args.no_invitation and (warning := beside_roots_service()):
+        render.warn(warning)
 
 
 def _check_database(directory: str) -> None:
@@ -284,11 +310,22 @@ def _up(
 def _only_node(node: up.Plan, directory: str, render: Renderer, interrupted: up.Interrupted) -> Exit:
     """Keep the node of this machine running without a coordinator."""
     record = Record(directory)
-    render.warn(up.ALONE)
+    is_displaced = _is_displaced(f"{directory}/{places.NODE}")  # then the node only ends its work
+    if not is_displaced:
+        render.warn(up.ALONE)
     try:
-        return up.keep_running([up.Child(node)], record, render, interrupted)
+        up.keep_running([up.Child(node)], record, render, interrupted)
     finally:
         record.remove()
+    return Exit.REFUSED if is_displaced else Exit.DONE
+
+
+def _is_displaced(node_directory: str) -> bool:
+    """Return whether a restore gave the identity of this machine's node to another machine."""
+    from swarmlet.config.copied import displacement  # noqa: PLC0415 - only without a coordinator
+    from swarmlet.identity.store import copied_uid  # noqa: PLC0415 - as above
+
+    return displacement(node_directory, copied_uid(node_directory)) is not None
 
 
 def _welcome(
@@ -302,6 +339,34 @@ def _welcome(
     _announce(cluster, admin, render, invite=founded and on_terminal)
     if (context := meant(args)) != LOCAL:
         render.warn(f"commands here are for the context {context}; next: stratoswarm context use {LOCAL}")
+    if not args.no_invitation:
+        _say_when_it_ends(args, render)
+
+
+def _say_when_it_ends(args: argparse.Namespace, render: Renderer) -> None:
+    if line := last_line(CLUSTER, args, *(["--no-node"] if args.no_node else [])):
+        render.say(line)
+
+
+def _steps(args: argparse.Namespace, render: Renderer) -> at_boot.Steps:
+    """Return the steps that a service cannot take: they print for a person, or are for one start only."""
+
+    def prepare() -> bool:
+        directory = load_cluster_settings(args).config.data_dir
+        if args.join is not None:
+            _enter(args, render)
+        _check_database(directory)
+        is_new = not os.path.exists(f"{directory}/{places.DATABASE}") and _known_node(directory) is None  # noqa: PTH110
+        if is_new:
+            render.out(_found(args, render))
+        if args.accept_clock:
+            up.start_once(_coordinator_plan(args), directory, Admin(socket_of(directory)))
+        return is_new
+
+    def announce(cluster: ClusterView, admin: Admin, founded: bool) -> None:
+        _announce(cluster, admin, render, invite=founded and sys.stdout.isatty())
+
+    return at_boot.Steps(prepare, announce)
 
 
 def _coordinator_plan(args: argparse.Namespace) -> up.Plan:
@@ -316,14 +381,14 @@ def _coordinator_plan(args: argparse.Namespace) -> up.Plan:
         words += ["--log-level", "warn"]
     # Later starts use the time that the first one recorded.
     once = ("--accept-clock",) if args.accept_clock else ()
-    return up.Plan("coordinator", up.program("cluster", "cluster", "start", *words), once=once)
+    return up.Plan("coordinator", up.program("stratoswarm", "cluster", "start", *words), once=once)
 
 
 def _known_node(directory: str) -> up.Plan | None:
     """Return the plan that starts the local node if it is a member already."""
     node_directory = f"{directory}/node"
     if any(os.path.exists(f"{node_directory}/identity/{slot}") for slot in "ab"):  # noqa: PTH110
-        return up.Plan("node", up.program("node", "run", "--data-dir", node_directory))
+        return up.Plan("node", up.program("swarmlet", "run", "--data-dir", node_directory))
     return None
 
 
@@ -334,7 +399,14 @@ def _new_node(directory: str, cluster: ClusterView, admin: Admin, *, root: bool)
     allow = ("device", "docker", "gpu", *(() if root else ("no-root",)))
     token, _ = _mint(admin, expires_s=600, allow=allow)
     words = up.program(
-        "node", "join", "--token-file", "-", "--data-dir", node_directory, "--cluster", cluster.endpoints[0]
+        "swarmlet",
+        "join",
+        "--token-file",
+        "-",
+        "--data-dir",
+        node_directory,
+        "--cluster",
+        cluster.endpoints[0],
     )
     return up.Plan("node", words, secret=token)
 
@@ -371,6 +443,9 @@ def _announce(cluster: ClusterView, admin: Admin, render: Renderer, *, invite: b
     if invite:
         token, minted = _mint(admin, expires_s=_JOIN_LINE_LIVES_S)
         render.say("to join one device within an hour, run on it:")
+        if minted.installer is not None:
+            render.out(one_line.curl(minted.installer, token))
+            render.say("or, where swarmlet is installed:")
         render.out(f"swarmlet join --token {token}")
         render.say(f"(token {minted.jti[:12]}; for more devices:  stratoswarm cluster create-join-token)")
     else:
@@ -378,7 +453,7 @@ def _announce(cluster: ClusterView, admin: Admin, render: Renderer, *, invite: b
     render.say("next: stratoswarm nodes ls, or in a browser:  stratoswarm ui")
 
 
-def _detach(directory: str, render: Renderer) -> Exit | int:
+def _detach(args: argparse.Namespace, directory: str, render: Renderer) -> Exit | int:
     """Start ``up`` again in a session of its own, and wait until its log says that the cluster is up."""
     log = up_log.path_in(directory)
     founded = not os.path.exists(f"{directory}/{places.DATABASE}")  # noqa: PTH110
@@ -387,7 +462,7 @@ def _detach(directory: str, render: Renderer) -> Exit | int:
         handle = up_log.begin(directory)
     with os.fdopen(handle, "wb") as file:
         child = subprocess.Popen(
-            up.program("cluster", *sys.argv[1:], "--no-invitation"),
+            up.program("stratoswarm", *sys.argv[1:], "--no-invitation"),
             stdin=subprocess.DEVNULL,
             stdout=file,
             stderr=file,
@@ -402,10 +477,14 @@ def _detach(directory: str, render: Renderer) -> Exit | int:
             _pass_on_node(output, render)
             render.say(f"the cluster runs in the background (process {child.pid}, log {log})")
             render.say("to stop it: stratoswarm down")
+            _say_when_it_ends(args, render)
             return Exit.DONE
         for message in (up.WAITS, up.ALONE):
             if message in output:
+                if end := end_of(directory):
+                    render.warn(f"the coordinator ended because {end.what} ({end.code}); next: {end.next}")
                 render.say(f"{message} (process {child.pid}, log {log})")
+                _say_when_it_ends(args, render)
                 return Exit.DONE
         code = child.poll()
         if code is not None:
@@ -424,34 +503,3 @@ def _pass_on_node(output: str, render: Renderer) -> None:
         render.pass_on("\n".join(line for index in error_lines for line in lines[index : index + 2]))
         render.warn(ended[-1].removeprefix("warning: "))
         render.tell(_MEND)
-
-
-def add_down(parser: Parser) -> None:
-    """Add the options of ``down``."""
-    add_common(parser)
-    parser.set_defaults(run=down)
-
-
-def down(args: argparse.Namespace, render: Renderer) -> Exit:
-    """End the processes that ``up`` keeps running; all data on disk stay."""
-    directory = load_cluster_settings(args).config.data_dir
-    containers = _containers(directory)
-    Record(directory).stop()
-    render.say(f"the cluster in {directory} has stopped; to start it again: stratoswarm up")
-    if containers:
-        names = few(containers, _NAMED)
-        render.say(
-            f"containers run on without it: {names};"
-            " to end them:  stratoswarm up -d,  then  stratoswarm stop NAME"
-        )
-    return Exit.DONE
-
-
-def _containers(directory: str) -> list[str]:
-    """Return the workloads whose containers outlive the cluster; none when it does not answer."""
-    with contextlib.suppress(SwarmletError):
-        workloads = Admin(socket_of(directory)).get(WorkloadList, "/v1/workloads").items
-        return [
-            workload.name for workload in workloads if workload.spec.kind.outlives_agent and workload.running
-        ]
-    return []

@@ -8,16 +8,14 @@ import os
 import posixpath
 import re
 import shlex
-import socket
-import tarfile
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from swarmlet.cli.admin import replicas
+from swarmlet.cli.admin import replicas, sending
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.exec_command import PartSender, received
-from swarmlet.cli.admin.fetching import fetch
+from swarmlet.cli.admin.fetching import Remarks, fetch
 from swarmlet.cli.admin.packing import refuse_special
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
@@ -26,9 +24,16 @@ from swarmlet.errors import Exit, SwarmletError, error, usage_error
 from swarmlet.model import parts
 from swarmlet.model.parts import Part
 from swarmlet.model.requests import FilesRequest
+from swarmlet.workloads.copying import as_text
 
 #: Bytes of a replica's errors that are kept.
-_MOST_WORDS = 500
+_MOST_WORDS = 64 * 1024
+#: Links that get a line each.
+_MOST_LINKS = 5
+#: Lines of tar that say nothing about a file, or only of its time.
+_NO_FAULT = re.compile(
+    "Exiting with failure|Error is not recov|error exit delayed|Removing leading|time stamp"
+)
 #: A workload within its application, as ``blog/db``.
 _IN_APP = r"[a-z0-9-]+/[a-z0-9-]+"
 
@@ -44,32 +49,25 @@ def add_cp(parser: Parser) -> None:
 
 
 def copy(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
-    """Copy files into a replica or out of it."""
+    """Copy files into a replica or out of it, as ``cp -r`` does; name what is left out, and go on."""
     *sources, target = args.paths
-    remote_sources = [_parse_remote(source) for source in sources]
+    places = [place for source in sources if (place := _parse_remote(source))]
     destination = _parse_remote(target)
-    if destination is not None and sources and not any(remote_sources):
-        for missing in (source for source in sources if not Path(source).exists()):
-            raise usage_error(f"there is no file {missing} here", "look at the path")
-        for source in sources:
-            refuse_special(Path(source))
+    if destination is not None and sources and not places:
+        usable, refusals = _usable(sources)
+        if not usable:
+            raise refusals[0]
         with _explaining(render, f"{target} may have a part of a file; run the same command again"):
-            skipped = _upload(sources, _remote(admin, destination, args.replica, into=True))
-        for name, kind in skipped:
-            render.warn(f"{name} was left out: it is {kind}")
-    elif destination is None and len(sources) == 1 and remote_sources[0] is not None:
-        local_path = Path(target)
-        workload, path = remote_sources[0]
-        _refuse_target(local_path)
-        with _explaining(render, f"what is in {target} of it is whole, and the rest is missing"):
-            folder = path.removesuffix("/.") or "/" if _is_content(path) else path
-            remote = _remote(admin, (workload, folder), args.replica, into=False)
+            remote = _remote(admin, destination, args.replica, into=True)
             with remote.far:
-                fetch(local_path, remote, content=_is_content(path))
-    else:
-        hint = "stratoswarm cp FILE... NAME:PATH, or  stratoswarm cp NAME:PATH FOLDER"
-        raise usage_error("cp copies from here into a workload, or from there to here", hint)
-    return Exit.DONE
+                left_out = _upload(_named(usable, remote, several=len(sources) > 1), remote)
+        return max([_report(remote, left_out, render), *map(render.fail, refusals)])
+    if destination is None and sources and len(places) == len(sources):
+        _refuse_target(target, len(sources))
+        with _explaining(render, f"what is in {target} of it is whole, and the rest is missing"):
+            return max(_download(place, target, args.replica, admin, render) for place in places)
+    hint = "stratoswarm cp FILE... NAME:PATH, or  stratoswarm cp NAME:PATH FOLDER"
+    raise usage_error("cp copies from here into a workload, or from there to here", hint)
 
 
 def _remote(admin: Admin, place: tuple[str, str], number: int | None, *, into: bool) -> Remote:
@@ -88,15 +86,6 @@ def _explaining(render: Renderer, remains: str) -> Iterator[None]:
         raise
 
 
-def _refuse_target(target: Path) -> None:
-    """Refuse a ``target`` to which nothing can be copied."""
-    if target.exists():
-        refuse_special(target)
-    elif not target.parent.is_dir():
-        hint = f"mkdir -p {shlex.quote(str(target.parent))}"
-        raise usage_error(f"there is no folder {target.parent} here", hint)
-
-
 def _parse_remote(text: str) -> tuple[str, str] | None:
     """Return workload and path of ``NAME:PATH`` or ``APP/NAME:PATH``; ``None`` for a path on this machine."""
     name, colon, path = text.partition(":")
@@ -104,8 +93,31 @@ def _parse_remote(text: str) -> tuple[str, str] | None:
     return (name, path or ".") if colon and name and is_name else None
 
 
+def _own_name(path: str) -> str:
+    """Return the name that a path gets in a folder; none for ``FOLDER/.``, which stands for the content."""
+    name = posixpath.basename(path.rstrip("/"))
+    return "" if name in {".", ".."} else name
+
+
+def _report(remote: Remote, left_out: Sequence[str], render: Renderer) -> Exit:
+    """Name all that was not copied, at both ends."""
+    faults = [*left_out, *remote.faults]
+    if not faults:
+        return Exit.DONE
+    if len(faults) == 1:
+        return render.fail(remote.refused(faults[0], here=bool(left_out)))
+    for fault in faults:
+        render.warn(f"not copied: {fault}")
+    return render.fail(remote.refused("the lines above say what is missing", here=not remote.faults))
+
+
 class Remote:
-    """One end of a copy, inside a replica. It can be read as a file."""
+    """One end of a copy, inside a replica. It can be read as a file.
+
+    Attributes:
+        is_folder: Whether the path is a folder that is there.
+        faults: What the replica could not copy, once it has finished.
+    """
 
     def __init__(self, admin: Admin, name: str, path: str, replica: int | None, *, into: bool) -> None:
         """Open ``path`` in the workload ``name``.
@@ -115,42 +127,59 @@ class Remote:
         """
         self.path = path
         self.name = name
+        self.faults: list[str] = []
         self._into = into
-        request = FilesRequest(path=path, into=into, replica=replica)
+        request = FilesRequest(path=as_text(path), into=into, replica=replica)
         self.far, buffered = admin.join(f"/v1/workloads/{part(name)}/files", request)
-        self._errors = b""
         self._output = self._bytes(received(self.far, buffered, name, admin))
         self._buffer = b""
-        while b"\n" not in self._buffer:
-            self._buffer += next(self._output, b"\n")
-        first, _, self._buffer = self._buffer.partition(b"\n")
+        try:
+            while b"\n" not in self._buffer:
+                self._buffer += next(self._output, b"\n")
+            first, _, self._buffer = self._buffer.partition(b"\n")
+            if not first and self.faults:
+                raise self.refused(self.faults[0])
+        except SwarmletError:
+            self.far.close()
+            raise
         self.is_folder = first == b"folder"
 
     def _bytes(self, messages: Iterator[tuple[Part, bytes]]) -> Iterator[bytes]:
+        errors = b""
         for kind, data in messages:
             if kind is Part.OUTPUT:
                 yield data
             elif kind is Part.ERRORS:
-                self._errors = (self._errors + data)[:_MOST_WORDS]
-            elif kind is Part.EXIT and (code := parts.read_exit(data)):
-                lines = self._errors.decode("utf-8", "replace").strip().splitlines()
-                why = lines[0].removeprefix("tar: ") if lines else f"exit code {code}"
-                raise self._refused(code, why)
+                errors = (errors + data)[:_MOST_WORDS]
+            elif kind is Part.EXIT:
+                self._ended(parts.read_exit(data), errors)
 
-    def _refused(self, code: int, why: str) -> SwarmletError:
-        """Return the error of a failed copy, with advice."""
+    def _ended(self, code: int, errors: bytes) -> None:
+        """Note what the replica left out. tar names a socket, and exits with 0 all the same."""
         if code in {126, 127}:
             why = "its image has no sh or no tar, which copying needs"
             hint = "add them to the image, or bring files at the start:  stratoswarm run --file FILE IMAGE"
-        elif " link " in why:
-            hint = "put a copy of what it leads to in its place"
-        elif self._into:
+            raise error("SWL-527", workload=self.name, path=self.path, detail=why, hint=hint)
+        lines = [line.removeprefix("tar: ") for line in os.fsdecode(errors).split("\n") if line]
+        self.faults = [line for line in lines if (code and not _NO_FAULT.search(line)) or " ignored" in line]
+        if len(errors) == _MOST_WORDS:
+            self.faults[-1:] = ["more files than can be named here"]
+        elif code and not self.faults:
+            self.faults = [f"exit code {code}"]
+
+    def refused(self, why: str, *, here: bool = False) -> SwarmletError:
+        """Return the error of a failed copy, with advice; ``here`` says that the fault is on this machine."""
+        if here:
+            hint = "mend that on this machine if you need it, and run the same command again"
+        elif why.startswith("there is no folder "):
+            folder = why.removeprefix("there is no folder ")
+            why += f" in {self.name}"
+            hint = f"stratoswarm exec {self.name} -- mkdir -p -- {shlex.quote(folder)}"
+        elif self._into and re.search("(?i)permission denied|read-only", why):
             hint = f"choose a place that it may write, such as its own:  stratoswarm cp FILE {self.name}:"
         else:
-            place = shlex.quote(
-                posixpath.dirname(self.path.rstrip("/")) or ("/" if self.path == "/" else ".")
-            )
-            hint = f"stratoswarm exec {self.name} -- ls -la {place}  shows what it has there"
+            place = posixpath.dirname(self.path.rstrip("/")) or ("/" if self.path == "/" else ".")
+            hint = f"stratoswarm exec {self.name} -- ls -la {shlex.quote(place)}  shows what it has there"
         return error("SWL-527", workload=self.name, path=self.path, detail=why, hint=hint)
 
     def read(self, size: int) -> bytes:
@@ -161,87 +190,113 @@ class Remote:
         return data
 
     def finish(self) -> None:
-        """Wait for the end of the copy; raise its failure."""
+        """Wait for the end of the copy.
+
+        Raises:
+            SwarmletError: It did not reach its end.
+        """
         for _ in self._output:
             pass
 
 
-class _Sending:
-    """A file that sends its bytes to a command."""
-
-    def __init__(self, connection: socket.socket) -> None:
-        self._line = PartSender(connection)
-
-    def write(self, data: bytes) -> int:
-        for offset in range(0, len(data), parts.MOST):
-            self._line.pass_on(data[offset : offset + parts.MOST])
-        return len(data)
-
-    def end(self) -> None:
-        self._line.pass_on(b"")
+# ---- out of a replica
 
 
-def _upload(sources: Sequence[str], remote: Remote) -> list[tuple[str, str]]:
-    """Copy files and folders into a replica; return the name and kind of each skipped file."""
-    skipped: list[tuple[str, str]] = []
-    with remote.far:
-        if len(sources) > 1 and not remote.is_folder:
-            detail = f"{remote.path} is no folder in the workload, and there are {len(sources)} files to copy"
-            raise usage_error(detail, "name a folder that is there")
-        failures: list[SwarmletError] = []
+def _refuse_target(target: str, sources: int) -> None:
+    """Refuse a ``target`` to which so many sources cannot be copied."""
+    path = Path(target)
+    needed = path if sources > 1 or not _own_name(target) else path.parent
+    try:
+        if not needed.is_dir():
+            raise _no_folder(needed)
+        if path.exists():
+            refuse_special(path)
+    except OSError as failure:
+        detail = f"{target} cannot be written: {(failure.strerror or '').lower()}"
+        raise usage_error(detail, "choose another folder") from None
 
-        def send() -> None:
-            sending = _Sending(remote.far)
-            try:
-                with tarfile.open(fileobj=sending, mode="w|", bufsize=parts.MOST) as archive:  # type: ignore[call-overload]
-                    for source in sources:
-                        for path, name in _entries(source, remote):
-                            skipped.extend(_add(archive, path, name))
-                sending.end()
-            except OSError as failure:
-                failures.append(_unreadable(failure, sources[0]))
-                with contextlib.suppress(OSError):
-                    remote.far.shutdown(socket.SHUT_RDWR)
 
-        threading.Thread(target=send, daemon=True).start()
-        try:
-            remote.finish()
-        except SwarmletError:
-            if failures:
-                raise failures[0] from None
+def _no_folder(folder: Path) -> SwarmletError:
+    return usage_error(f"there is no folder {folder} here", f"mkdir -p {shlex.quote(str(folder))}")
+
+
+def _download(
+    place: tuple[str, str], target: str, replica: int | None, admin: Admin, render: Renderer
+) -> Exit:
+    """Copy one file or folder out of a replica, and say what went wrong."""
+    local, remarks = Path(target), Remarks([], [])
+    try:
+        remote = _remote(admin, place, replica, into=False)
+        with remote.far:
+            if not remote.is_folder and remote.path.endswith("/"):
+                return render.fail(remote.refused("it is no folder"))
+            if not remote.is_folder and target.endswith("/") and not local.is_dir():
+                return render.fail(_no_folder(local))
+            fetch(local / _own_name(remote.path) if local.is_dir() else local, remote, remarks)
+    except SwarmletError as failure:
+        if failure.code != "SWL-527":
             raise
-    return skipped
+        return render.fail(failure)
+    for link in remarks.links[:_MOST_LINKS]:
+        render.warn(f"{link}, which was not copied along")
+    if len(remarks.links) > _MOST_LINKS:
+        render.warn(f"{len(remarks.links) - _MOST_LINKS} more links lead out of the copy")
+    return _report(remote, remarks.left_out, render)
 
 
-def _is_content(path: str) -> bool:
-    """Return whether a path stands for what is in a folder, not for the folder."""
-    return path.endswith("/.")
+# ---- into a replica
 
 
-def _entries(source: str, remote: Remote) -> list[tuple[Path, str]]:
-    """Return the files and folders to send, with their names there; ``FOLDER/.`` stands for its content."""
-    path = Path(source)
-    if not remote.is_folder:
-        return [(path.resolve(), posixpath.basename(remote.path))]
-    if _is_content(source) and path.is_dir():
-        return [(entry, entry.name) for entry in sorted(path.iterdir())]
-    return [(path.resolve(), path.resolve().name)]
+def _usable(sources: Iterable[str]) -> tuple[list[str], list[SwarmletError]]:
+    """Return the sources that are files or folders, and the refusals of the others."""
+    usable, refusals = [], []
+    for source in sources:
+        try:
+            os.stat(source)  # noqa: PTH116 - Path drops the slash of "file/"
+            refuse_special(Path(source))
+            usable.append(source)
+        except (FileNotFoundError, NotADirectoryError):
+            refusals.append(usage_error(f"there is no file {source} here", "look at the path"))
+        except OSError as failure:
+            detail = f"{source} cannot be read: {(failure.strerror or '').lower()}"
+            refusals.append(usage_error(detail, "look at the path"))
+        except SwarmletError as refusal:
+            refusals.append(refusal)
+    return usable, refusals
 
 
-def _add(archive: tarfile.TarFile, source: Path, name: str) -> list[tuple[str, str]]:
-    skipped = []
+def _named(sources: Sequence[str], remote: Remote, *, several: bool) -> list[tuple[str, str]]:
+    """Return each source with its name in the replica.
 
-    def keep_plain(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
-        archive.inodes.clear()  # type: ignore[attr-defined]  # a file with two names is two files there
-        if entry.isreg() or entry.isdir() or entry.issym():
-            return entry
-        skipped.append((entry.name, "a pipe" if entry.isfifo() else "a device"))
-        return None
+    Raises:
+        SwarmletError: The target has to be a folder, and is none.
+    """
+    if remote.is_folder:
+        return [(source, _own_name(source)) for source in sources]
+    if several:
+        detail = f"{remote.path} is no folder in the workload, and there are several files to copy"
+        raise usage_error(detail, "name a folder that is there")
+    name = _own_name(remote.path)
+    if not name or (remote.path.endswith("/") and not Path(sources[0]).is_dir()):
+        raise remote.refused(f"there is no folder {remote.path.rstrip('/')}")
+    return [(sources[0], name)]
 
-    archive.add(source, name, filter=keep_plain)
-    return skipped
 
+def _upload(sources: Sequence[tuple[str, str]], remote: Remote) -> list[str]:
+    """Copy files and folders into a replica; return a line for each that this machine left out."""
+    left_out: list[str] = []
 
-def _unreadable(failure: OSError, source: str) -> SwarmletError:
-    detail = f"{failure.filename or source} cannot be read: {(failure.strerror or str(failure)).lower()}"
-    return usage_error(detail, "what came before it was copied")
+    def send() -> None:
+        line, waiting = PartSender(remote.far), bytearray()
+        for piece in sending.archive(sources, left_out):
+            waiting += piece
+            while len(waiting) >= parts.MOST:
+                line.pass_on(bytes(waiting[: parts.MOST]))
+                del waiting[: parts.MOST]
+        if waiting:
+            line.pass_on(bytes(waiting))
+        line.pass_on(b"")
+
+    threading.Thread(target=send, daemon=True).start()
+    remote.finish()
+    return left_out

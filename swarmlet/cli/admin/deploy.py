@@ -5,14 +5,15 @@ from __future__ import annotations
 import argparse
 import shlex
 from collections.abc import Callable, Collection, Iterable, Sequence
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.cli import habits
-from swarmlet.cli.admin import kept_secrets, lent_devices, ports
+from swarmlet.cli.admin import image_fetch, kept_secrets, lent_devices, ports
 from swarmlet.cli.admin.bringing import Around
 from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.admin.rolling import follow
@@ -21,12 +22,17 @@ from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import Exit, SwarmletError, error, usage_error
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
+from swarmlet.model.views import FINISHED
+from swarmlet.model.workload import ends_by_itself
 from swarmlet.model.workload_requests import SubmitRequest
 from swarmlet.tokens.durations import length_of_time
 
 if TYPE_CHECKING:
+    from swarmlet.cli.admin.adopting import Adoption
     from swarmlet.cli.admin.compose_project import Project
+    from swarmlet.cli.admin.manifests import Manifests
     from swarmlet.cli.admin.scripts import Needed
     from swarmlet.manifests.compose import Converted
     from swarmlet.manifests.document import Fault, Value
@@ -36,6 +42,7 @@ _MOST_PROBLEMS = 50
 #: Failures that say that the coordinator does not answer.
 _AWAY = frozenset({"SWL-700", "SWL-703"})
 _GONE = "is no longer in the file and keeps running; to stop it, add --prune"
+_FOR_MANIFESTS = ("namespace", "together", "spread")
 
 
 class Choose(Protocol):
@@ -54,7 +61,8 @@ def add_deploy(parser: Parser) -> None:
         "file",
         nargs="*",
         metavar="FILE",
-        help="YAML, JSON or TOML, or a Compose file; - for stdin. Several Compose files lie over each other. "
+        help="YAML, JSON or TOML, a Compose file, or files and folders with manifests of Kubernetes; - for "
+        "stdin. Several Compose files lie over each other. "
         "Without a name, the Compose file of this folder",
     )
     parser.add_argument(
@@ -72,8 +80,29 @@ def add_deploy(parser: Parser) -> None:
         "--without",
         metavar="KEYS",
         default="",
-        help="leave out what the cluster refuses of these keys of a Compose file, such as privileged,cap_add",
+        help="leave out what the cluster refuses of these keys of a Compose file, such as "
+        "privileged,cap_add, or of these fields and kinds of manifests",
     )
+    parser.add_argument(
+        "--namespace", "-n", metavar="NAME", help="the application of manifests that name no namespace"
+    )
+    parser.add_argument(
+        "--together",
+        action="store_true",
+        help="run the pods of manifests on one node, where they find their Services by name",
+    )
+    parser.add_argument(
+        "--spread", action="store_true", help="spread the pods of manifests over nodes, without those names"
+    )
+    parser.add_argument(
+        "--adopt",
+        action="store_true",
+        help="take the project over from Docker Compose on this machine, with its data",
+    )
+    parser.add_argument(
+        "--replace", action="store_true", help="with --adopt: destroy the data that it has here"
+    )
+    image_fetch.add_options(parser)
     parser.add_argument("--timeout", metavar="TIME", help="stop waiting after this time and exit with 7")
     add_output(parser, ("table", "json", "name"))
     parser.set_defaults(run=deploy)
@@ -88,20 +117,87 @@ def deploy(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
 
         return packages(admin, workload, requirements, folder, render.say, send=not args.dry_run)
 
-    request, around = read_request(args, admin, render, choose)
-    request = _bring(admin, lent_devices.with_kinds(admin, request), around, render)
-    view = admin.change(DeploymentView, "POST", "/v1/deployments", request)
+    _refuse_contradictions(args)
+    read = cache(_data)  # standard input and pipes can be read once
+    if manifests := read_manifests(args, admin, render, read):
+        return _deploy_manifests(manifests, args, admin, render, limit_s)
+    request, around = read_request(args, admin, render, choose, read)
+    adoption = _adoption(args, admin, render, request, around) if args.adopt else None
+    if request.app_volumes and not args.adopt:
+        from swarmlet.cli.admin import beside_compose  # noqa: PLC0415 - for Compose files alone
+
+        beside_compose.warn(admin, request, render)
+    request = _prepared(request, around, args, admin, render, limit_s)
+    kept_secrets.keep(admin, {} if request.dry_run else around.secrets)
+    if adoption is not None and not request.dry_run:
+        return adoption.run(request, lambda changes: follow_changes(changes, admin, render, limit_s))
+    return _report(_send(admin, request), args, admin, render, limit_s)
+
+
+def _send(admin: Admin, request: DeployRequest) -> DeploymentView:
+    return admin.change(DeploymentView, "POST", "/v1/deployments", request)
+
+
+def _prepared(  # noqa: PLR0913, PLR0917 - the request, and all that the command has
+    request: DeployRequest,
+    around: Around,
+    args: argparse.Namespace,
+    admin: Admin,
+    render: Renderer,
+    limit_s: float | None,
+) -> DeployRequest:
+    """Return a request whose files and images are in the cluster; no workload or secret has changed yet."""
+    request = _bring(
+        admin, image_fetch.with_options(lent_devices.with_kinds(admin, request), args), around, render
+    )
+    if not (request.dry_run or args.adopt):  # Compose has the ports of a project until it is stopped
+        new_secrets = kept_secrets.changed(admin, around.secrets) if around.secrets else request.new_secrets
+        ports.check_free(admin, replace(request, new_secrets=new_secrets), render)
+    if image_fetch.fetches_first(request, detach=args.detach):
+        request = _fetched(admin, request, around, render, limit_s)
+    return request
+
+
+def _deploy_manifests(
+    manifests: Manifests, args: argparse.Namespace, admin: Admin, render: Renderer, limit_s: float | None
+) -> Exit:
+    """Deploy each namespace, after the coordinator has accepted all of them in a dry run."""
+    around = manifests.around
+    trial = kept_secrets.changed(admin, around.secrets)
+    for request in () if args.dry_run else manifests.requests:
+        _send(admin, replace(lent_devices.with_kinds(admin, request), dry_run=True, new_secrets=trial))
+    requests = [_prepared(request, around, args, admin, render, limit_s) for request in manifests.requests]
+    kept_secrets.keep(admin, {} if args.dry_run else around.secrets)
+    if trial:
+        render.say(f"{'would set' if args.dry_run else 'has set'} the secrets {few(trial, 5)}")
+    views = [manifests.settled(_send(admin, request), admin, render) for request in requests]
+    view = DeploymentView(
+        app=views[0].app if len(views) == 1 else "",
+        items=tuple(item for view in views for item in view.items),
+        dry_run=args.dry_run,
+        warnings=tuple(warning for view in views for warning in view.warnings),
+    )
+    return _report(view, args, admin, render, limit_s)
+
+
+def _report(
+    view: DeploymentView, args: argparse.Namespace, admin: Admin, render: Renderer, limit_s: float | None
+) -> Exit:
+    """Show the changes of a deployment, and follow them unless the user does not want to wait."""
     _show(view, args.output, render)
     for item in view.items:
         if item.change is Change.GONE:
             render.warn(f"{item.name} {_GONE}")
+    for warning in view.warnings:
+        render.warn(warning)
     if view.dry_run:
+        ports.warn_taken(() if args.adopt else view.items, render)
         homeless = [item for item in view.items if item.reason and not item.nodes]
         return Exit.NO_NODE_FITS if homeless else Exit.DONE
     if args.detach:
         return Exit.DONE
     try:
-        return _follow(view, admin, render, limit_s)
+        return follow_changes(view.items, admin, render, limit_s)
     except KeyboardInterrupt:
         render.say("the deployment goes on without being watched; look: stratoswarm ps")
         raise
@@ -111,8 +207,27 @@ def deploy(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         raise
 
 
+def _refuse_contradictions(args: argparse.Namespace) -> None:
+    if args.together and args.spread:
+        raise usage_error("--together and --spread say the opposite", "leave one of them out")
+    if args.replace and not args.adopt:
+        raise usage_error("--replace is for --adopt", "leave it out: a deployment replaces what has changed")
+    if args.adopt and (args.detach or args.pull):
+        detail = "--adopt keeps the images that run, and waits to see whether they get well"
+        raise usage_error(detail, f"leave {'--detach' if args.detach else '--pull'} out")
+
+
+def _adoption(
+    args: argparse.Namespace, admin: Admin, render: Renderer, request: DeployRequest, around: Around
+) -> Adoption:
+    from swarmlet.cli.admin.adopting import Adoption  # noqa: PLC0415 - once for each application
+
+    trial = replace(request, new_secrets=kept_secrets.changed(admin, around.secrets))
+    return Adoption(admin, render, trial, replaces=args.replace)
+
+
 def _bring(admin: Admin, request: DeployRequest, around: Around, render: Renderer) -> DeployRequest:
-    """Send what the workloads need, and return the request with the images that were built.
+    """Send the files of the workloads, and return the request with the images that were built.
 
     For a dry run nothing is sent, and the request names the secrets that would change.
     """
@@ -122,17 +237,68 @@ def _bring(admin: Admin, request: DeployRequest, around: Around, render: Rendere
         request = with_images(admin, render, request, around.builds, around.folder)
     if not request.dry_run:
         around.bring(admin)
-        kept_secrets.keep(admin, around.secrets)
     elif around.secrets:
         return replace(request, new_secrets=kept_secrets.changed(admin, around.secrets))
     return request
 
 
+def _fetched(
+    admin: Admin, request: DeployRequest, around: Around, render: Renderer, limit_s: float | None
+) -> DeployRequest:
+    """Let nodes fetch the images of a request, before its secrets are set; return it with what tags mean."""
+    # What a dry run would build has no registry.
+    workloads = tuple(
+        replace(workload, pull="never") if request.dry_run and workload.name in around.builds else workload
+        for workload in request.workloads
+    )
+    trial = replace(request, workloads=workloads, new_secrets=kept_secrets.changed(admin, around.secrets))
+    found = image_fetch.fetch(admin, trial, render, limit_s)
+    return request if found is None else replace(request, found=found)
+
+
 # ---- the file
 
 
+def read_manifests(
+    args: argparse.Namespace, admin: Admin, render: Renderer, read: Callable[[str], bytes]
+) -> Manifests | None:
+    """Return the requests of the manifests of Kubernetes that ``args`` names; ``None`` for other files.
+
+    Raises:
+        SwarmletError: ``SWL-400`` when one cannot be opened, ``SWL-405`` with the faults of all.
+    """
+    try:
+        from swarmlet.cli.admin import manifest_files  # noqa: PLC0415 - loads yaml
+    except ImportError:
+        raise error("SWL-403", feature="deploy", package="pyyaml", extra="coordinator") from None
+    files = manifest_files.chosen(args.file, read, render.warn)
+    if not files:
+        if option := next((name for name in _FOR_MANIFESTS if getattr(args, name)), None):
+            raise usage_error(f"--{option} is for manifests of Kubernetes, and none is named", "leave it out")
+        return None
+    from swarmlet.cli.admin.manifests import Manifests  # noqa: PLC0415 - for manifests alone
+
+    if args.adopt:
+        raise usage_error("--adopt is for Compose files, and these are manifests", "leave it out")
+    manifests = Manifests(files, args, admin)
+    name = " and ".join("stdin" if path == "-" else path for path in args.file)
+    if manifests.faults:
+        hint = "change that and deploy again; docs/kubectl.md lists every kind and field"
+        if manifests.optional:
+            first = "" if manifests.is_all_optional else "correct the rest, then  "
+            hint = f"{first}{_without(args, manifests.optional)}  leaves out what is refused"
+        raise _refused(name, manifests.faults, hint)
+    for notice in manifests.notices:
+        render.warn(f"{_place(notice, name)}: {notice.text}")
+    return manifests
+
+
 def read_request(
-    args: argparse.Namespace, admin: Admin, render: Renderer, choose: Choose
+    args: argparse.Namespace,
+    admin: Admin,
+    render: Renderer,
+    choose: Choose,
+    read: Callable[[str], bytes] | None = None,
 ) -> tuple[DeployRequest, Around]:
     """Return the request of the files that ``args`` names, and the files to upload before it.
 
@@ -141,14 +307,10 @@ def read_request(
     Raises:
         SwarmletError: ``SWL-400`` when it cannot be opened, ``SWL-405`` with all its faults.
     """
-    try:
-        from swarmlet.manifests import document  # noqa: F401, PLC0415 - loads yaml
-    except ImportError:
-        raise error("SWL-403", feature="deploy", package="pyyaml", extra="coordinator") from None
-    from swarmlet.cli.admin import scripts, sources  # noqa: PLC0415 - as below
+    from swarmlet.cli.admin import scripts, sources  # noqa: PLC0415 - loads yaml
     from swarmlet.manifests import deploy_file  # noqa: PLC0415 - loads what judges requests
 
-    root, faults, around, name, project = _read_files(args, admin, render)
+    root, faults, around, name, project, volumes = _read_files(args, admin, render, read or _data)
     root, needed, unfit = scripts.prepared(root, around.has)
     root, unread = sources.resolved(root, around)
     deployment, invalid = deploy_file.parse_workloads(root)
@@ -168,21 +330,28 @@ def read_request(
         if literal := unreplaced((*entrypoint, *wanted.command), wanted.env):
             render.warn(f"{wanted.name}: {literal}")
     return DeployRequest(
-        workloads=workloads, app=deployment.app, prune=args.prune, dry_run=args.dry_run
+        workloads=workloads,
+        app=deployment.app,
+        prune=args.prune,
+        dry_run=args.dry_run,
+        app_volumes=volumes or UNSET,
     ), around
 
 
 class _Files(NamedTuple):
-    """A deploy file, the folder around it, and the Compose project that it was made of."""
+    """A deploy file, the folder around it, and the Compose project that it was made of, with its volumes."""
 
     root: Value
     faults: list[Fault]
     around: Around
     name: str
     project: Project | None = None
+    volumes: tuple[str, ...] = ()
 
 
-def _read_files(args: argparse.Namespace, admin: Admin, render: Renderer) -> _Files:
+def _read_files(
+    args: argparse.Namespace, admin: Admin, render: Renderer, read: Callable[[str], bytes]
+) -> _Files:
     """Read the files that ``args`` names; warn of what has no effect in Compose files.
 
     Raises:
@@ -196,24 +365,28 @@ def _read_files(args: argparse.Namespace, admin: Admin, render: Renderer) -> _Fi
     path = chosen.paths[0]
     name = "stdin" if path == "-" else path
     around = Around(compose_project.folder_of(path))
-    data = _data(path)
+    data = read(path)
     try:
         root, faults = compose_project.read_first(data, "" if path == "-" else path)
     except FaultyError as fault:
         raise _refused(name, [fault.fault]) from None
     if not compose.is_compose(root):
+        if args.adopt:
+            raise usage_error(
+                f"--adopt is for Compose files, and {name} is none", f"stratoswarm deploy {path}"
+            )
         if len(chosen.paths) > 1:
             detail = f"{path} is no Compose file, and no other file can lie over it"
             raise usage_error(detail, f"stratoswarm deploy {path}")
         return _Files(root, faults, around, name)
-    project = compose_project.Project(chosen, root, faults, admin)
-    root, notices, faults, secrets, builds, _ = _converted(project, around, args.without.split(","))
+    project = compose_project.Project(chosen, root, faults, admin, adopts=args.adopt)
+    root, notices, faults, secrets, builds, _, volumes = _converted(project, around, args.without.split(","))
     around.secrets, around.builds = project.values_of(secrets, faults), builds
     if len(project.paths) > len(args.file):
         render.say(f"reads {' and '.join(project.paths)}")
     for notice in compose.grouped(notices):
         render.warn(f"{_place(notice, name)} {notice.text}")
-    return _Files(root, faults, around, name, project)
+    return _Files(root, faults, around, name, project, volumes)
 
 
 def _converted(project: Project, around: Around, without: Collection[str]) -> Converted:
@@ -284,7 +457,14 @@ def _without(args: argparse.Namespace, keys: Iterable[str]) -> str:
     """Return the command that deploys the same files without some keys."""
     every = sorted({*filter(None, args.without.split(",")), *keys})
     options = [
-        f"--{name.replace('_', '-')}" for name in ("dry_run", "prune", "detach") if getattr(args, name)
+        f"--{name.replace('_', '-')}"
+        for name in ("dry_run", "prune", "detach", "pull", "adopt", "replace", "together", "spread")
+        if getattr(args, name)
+    ]
+    options += [
+        f"--{name}={getattr(args, name)}"
+        for name in ("every", "timezone", "namespace")
+        if getattr(args, name)
     ]
     return shlex.join(["stratoswarm", "deploy", *args.file, *options, "--without", ",".join(every)])
 
@@ -329,15 +509,24 @@ def _what(item: ChangeView) -> str:
 # ---- to the end
 
 
-def _follow(view: DeploymentView, admin: Admin, render: Renderer, limit_s: float | None) -> Exit:
+def follow_changes(
+    items: Iterable[ChangeView], admin: Admin, render: Renderer, limit_s: float | None
+) -> Exit:
     """Report the progress of each workload until it succeeds or fails; return the worst exit code."""
-    code = Exit.DONE
-    changes = [item for item in view.items if item.change is not Change.GONE]
+    code, changed = Exit.DONE, []
+    changes = [item for item in items if item.change is not Change.GONE]
     for result in follow(admin, changes, render, limit_s):
         if result.failure is not None:
             code = max(code, render.fail(result.failure))
         elif result.told.change is not Change.UNCHANGED:
             render.say(f"{result.item.name} {result.said}")
-        if result.failure is None:
+            changed.append(result.item)
+        elif ends_by_itself(result.item.spec) and result.item.state in FINISHED:
+            render.say(f"to run it again:  stratoswarm trigger {result.item.name}")
+        if result.failure is None and result.told.change is Change.CREATE and result.item.running:
+            ports.print_addresses(admin, result.item, render)
+        elif result.failure is None:
             ports.warn_unserved(result.item, render)
+    if code is Exit.DONE:
+        ports.check_listening(admin, changed, render)
     return code

@@ -214,5 +214,5 @@ def _part(kind: str, brought: Brought) -> oci.Part:
 def _read(text: bytes, kind: type[_T]) -> _T:
     try:
         return msgspec.json.decode(text, type=kind)
-    except msgspec.DecodeError as fault:
+    except (msgspec.DecodeError, UnicodeDecodeError) as fault:
         raise UnusableError(f"its archive has a list that cannot be read: {fault}") from fault

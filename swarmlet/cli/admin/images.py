@@ -5,27 +5,24 @@ from __future__ import annotations
 import argparse
 import contextlib
 import http.client
-import os
-import socket
 from collections.abc import Sequence
-from typing import IO, Any
+from typing import IO
 from urllib.parse import quote
-
-import msgspec
 
 from swarmlet.cli.admin.bringing import Brought, bring_open
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.for_each import with_each
 from swarmlet.cli.admin.image_export import Archive, UnusableError, join
+from swarmlet.cli.admin.local_engine import EngineConnection, engine_socket, message_of
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, SwarmletError, error, usage_error
 from swarmlet.model.bringing import ImageList, ImageView
-from swarmlet.model.engines import usual_sockets
 from swarmlet.model.oci import Part, is_image_name, short_name
 from swarmlet.model.requests import ImageRequest
+from swarmlet.model.sizes import amount
 
 #: Seconds between two parts of an image; an engine with a slow disk collects a layer before it sends it.
 _PATIENCE_S = 600.0
@@ -138,31 +135,7 @@ def remove(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return with_each(args.image, remove_one, render)
 
 
-def amount(size: int) -> str:
-    """Return a size as people read it."""
-    if size < 1e6:
-        return f"{size / 1e3:.0f} kB"
-    return f"{size / 1e9:.1f} GB" if size >= 1e9 else f"{size / 1e6:.0f} MB"
-
-
 # ---- the engine of this machine
-
-
-def engine_socket(chosen: str | None = None) -> str:
-    """Return the socket of the chosen engine, or of the first that is there."""
-    candidates = usual_sockets(os.getuid()) if chosen is None else (chosen.removeprefix("unix://"),)
-    return next((path for path in candidates if os.path.exists(path)), candidates[0])  # noqa: PTH110 - no file of ours
-
-
-class _Connection(http.client.HTTPConnection):
-    def __init__(self, path: str) -> None:
-        super().__init__("engine", timeout=_PATIENCE_S)
-        self._path = path
-
-    def connect(self) -> None:
-        self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        self.sock.settimeout(self.timeout)
-        self.sock.connect(self._path)
 
 
 class _Engine:
@@ -171,7 +144,7 @@ class _Engine:
     def __init__(self, path: str, image: str) -> None:
         self.path = path
         self._image = image
-        self._connection = _Connection(path)
+        self._connection = EngineConnection(path, _PATIENCE_S)
 
     def export(self) -> http.client.HTTPResponse:
         """Return the response with the image's archive.
@@ -191,7 +164,7 @@ class _Engine:
             if answer.status == http.client.NOT_FOUND:
                 raise error("SWL-535", path=self.path, image=self._image)
             if answer.status != http.client.OK:
-                raise self.failed(_message(answer.read(4096)))
+                raise self.failed(message_of(answer.read(4096)))
             if view == "json":
                 answer.read()
         return answer
@@ -204,11 +177,3 @@ class _Engine:
         """Return the error of an image that cannot be read."""
         hint = hint or "push it again: that goes on where this ended"
         return error("SWL-538", image=self._image, path=self.path, detail=detail, hint=hint)
-
-
-def _message(body: bytes) -> str:
-    try:
-        answer = msgspec.json.decode(body, type=dict[str, Any])
-    except msgspec.DecodeError:
-        answer = {}
-    return str(answer.get("message") or body[:200].decode(errors="replace")).strip() or "it does not say why"

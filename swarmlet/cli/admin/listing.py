@@ -39,6 +39,7 @@ class ItemKind(NamedTuple, Generic[Row]):
         table: Returns headers and rows for some items, given whether the table is a wide one.
         name: Returns the line of an item for ``-o name``.
         view: The amount of detail in a page, as the value of the route's parameter.
+        narrow: Returns those of some items that are to be shown.
     """
 
     path: str
@@ -47,6 +48,7 @@ class ItemKind(NamedTuple, Generic[Row]):
     table: Callable[[Sequence[Row], bool], Table]
     name: Callable[[Row], str]
     view: str = "brief"
+    narrow: Callable[[Sequence[Any]], tuple[Any, ...]] = tuple
 
 
 def show(kind: ItemKind[Row], args: argparse.Namespace, admin: Admin, render: Renderer, **query: str) -> bool:
@@ -54,7 +56,7 @@ def show(kind: ItemKind[Row], args: argparse.Namespace, admin: Admin, render: Re
     output, is_watched = args.output, getattr(args, "watch", False)
     if output in {"json", "yaml"}:
         listing = show_updates(
-            lambda: admin.get(kind.whole, kind.path, **query),
+            lambda: _narrowed(kind, admin.get(kind.whole, kind.path, **query)),
             lambda view: _put_whole(view, output, render),
             again=is_watched,
             render=render,
@@ -87,10 +89,14 @@ def pages(kind: ItemKind[Row], admin: Admin, **query: str) -> Iterator[Page[Row]
             raise
         # A coordinator of version 0.1 refuses unknown parameters, and returns the whole list.
         page = admin.get(kind.page, kind.path, **query)
-    yield page
+    yield _narrowed(kind, page)
     while page.next:
         page = admin.get(kind.page, kind.path, limit=str(FURTHER), after=page.next, **paged)
-        yield page
+        yield _narrowed(kind, page)
+
+
+def _narrowed(kind: ItemKind[Row], listing: Any) -> Any:
+    return msgspec.structs.replace(listing, items=kind.narrow(listing.items))
 
 
 def without_next(listing: Listed) -> Listed:

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import argparse
+import queue
+import threading
 import time
 
-from swarmlet.cli.admin import replicas
+from swarmlet.cli.admin import apps, replicas
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.following import follow, follow_lines
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import exact, moment, whole
 from swarmlet.clock import SystemClock
-from swarmlet.errors import Exit, NotFoundError, usage_error
+from swarmlet.errors import Exit, NotFoundError, SwarmletError, usage_error
 from swarmlet.model.lines import PARTS, Line, LineKind, Reader
 from swarmlet.model.text import one_line
 from swarmlet.model.views import FINISHED, WorkloadState, WorkloadView
@@ -25,7 +27,8 @@ _LOOK_S = 0.5
 def add_logs(parser: Parser) -> None:
     """Add the options of ``logs``."""
     add_common(parser)
-    parser.add_argument("workload", help="name, id or an unambiguous prefix")
+    parser.add_argument("workload", nargs="?", help="name, id or an unambiguous prefix")
+    apps.add_app(parser, "show the output of all workloads of")
     add_range(parser)
     parser.add_argument("--replica", type=whole, metavar="N", help="show only this replica (all of them)")
     parser.add_argument(
@@ -65,6 +68,15 @@ def node_logs(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
 
 def logs(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     """Show what a workload wrote."""
+    if args.app and not (args.workload or args.previous or args.replica is not None):
+        return _of_apps(args, admin, render)
+    if args.app or not args.workload:
+        detail = (
+            "--app takes no name, --replica or --previous"
+            if args.app
+            else "nothing says whose output to show"
+        )
+        raise usage_error(detail, "stratoswarm logs NAME,  or  logs --app APP  for all of it")
     args.workload, args.replica = replicas.meant(admin, args.workload, args.replica)
     if args.previous:
         return _previous(args, admin, render)
@@ -76,6 +88,39 @@ def logs(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     elif _show_replicas(args, admin, workload, render) and args.tail != 0:
         render.say(_why_silent(workload, args.since))
     return Exit.DONE
+
+
+def _of_apps(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+    """Show the newest workload of each name in applications: one after the other, or followed together."""
+    by_age = sorted(apps.members(args.app, admin, ended=True), key=lambda item: item.created_ms)
+    items = {item.spec.name: item for item in by_age}.values()
+    query, width = range_of(args), max(len(item.name) for item in items)
+    ends: queue.SimpleQueue[Exit | OSError] = queue.SimpleQueue()
+
+    def show(item: WorkloadView) -> None:
+        writer = Writer(item.name, timestamps=args.timestamps, width=width + len(".0"))
+        end: Exit | OSError = Exit.FAILED
+        try:
+            show_lines(admin, f"/v1/workloads/{part(item.workload_id)}/lines", query, writer, render)
+            end = Exit.DONE
+        except SwarmletError as failure:
+            end = render.fail(failure, about=item.name)
+        except OSError as failure:  # nobody reads the output any more
+            end = failure
+        finally:
+            ends.put(end)
+
+    for item in items:
+        if args.follow:
+            threading.Thread(target=show, args=(item,), daemon=True).start()
+        else:
+            show(item)
+    code = Exit.DONE
+    for _ in items:
+        if isinstance(end := ends.get(), OSError):
+            raise end
+        code = max(code, end)
+    return code
 
 
 def _why_silent(workload: WorkloadView, since: str | None) -> str:
@@ -209,13 +254,13 @@ class Writer:
     """Formats lines; the output of several replicas has the replica's name before each line."""
 
     def __init__(
-        self, name: str = "", last: int = 0, *, timestamps: bool = False, ours: bool = False
+        self, name: str = "", last: int = 0, *, timestamps: bool = False, ours: bool = False, width: int = 0
     ) -> None:
         """Put the replicas of ``name``, up to ``last``, before lines; ``ours`` makes each text one line."""
         self._ours = ours
         self._timestamps = timestamps
         self._name = name
-        self._width = len(f"{self._name}.{last}")
+        self._width = max(width, len(f"{self._name}.{last}"))
         self._is_open = False
 
     def text(self, line: Line, render: Renderer) -> bytes:

@@ -175,7 +175,7 @@ def _replace(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     old, new = args.names
     _agree(args, old, admin, render)
     if _leader(admin) == old:
-        _let_lead(admin, new)
+        let_lead(admin, new)
     remaining = admin.change(CoordinatorList, "DELETE", f"{_PATH}/{part(old)}?{urlencode({'by': new})}")
     return _removed(remaining, old, render)
 
@@ -201,24 +201,29 @@ def _removed(remaining: CoordinatorList, name: str, render: Renderer) -> Exit:
 
 
 def _hand_over(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
-    render.out(_let_lead(admin, *args.names))
+    render.out(let_lead(admin, *args.names))
     return Exit.DONE
 
 
-def _let_lead(admin: Admin, name: str | None = None) -> str:
+def let_lead(admin: Admin, name: str | None = None) -> str:
     """Make another coordinator the leader, and return its name."""
     previous = _leader(admin)
     if name == previous:
         return previous
     admin.change(CoordinatorList, "POST", f"{_PATH}/lead", LeadRequest(name=name))
-    until = time.monotonic() + _PATIENCE_S
+    until, leader, has_left = time.monotonic() + _PATIENCE_S, previous, False
     while time.monotonic() < until:
         time.sleep(0.2)
         with contextlib.suppress(SwarmletError):
             leader = _leader(admin)
-            if leader not in {previous, ""}:
-                return leader
-    raise error("SWL-205", what_waited="another coordinator to decide", seconds=f"{_PATIENCE_S:g}")
+        has_left |= not leader
+        if leader not in {previous, ""} or (name and leader and has_left):
+            break
+    else:
+        raise error("SWL-205", what_waited="another coordinator to decide", seconds=f"{_PATIENCE_S:g}")
+    if name and leader != name:
+        raise error("SWL-739", name=name, why=f"it did not get ready, and {leader} decides; its log says why")
+    return leader
 
 
 def _leader(admin: Admin) -> str:

@@ -15,9 +15,9 @@ from swarmlet.model.brief import NodeRow, Page
 from swarmlet.model.gpus import spoken
 from swarmlet.model.interpreter import explained, words
 from swarmlet.model.membership import RETURNED, Availability, NodeState
-from swarmlet.model.requests import AvailabilityRequest, LabelsRequest, ReadmitRequest
+from swarmlet.model.requests import AvailabilityRequest, LabelsRequest, ReadmitRequest, RenameRequest
 from swarmlet.model.spec import Mode
-from swarmlet.model.views import AssignmentView, NodeList, NodeView, RoundTripView, WorkloadList
+from swarmlet.model.views import AssignmentView, NodeList, NodeView, RenamedView, RoundTripView, WorkloadList
 from swarmlet.model.workload import AssignmentState
 
 #: Modes of workloads that a drained node still finishes.
@@ -120,6 +120,7 @@ def _facts(node: NodeView) -> list[tuple[str, str]]:
         ("joined", _joined(node)),
         ("certificate", f"{node.certificate_serial} until {instant(node.certificate_expires_ms)}"),
         ("version", node.version),
+        ("behind", f"{node.behind}; next: stratoswarm nodes update {node.name}" if node.behind else ""),
     ]
     return [(label, value) for label, value in facts if value]
 
@@ -201,7 +202,7 @@ def _add_leave_volumes(parser: Parser) -> None:
     parser.add_argument(
         "--leave-volumes",
         action="store_true",
-        help="also if work has volumes there: it begins on other nodes, with empty ones",
+        help="leave the volumes there: their work begins on other nodes, with empty ones",
     )
 
 
@@ -267,6 +268,30 @@ def readmitted(state: NodeState) -> str:
     return "may come back without a token; if its agent runs, it does so within about a minute"
 
 
+def add_rename(parser: Parser) -> None:
+    """Add the options of ``nodes rename``."""
+    add_common(parser)
+    parser.add_argument("node", metavar="OLD", help="name, id or an unambiguous prefix")
+    parser.add_argument("name", metavar="NEW", help="small letters, digits and inner hyphens")
+    parser.set_defaults(run=rename)
+
+
+def rename(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+    """Give a node another name."""
+    # By its id: a request that is sent again must find the node, which has its new name by then.
+    node_uid = admin.get(NodeView, f"/v1/nodes/{part(args.node)}").node_uid
+    node = admin.change(RenamedView, "POST", f"/v1/nodes/{node_uid}/rename", RenameRequest(name=args.name))
+    render.out(node.name)
+    render.say(f"{node.was} is now {node.name}")
+    if node.workloads:
+        render.warn(
+            f"these workloads name {node.was} or {node.name}, and take the node for another one now:"
+            f" {', '.join(node.workloads)}; deploy them with the right name,"
+            f" or go back:  stratoswarm nodes rename {node.name} {node.was}"
+        )
+    return Exit.DONE
+
+
 def add_label(parser: Parser) -> None:
     """Add the options of ``nodes label``."""
     add_common(parser)
@@ -318,6 +343,8 @@ def set_availability(args: argparse.Namespace, admin: Admin, render: Renderer) -
     """Set whether nodes accept new work."""
 
     def set_one(name: str) -> None:
+        if args.wanted is Availability.DRAINING and not args.leave_volumes:
+            _move_volumes(name, admin, render)
         path = f"/v1/nodes/{part(name)}/availability"
         request = AvailabilityRequest(availability=args.wanted, leave_volumes=args.leave_volumes)
         node = admin.change(NodeView, "POST", path, request)
@@ -332,6 +359,14 @@ def set_availability(args: argparse.Namespace, admin: Admin, render: Renderer) -
             "no node takes new work now: work that ends or is moved waits; stratoswarm nodes uncordon NODE"
         )
     return code
+
+
+def _move_volumes(node: str, admin: Admin, render: Renderer) -> None:
+    """Move the work that has volumes on a node to other nodes, with its data."""
+    from swarmlet.cli.admin import transfers  # noqa: PLC0415 - other commands on nodes need none of it
+
+    if job := transfers.begin_move(admin, node):
+        render.say(transfers.follow(admin, render, job).stage)
 
 
 def _unfinished_work(admin: Admin, node: NodeView) -> list[str]:

@@ -1,29 +1,74 @@
-"""Finds a cluster on this machine that was started with ``sudo``, or without it."""
+"""Finds a cluster on this machine that was started with ``sudo``, without it, or as a service."""
 
 from __future__ import annotations
 
 import os
 
+from swarmlet.boot import managers
+from swarmlet.boot.manager import Manager
+from swarmlet.cli.admin.admin_socket import socket_of
+from swarmlet.cli.services import directory_of, home
+from swarmlet.config import service_settings
 from swarmlet.config.check import Environment, default_data_dir
 from swarmlet.config.load import foreign_variable
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.places import DATABASE
 
 _PROGRAM = "stratoswarm"
+_WITH_SUDO = "the same command with sudo, as there is a cluster in {}"
 
 
-def with_others(failure: SwarmletError) -> SwarmletError:
-    """Return the failure to reach a coordinator, with the advice for another cluster if there is one."""
-    first = of_root() if os.geteuid() else of_caller(foreign_variable("SUDO_USER"))
-    if not first and not os.path.exists(f"{os.path.dirname(failure.fields['path'])}/{DATABASE}"):  # noqa: PTH110, PTH120
-        first = "for a cluster on another machine  stratoswarm login INVITATION"
+def with_others(failure: SwarmletError, *, is_named: bool = False) -> SwarmletError:
+    """Return the failure to reach a coordinator, with the advice for its service or for another cluster.
+
+    A user who named the cluster means no other one.
+    """
+    path = failure.fields["path"]
+    first = of_service(path)
+    if not first and not is_named:
+        first = (
+            (of_roots_service() or of_root()) if os.geteuid() else of_caller(foreign_variable("SUDO_USER"))
+        )
+        if not first and not os.path.exists(f"{os.path.dirname(path)}/{DATABASE}"):  # noqa: PTH110, PTH120
+            first = "for a cluster on another machine  stratoswarm login INVITATION"
     return failure if not first else error(failure.code, **{**failure.fields, "first": f"{first};  or  "})
+
+
+def of_service(socket: str) -> str:
+    """Return the advice for the cluster with this socket, if a service of this user runs it."""
+    manager = managers.installed(_PROGRAM, home())
+    if manager is None or socket_of(directory_of(manager)) != socket:
+        return ""
+    return f"the same command in a moment, as its service may be restarting; its log:  {manager.log_command}"
+
+
+def of_roots_service() -> str:
+    """Return the advice for the cluster of root's service, wherever its directory is."""
+    manager = managers.installed(_PROGRAM, None)
+    return "" if manager is None else _WITH_SUDO.format(_directory_of_root(manager))
+
+
+def beside_roots_service() -> str:
+    """Return the warning for a user who founds a cluster while root has one as a service; else nothing."""
+    manager = managers.installed(_PROGRAM, None) if os.geteuid() else None
+    if manager is None:
+        return ""
+    return (
+        f"this machine has a cluster already, which {manager.name} runs for root in"
+        f" {_directory_of_root(manager)}; this command creates a second one."
+        " For the first:  stratoswarm down,  then each command with sudo"
+    )
+
+
+def _directory_of_root(manager: Manager) -> str:
+    return service_settings.read(_PROGRAM, manager.home).get("STRATOSWARM_DATA_DIR") or f"/var/lib/{_PROGRAM}"
 
 
 def of_root(directory: str = f"/var/lib/{_PROGRAM}") -> str:
     """Return the advice for a cluster of root, whose directory other users cannot read."""
-    is_closed = os.path.isdir(directory) and not os.access(directory, os.X_OK)  # noqa: PTH112
-    return f"the same command with sudo, as there is a cluster in {directory}" if is_closed else ""
+    # For a user of its own, systemd makes it a link into a closed directory.
+    is_closed = os.path.lexists(directory) and not os.access(directory, os.X_OK)
+    return _WITH_SUDO.format(directory) if is_closed else ""
 
 
 def of_caller(user: str | None) -> str:

@@ -1,15 +1,32 @@
-"""Says where the ports of a workload can be reached."""
+"""Says where the ports of a workload can be reached, and warns of those that lead nowhere."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import contextlib
+import select
+import socket
+import time
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from msgspec import UNSET
+from msgspec.structs import replace
 
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.render import Renderer
+from swarmlet.errors import SwarmletError
 from swarmlet.model.address import Address, is_loopback, parse_address
+from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Port
 from swarmlet.model.unserved import unserved_ports
 from swarmlet.model.views import ClusterView, WorkloadView
+
+#: Seconds that the programs of a deployment get to listen, and between two tries.
+_LISTEN_S = 3.0
+_PAUSE_S = 0.25
+#: How nodes say that nothing listens.
+_REFUSED = "connection refused"
 
 
 def leads(ports: Iterable[Port]) -> str:
@@ -48,3 +65,92 @@ def print_addresses(admin: Admin, item: WorkloadView, render: Renderer) -> None:
         usual = next((host for host in hosts if not is_loopback(host)), hosts[0] if hosts else "127.0.0.1")
         addresses = ", ".join(f"{Address(host or usual, port)}{kind}" for host, port, kind in published)
         render.say(f"{item.name} can be reached at {addresses}{'' if item.running else ' once it runs'}")
+
+
+# ---- before a deployment
+
+
+def warn_taken(changes: Iterable[ChangeView], render: Renderer) -> None:
+    """Warn of the published ports that a dry run could not open."""
+    for change in changes:
+        if change.unserved:
+            ports = sorted(change.unserved.items())
+            reasons = ", ".join(f"port {port} of the coordinator is {why}" for port, why in ports)
+            render.warn(f"{change.name} will not be reached as asked: {reasons}; free it, or publish another")
+
+
+def check_free(admin: Admin, request: DeployRequest, render: Renderer) -> None:
+    """Warn of the published ports of a request that will not open; leave refusals to the deployment."""
+    if any(port.publish for workload in request.workloads for port in workload.ports):
+        trial = replace(request, dry_run=True, pull=UNSET)
+        with contextlib.suppress(SwarmletError):
+            changes = admin.change(DeploymentView, "POST", "/v1/deployments", trial).items
+            warn_taken((change for change in changes if change.change is not Change.UNCHANGED), render)
+
+
+# ---- after a deployment
+
+
+class _Target(NamedTuple):
+    """A port of a workload that a published one leads to; ``None`` for the only port of a process."""
+
+    workload_id: str
+    name: str
+    port: int | None
+
+
+def check_listening(admin: Admin, items: Iterable[WorkloadView], render: Renderer) -> None:
+    """Warn of published TCP ports behind which nothing accepts connections within a few seconds."""
+    targets = (
+        _Target(item.workload_id, item.name, port.port if item.spec.kind.has_own_network else None)
+        for item in items
+        for port in item.spec.ports
+        if item.running and port.publish and not port.is_udp
+    )
+    until = time.monotonic() + _LISTEN_S
+    closed = _closed(admin, list(dict.fromkeys(targets)))
+    while closed and time.monotonic() < until:
+        time.sleep(_PAUSE_S)
+        closed = _closed(admin, list(closed))
+    grouped: dict[tuple[str, str], list[str]] = {}
+    for target, why in closed.items():
+        grouped.setdefault((target.name, why), []).append(str(target.port or ""))
+    for (name, why), numbers in grouped.items():
+        ports = f"port{'s' * (len(numbers) > 1)} {', '.join(numbers)}" if any(numbers) else "the port"
+        if why == _REFUSED:
+            render.warn(f"nothing listens on {ports} of {name} yet; its output:  stratoswarm logs {name}")
+        else:
+            render.warn(f"{ports} of {name} cannot be reached: {why}")
+
+
+def _closed(admin: Admin, targets: Sequence[_Target]) -> dict[_Target, str]:
+    """Return the ports that accept no connection, with the reasons; none where the user may not try."""
+    closed: dict[_Target, str] = {}
+    with contextlib.ExitStack() as stack:
+        silent: dict[socket.socket, _Target] = {}
+        for target in targets:
+            query = {} if target.port is None else {"port": str(target.port)}
+            try:
+                connection, greeting = admin.join(f"/v1/workloads/{part(target.workload_id)}/port", **query)
+            except SwarmletError as failure:
+                if failure.code == "SWL-519":
+                    closed[target] = str(failure.fields.get("detail", _REFUSED))
+                continue
+            stack.enter_context(connection)
+            if not greeting:
+                silent[connection] = target
+        if silent:
+            # A rootless engine accepts every connection, and closes it when nothing listens.
+            time.sleep(_PAUSE_S)
+            readable = select.select(silent, (), (), 0)[0]
+            closed |= {silent[connection]: _REFUSED for connection in readable if _has_ended(connection)}
+    return closed
+
+
+def _has_ended(connection: socket.socket) -> bool:
+    """Return whether the other side has closed a connection without sending anything."""
+    connection.setblocking(False)  # noqa: FBT003 - the parameter has no name
+    try:
+        return not connection.recv(1)
+    except OSError as failure:
+        return isinstance(failure, ConnectionError)

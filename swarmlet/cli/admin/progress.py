@@ -8,13 +8,15 @@ from typing import NamedTuple
 from swarmlet.cli.admin import awaiting
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.deployment_view import Change, ChangeView
-from swarmlet.model.rollout import Phase, UpdateView
+from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Mode
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadState, WorkloadView
 from swarmlet.model.workload import TERMINAL, AssignmentState, ends_by_itself
 
 #: A replica that restarted so often does not recover by itself.
 _MOST_RESTARTS = 3
+#: Seconds for which an update has to wait before the command ends: longer where the cluster tries again.
+_PATIENCE_S = {Obstacle.NO_FIT: 2.0, Obstacle.AWAY: 5.0, Obstacle.TROUBLE: 20.0}
 
 
 class End(enum.Enum):
@@ -25,6 +27,7 @@ class End(enum.Enum):
     PAUSED = enum.auto()  # a user paused it; nothing failed
     OVERTAKEN = enum.auto()  # another change replaced this one
     HOMELESS = enum.auto()  # no node accepts it at present
+    WAITS = enum.auto()  # the update cannot go on at present, and the earlier version does
 
 
 class ChangeStatus(NamedTuple):
@@ -69,8 +72,8 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
         return None
     if status.end is End.HOMELESS:
         return awaiting.no_node_fits(item)
-    if status.end is End.PAUSED:
-        return error("SWL-517", workload=item.name, version=str(expected.version))
+    if status.end in {End.PAUSED, End.WAITS}:
+        return _standstill(expected, item, status.end)
     if status.end is End.OVERTAKEN:
         return error("SWL-516", workload=item.name, version=str(expected.version), theirs=str(item.version))
     unstarted = awaiting.not_started(item)
@@ -84,6 +87,21 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
         serves = "the update is paused, and earlier replicas go on"
     fields = {"workload": item.name, "version": str(expected.version), "reason": status.said}
     return error("SWL-515", **fields, serves=serves, look=look)
+
+
+def _standstill(expected: ChangeView, item: WorkloadView, end: End) -> SwarmletError:
+    """Return the error of an update that is paused, or waits."""
+    fields = {"workload": item.name, "version": str(expected.version)}
+    if end is End.PAUSED or item.update is None:
+        return error("SWL-517", **fields)
+    serves = f"{item.running} of {item.wanted} replicas run"
+    first = f"{item.remedy};  or  " if item.remedy else ""
+    return error("SWL-588", **fields, reason=item.update.why, serves=serves, first=first)
+
+
+def why_waiting(update: UpdateView) -> str:
+    """Return what an update waits for."""
+    return f"version {update.version} waits: {update.why}"
 
 
 def why_taken_back(name: str, update: UpdateView) -> str:
@@ -126,24 +144,49 @@ def _rollout_status(version: int, item: WorkloadView, update: UpdateView) -> Cha
     """Return the status of an update, or of the version that came back; ``None`` once it is through."""
     failed = update.failed == version
     if item.version < version:
-        why = f"version {version} failed: {update.reason}" if failed else f"version {version} was taken back"
-        if update.phase is not Phase.SETTLED:
-            crashing = _crashing(item, told_new=False)
-            if crashing:
-                return ChangeStatus(
-                    f"{why}; version {update.version} does not run either: {crashing}", End.FAILED
-                )
-            return ChangeStatus(f"{why}; version {update.version} comes back")
-        return ChangeStatus(update.reason, End.FAILED if failed else End.OVERTAKEN)
+        return _revert_status(version, item, update)
     if update.phase is Phase.SETTLED:
         return None
     if update.phase is Phase.PAUSED:
         return ChangeStatus(update.reason, End.FAILED) if failed else ChangeStatus("is paused", End.PAUSED)
-    watched = " and is watched there first" if update.phase is Phase.CANARY else ""
-    waits = "" if item.state is WorkloadState.RUNNING else _because(item.reason)
-    return ChangeStatus(
-        f"version {update.version} runs on {update.updated} of {update.wanted}{watched}{waits}"
-    )
+    return _exchange_status(item, update)
+
+
+def _revert_status(version: int, item: WorkloadView, update: UpdateView) -> ChangeStatus:
+    """Return the status of a version that was taken back."""
+    failed = update.failed == version
+    why = f"version {version} failed: {update.reason}" if failed else f"version {version} was taken back"
+    if update.phase is not Phase.SETTLED:
+        crashing = _crashing(item, told_new=False)
+        if crashing:
+            return ChangeStatus(
+                f"{why}; version {update.version} does not run either: {crashing}", End.FAILED
+            )
+        if update.obstacle not in _PATIENCE_S:
+            return ChangeStatus(f"{why}; version {update.version} comes back")
+        if update.obstacle is not Obstacle.AWAY:
+            said = f"{update.reason if failed else why}; {why_waiting(update)}"
+            return ChangeStatus(said, End.FAILED, _PATIENCE_S[update.obstacle])
+    return ChangeStatus(update.reason, End.FAILED if failed else End.OVERTAKEN)
+
+
+def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
+    """Return the status of an update that goes on; nobody has to wait for nodes that are off."""
+    runs = f"version {update.version} runs on {update.updated} of {update.wanted}"
+    if update.obstacle is None:
+        watched = " and is watched there first" if update.phase is Phase.CANARY else ""
+        waits = "" if item.state is WorkloadState.RUNNING else _because(item.reason)
+        if item.spec.health is not None and item.spec.health.only_tells and "health check failed" in waits:
+            revert = f"stratoswarm update revert {item.name}  ends it now"
+            waits += f"; it may be migrating data and has until its deadline;  {revert}"
+        return ChangeStatus(f"{runs}{watched}{waits}")
+    if update.obstacle is Obstacle.IMAGE:
+        return ChangeStatus(f"{runs}: {update.why}")
+    patience_s = _PATIENCE_S[update.obstacle]
+    if update.obstacle is Obstacle.AWAY and (update.updated or update.phase is Phase.REVERTING):
+        said = f"{runs}, and the others follow when their nodes are back: {update.why}"
+        return ChangeStatus(said, End.THROUGH, patience_s)
+    return ChangeStatus(f"{runs} and waits: {update.why}", End.WAITS, patience_s)
 
 
 def _tasks(item: WorkloadView) -> ChangeStatus:

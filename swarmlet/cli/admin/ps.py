@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Sequence
 
-from swarmlet.cli.admin import listing, tables
+from swarmlet.cli.admin import apps, listing, tables
 from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
@@ -32,6 +33,7 @@ def add_ps(parser: Parser) -> None:
         action="store_true",
         help="look every second and print the list again when it has changed",
     )
+    apps.add_app(parser, "show only the workloads of")
     add_output(parser)
     parser.set_defaults(run=ps)
 
@@ -39,7 +41,13 @@ def add_ps(parser: Parser) -> None:
 def ps(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     """List workloads."""
     query = {"all": "true"} if args.all else {}
-    has_workloads = listing.show(_WORKLOADS, args, admin, render, **query)
+
+    def of_apps(items: Sequence[WorkloadRow]) -> tuple[WorkloadRow, ...]:
+        ids = {item.workload_id for item in apps.members(args.app, admin, ended=True)}
+        return tuple(item for item in items if item.workload_id in ids)
+
+    kind = _WORKLOADS._replace(narrow=of_apps) if args.app else _WORKLOADS
+    has_workloads = listing.show(kind, args, admin, render, **query)
     if not has_workloads and not args.all and args.output in ("table", "wide"):
         render.say("no workload is running; to see finished ones: stratoswarm ps --all")
     return Exit.DONE

@@ -12,13 +12,11 @@ import textwrap
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from swarmlet.boot.units import AGENT_UNIT, CONTAINERS_UNIT, DROP_IN_FILE, TOKEN_FILE, UNIT_FILE, VENV
+from swarmlet.cli.admin import one_line
+from swarmlet.model.views import Installer
+
 IMAGE: Final = "stratoswarm/swarmlet:latest"
-#: The token's file on the device, and the virtual environment of the pip form. Neither is in
-#: ``/opt/swarmlet``, which is the data directory of the container form.
-TOKEN_FILE: Final = "/etc/swarmlet/token"  # noqa: S105 - a path
-VENV: Final = "/usr/local/lib/swarmlet"
-UNIT_FILE: Final = "/etc/systemd/system/swarmlet.service"
-DROP_IN_FILE: Final = f"{UNIT_FILE}.d/containers.conf"
 #: Docker's socket for the agent's container, which the agent needs to run containers.
 SOCKET_MOUNT: Final = "/var/run/docker.sock:/var/run/docker.sock"
 _BESIDE: Final = "containers.conf"
@@ -35,6 +33,7 @@ class Invitation(NamedTuple):
         expires: When the token ends, as people read it.
         devices: How many it admits, as people read it.
         containers: Whether its nodes may run containers, which needs Docker's socket on the device.
+        installer: Where devices fetch the agent, if the cluster hands it out.
     """
 
     token: str
@@ -42,101 +41,8 @@ class Invitation(NamedTuple):
     expires: str
     devices: str
     containers: bool = False
+    installer: Installer | None = None
 
-
-#: The unit of the agent. Its hardening goes as far as a workload of a stranger may still be given to it.
-AGENT_UNIT: Final = f"""\
-# {UNIT_FILE}
-# Runs the agent in {VENV}. To change this unit: systemctl edit swarmlet. It needs systemd 247 or newer.
-[Unit]
-Description=Swarmlet, this device as a member of a StratoSwarm cluster
-# Not network-online.target: work that was assigned before a restart starts before there is any network.
-After=network.target
-# On older kernels the agent cannot tell its workloads, which run as the same user, from itself.
-AssertKernelVersion=>=5.9
-StartLimitIntervalSec=0
-
-[Service]
-# The agent says READY when local work runs, WATCHDOG while it does, STOPPING when it ends.
-Type=notify
-NotifyAccess=main
-WatchdogSec=30
-# A first join may wait for its cluster.
-TimeoutStartSec=300
-ExecStart={VENV}/bin/swarmlet join --token-file ${{CREDENTIALS_DIRECTORY}}/token
-# The agent reads the token until the device has joined. After that it starts without the file.
-LoadCredential=token:{TOKEN_FILE}
-SetCredential=token:there-is-none
-# Settings, one SWARM_NAME=value a line (docs/operations.md).
-EnvironmentFile=-/etc/swarmlet/swarmlet.env
-Environment=SWARM_DATA_DIR=%S/swarmlet
-
-# Do not restart an agent that left the cluster (0), has a wrong setting (2) or was refused (4).
-Restart=always
-RestartSec=5
-RestartPreventExitStatus=0 2 4
-# The agent ends its process workloads itself. If it cannot, its guard does, a small process that must outlive
-# the agent. The guard also ends containers in time that must not run on without the cluster.
-KillMode=process
-TimeoutStopSec=30
-
-# The agent and its process workloads share these limits. If a workload runs out of memory, the agent goes on.
-OOMPolicy=continue
-Delegate=cpu memory pids
-# To limit the agent and its processes together: MemoryMax=75%. SWARM_MAX_MEMORY_MB limits workloads only.
-
-# The agent gets its own user, without an account. Process workloads run as that user, each in a sandbox.
-DynamicUser=yes
-User=swarmlet
-StateDirectory=swarmlet
-StateDirectoryMode=0700
-UMask=0077
-# For container workloads see deploy/containers.conf. SupplementaryGroups=docker works too, but then process
-# workloads may not make unix sockets, because they could use Docker through one.
-# For workloads that use devices, beside SWARM_DEVICES=i2c among the settings:
-#   PrivateDevices=no
-#   DeviceAllow=/dev/i2c-1 rw
-#   SupplementaryGroups=i2c
-
-CapabilityBoundingSet=
-AmbientCapabilities=
-NoNewPrivileges=yes
-ProtectSystem=strict
-ProtectHome=yes
-PrivateTmp=yes
-PrivateDevices=yes
-ProtectClock=yes
-ProtectHostname=yes
-ProtectKernelLogs=yes
-ProtectKernelModules=yes
-ProtectKernelTunables=yes
-LockPersonality=yes
-RestrictNamespaces=yes
-RestrictRealtime=yes
-RestrictSUIDSGID=yes
-RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
-SystemCallArchitectures=native
-# Landlock by name, because older versions of systemd do not know it. Workloads need it for their sandbox.
-SystemCallFilter=@system-service landlock_create_ruleset landlock_add_rule landlock_restrict_self
-SystemCallErrorNumber=EPERM
-# These stay open because the agent or its workloads need them: control groups (for limits), other processes
-# in /proc (to check who uses the control socket), memory that is written and then executed (for interpreters
-# that compile), and the network.
-
-[Install]
-WantedBy=multi-user.target
-"""
-
-#: The addition to the unit where the agent may use Docker.
-CONTAINERS_UNIT: Final = f"""\
-# {DROP_IN_FILE}
-# For container workloads. A user who may use Docker is root on this device, so the agent can as well be root,
-# with few capabilities. Then each process workload gets its own user, who may not use Docker.
-[Service]
-DynamicUser=no
-User=root
-CapabilityBoundingSet=CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_KILL CAP_SETGID CAP_SETUID
-"""
 
 _SOCKET_OFF: Final = f"""\
       # For workloads that are containers ({SOCKET_MEANS}):
@@ -236,10 +142,11 @@ def systemd(invitation: Invitation) -> str:
 
 
 def cloud_init(invitation: Invitation) -> str:
-    """Return user data for the first boot: the same as :func:`systemd`, and the memory control group."""
-    unit = "\n".join(line for line in AGENT_UNIT.splitlines() if not line.startswith("#"))
-    start = "[ -e /run/swarmlet-restart ] || systemctl start --no-block swarmlet.service"
-    commands = [*_install(), "systemctl daemon-reload", "systemctl enable swarmlet.service", start]
+    """Return user data for the first boot: the memory control group, and the cluster's agent or pip's."""
+    installer = invitation.installer
+    setup, commands = (
+        _by_pip(invitation) if installer is None else ([], _by_line(installer, invitation.token))
+    )
     lines = [
         "#cloud-config",
         "# User data for Raspberry Pi OS (the file user-data on the boot partition) and other systems with",
@@ -247,21 +154,49 @@ def cloud_init(invitation: Invitation) -> str:
         "# Raspberry Pi OS, the device turns it on in cmdline.txt and restarts once.",
         f"# The token admits {invitation.devices} until {invitation.expires}.",
         *([f"# {_allows(_BESIDE)}"] if invitation.containers else []),
-        "package_update: true",
-        "packages: [python3-venv]",
-        "write_files:",
-        *_written(TOKEN_FILE, "0600", invitation.token),
-        *_written(UNIT_FILE, "0644", unit),
-        *(_written(DROP_IN_FILE, "0644", CONTAINERS_UNIT) if invitation.containers else []),
+        *setup,
         "runcmd:",
         *_block("  - ", _MEMORY_CGROUP),
-        *_block("  - ", "set -e\n" + "\n".join(commands)),
+        *_block("  - ", commands),
         "power_state:",
         "  mode: reboot",
         "  message: swarmlet restarts the device to turn on the memory control group",
         "  condition: test -e /run/swarmlet-restart",
     ]
     return "\n".join(lines) + "\n"
+
+
+def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
+    """Return the keys and the commands of user data that do the same as :func:`systemd`."""
+    unit = "\n".join(line for line in AGENT_UNIT.splitlines() if not line.startswith("#"))
+    start = "[ -e /run/swarmlet-restart ] || systemctl start --no-block swarmlet.service"
+    commands = ["set -e", *_install(), "systemctl daemon-reload", "systemctl enable swarmlet.service", start]
+    setup = [
+        "package_update: true",
+        "packages: [python3-venv]",
+        "write_files:",
+        *_written(TOKEN_FILE, "0600", invitation.token),
+        *_written(UNIT_FILE, "0644", unit),
+        *(_written(DROP_IN_FILE, "0644", CONTAINERS_UNIT) if invitation.containers else []),
+    ]
+    return setup, "\n".join(commands)
+
+
+def _by_line(installer: Installer, token: str) -> str:
+    """Return commands that run the one line, again for some minutes while the network is not up."""
+    return f"""\
+for pause in 0 5 10 20 40 80 160; do
+  sleep $pause
+  if command -v curl >/dev/null; then
+    {one_line.curl(installer, token)}
+  else
+    {one_line.wget(installer, token)}
+  fi
+  status=$?
+  [ $status -eq {one_line.NO_SCRIPT} ] || break
+done
+[ $status -eq 0 ]
+"""
 
 
 #: The forms by the word that ``--output`` takes.

@@ -8,12 +8,15 @@ from pathlib import Path
 
 from swarmlet.cli.admin.admin_socket import socket_of
 from swarmlet.cli.admin.client import Admin
+from swarmlet.cli.admin.newest import become_newest
+from swarmlet.cli.admin.up_record import Record
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.cli.words import instant
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, SwarmletError, error, usage_error
+from swarmlet.model import places
 from swarmlet.model.coordinators import CoordinatorList, Part
 
 
@@ -29,23 +32,32 @@ def add_recover(parser: Parser) -> None:
 def recover(args: argparse.Namespace, render: Renderer) -> Exit:
     """Make the coordinator of this machine go on alone."""
     from swarmlet.coordinator.group.recovering import go_on_alone, summary_of  # noqa: PLC0415 - loads cryptography
+    from swarmlet.identity.store import copied_uid  # noqa: PLC0415 - for this alone
 
-    directory = load_cluster_settings(args).config.data_dir
+    config = load_cluster_settings(args).config
+    become_newest(config)
+    directory = config.data_dir
     state = summary_of(Path(directory))
     _refuse_needless(directory)
     render.say(
         f"this machine has the cluster {state.cluster} as it was at {instant(state.recorded_ms)}, with"
         f" {state.record} records"
     )
+    if state.outranked_by is not None:
+        later = state.outranked_by
+        render.say(
+            f"- it was restored on {later.machine} at {instant(later.at_ms)}: stop the coordinator there"
+            " first; what that one has recorded since is lost"
+        )
     if state.others:
         names = ", ".join(state.others)
         render.say(
             f"- if others of {names} are left, run this command there too: go on where most records are"
         )
-        render.say(f"- never start {names} again: each would decide beside this one; delete what they have")
+        render.say(f"- never start {names} again: nodes refuse them from now on; delete what they have")
     _confirm(args.confirm, state.cluster, render)
     try:
-        go_on_alone(Path(directory), SystemClock())
+        go_on_alone(Path(directory), SystemClock(), copied_uid(f"{directory}/{places.NODE}"))
     except SwarmletError as failure:
         if failure.code != "SWL-306":
             raise
@@ -53,7 +65,8 @@ def recover(args: argparse.Namespace, render: Renderer) -> Exit:
         hint = "stratoswarm down,  or  systemctl stop stratoswarm,  then the same command again"
         raise usage_error(detail, hint) from None
     render.out(f"{state.cluster} has one coordinator, this one")
-    render.say("next: stratoswarm up, then  stratoswarm cluster members add  for others")
+    first = "stratoswarm down, " if Record(directory).keeper() else ""  # up  may still run the node
+    render.say(f"next: {first}stratoswarm up, then  stratoswarm cluster members add  for others")
     return Exit.DONE
 
 

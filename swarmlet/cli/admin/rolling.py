@@ -9,12 +9,13 @@ from typing import NamedTuple
 
 from swarmlet.cli.admin import awaiting
 from swarmlet.cli.admin.client import Admin, part, riding
-from swarmlet.cli.admin.progress import ChangeStatus, change_status, failure
+from swarmlet.cli.admin.progress import ChangeStatus, End, change_status, failure
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import SwarmletError
 from swarmlet.model.deployment_view import Change, ChangeView
-from swarmlet.model.rollout import Phase
+from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.views import WorkloadView
+from swarmlet.model.volumes import LOST
 
 _PAUSE_S = 0.3
 #: Seconds that a step of an update may take beyond what its own policy allows.
@@ -43,7 +44,7 @@ def until_settled(
 
     Raises:
         SwarmletError: ``SWL-515`` the version failed, ``SWL-516`` another user changed the workload,
-            ``SWL-500`` no node fits, ``SWL-511`` after ``limit_s``.
+            ``SWL-500`` no node fits, ``SWL-588`` the update waits, ``SWL-511`` after ``limit_s``.
     """
     settled = item.update is None or item.update.phase is Phase.SETTLED
     change = Change.SCALE if settled else Change.UPDATE
@@ -69,9 +70,16 @@ def follow(
             path = f"/v1/workloads/{part(followed.told.workload_id)}"
             item = riding(partial(admin.get, WorkloadView, path), render.say)()
             status, now = followed.poll(item, time.monotonic(), render), time.monotonic()
-            if status is not None:
+            if limit_s is None and item.update is not None and item.update.obstacle is Obstacle.IMAGE:
+                began = now  # an image may take as long as the line needs
+            # The room that an update waits for may come from the others.
+            if status is not None and (status.end is not End.WAITS or all(other.waits for other in pending)):
                 pending.remove(followed)
                 yield Ended(followed.told, item, status.said, failure(followed.told, item, status))
+                if pending and status.end is End.HOMELESS and LOST in item.reason:
+                    # Those that need it would wait for as long as a person takes to decide.
+                    render.say("the rest goes on without being watched; look: stratoswarm ps")
+                    return
             elif now - began > (limit := limit_s or _longest_s(item)):
                 raise awaiting.late(limit, item)
         time.sleep(_PAUSE_S if pending else 0)
@@ -86,21 +94,25 @@ class _Followed:
 
     def __init__(self, told: ChangeView) -> None:
         self.told = told
+        #: Whether its update could not go on at the last check.
+        self.waits = False
         self._printed: str | None = None
         self._well_since: float | None = None
 
     def poll(self, item: WorkloadView, moment_s: float, render: Renderer) -> ChangeStatus | None:
         """Return the status once the change has ended; until then print new progress."""
         status = change_status(self.told, item)
-        if status.end is None:
+        if status.end is None or self.waits != (status.end is End.WAITS):
             self._well_since = None
-        else:
+        self.waits = status.end is End.WAITS
+        if status.end is not None:
             self._well_since = moment_s if self._well_since is None else self._well_since
             # Of fewer replicas than before none is new.
             fewer = self._printed is None and self.told.change is Change.SCALE
             if fewer or moment_s - self._well_since >= status.well_s:
                 return status
-            status = status._replace(said=f"{status.said}; watched for {status.well_s:g} s")
+            if item.update is None or item.update.obstacle is None:
+                status = status._replace(said=f"{status.said}; watched for {status.well_s:g} s")
         if status.said != self._printed:
             render.say(f"{item.name} {status.said}")
         self._printed = status.said

@@ -149,8 +149,20 @@ def add_options(parser: Parser) -> None:
         "--secret",
         dest="secrets",
         **_MANY,
-        metavar="NAME",
-        help="a secret of the cluster that it finds as a file in $SWARM_SECRETS (repeat for more)",
+        metavar="NAME[:PATH]",
+        help="a secret of the cluster that it finds as a file in $SWARM_SECRETS or at PATH (repeat for more)",
+    )
+    add(
+        "--secret-env",
+        **_MANY,
+        metavar="KEY=NAME",
+        help="set an environment variable to the value of a secret of the cluster (repeat for more)",
+    )
+    add(
+        "--before",
+        **_MANY,
+        metavar="COMMAND",
+        help="a shell command that has to end well before each start (repeat for more)",
     )
     add(
         "--volume",
@@ -249,6 +261,19 @@ def _add_health(parser: Parser) -> None:
         help="healthy while its port accepts connections",
     )
     add(
+        "--health-grpc",
+        dest="health.grpc",
+        action="store_true",
+        default=None,
+        help="healthy while the gRPC health service at its port answers SERVING",
+    )
+    add(
+        "--health-service",
+        dest="health.service",
+        metavar="NAME",
+        help="the service that --health-grpc asks about",
+    )
+    add(
         "--health-cmd",
         dest="health.command",
         type=lambda text: ("/bin/sh", "-c", text),
@@ -308,13 +333,15 @@ def build_request(args: argparse.Namespace, command: tuple[str, ...]) -> SubmitR
         "command": command,
         "env": _environment(args),
     }
+    fields |= _secrets(args)
+    fields |= _steps(args.before, kind)
     if args.count is not None:
         if args.replicas != 1:
             raise usage_error("--count and --replicas do not go together", "--count N")
         fields |= {"mode": Mode.BATCH, "replicas": args.count}
     elif args.schedule is not None:
         fields.setdefault("mode", Mode.CRON)
-    if "health" in fields and not {"http", "tcp", "command"} & fields["health"].keys():
+    if "health" in fields and not {"http", "tcp", "grpc", "command"} & fields["health"].keys():
         detail = "the options give times for a health check, but no health check"
         raise usage_error(detail, "--health-http /healthz, --health-tcp or --health-cmd")
     return msgspec.convert(fields, SubmitRequest)
@@ -347,10 +374,27 @@ def _environment(args: argparse.Namespace) -> dict[str, str]:
     return variables | dict(map(_pair, args.env))
 
 
-def _pair(word: str) -> tuple[str, str]:
+def _secrets(args: argparse.Namespace) -> dict[str, Any]:
+    """Return the fields for secrets as files, at paths and as variables."""
+    named = [word.partition(":") for word in args.secrets]
+    files = {path: name for name, colon, path in named if colon}
+    plain = [name for name, colon, _ in named if not colon]
+    files |= {name: name for name in plain if name in files.values()}
+    variables = dict(_pair(word, "--secret-env", "PASSWORD=db-password") for word in args.secret_env)
+    fields = {"secret_files": files, "secret_env": variables}
+    return {"secrets": plain} | {name: value for name, value in fields.items() if value}
+
+
+def _steps(commands: list[str], kind: Kind) -> dict[str, Any]:
+    """Return the field with the steps that run shell commands."""
+    program = "entrypoint" if kind is Kind.CONTAINER else "command"
+    return {"before": [{program: ("/bin/sh", "-c", text)} for text in commands]} if commands else {}
+
+
+def _pair(word: str, flag: str = "--env", example: str = "LEVEL=info") -> tuple[str, str]:
     key, equals, value = word.partition("=")
     if not key or not equals:
-        raise usage_error(f"--env {key[:40]!r} is not KEY=VALUE", "--env LEVEL=info")
+        raise usage_error(f"{flag} {key[:40]!r} is not KEY=VALUE", f"{flag} {example}")
     return key, value
 
 

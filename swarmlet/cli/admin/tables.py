@@ -23,7 +23,10 @@ Table = tuple[Sequence[str], list[list[str]]]
 
 
 def nodes(items: Sequence[NodeRow | NodeView], *, wide: bool) -> Table:
-    """Return the node table; ``wide`` adds address, age, labels and the state's reason."""
+    """Return the node table; ``wide`` adds address, age, labels and the state's reason.
+
+    While nodes are behind, a further column has the version that they lack.
+    """
     headers = ["NAME", "STATUS", "CLASS", "ARCH", "CPU", "MEM", "TEMP", "WORK", "HEARTBEAT", "VERSION"]
     rows = [
         [
@@ -45,6 +48,11 @@ def nodes(items: Sequence[NodeRow | NodeView], *, wide: bool) -> Table:
         for row, node in zip(rows, items, strict=True):
             labels = ",".join(f"{key}={value}" for key, value in sorted(node.labels.items()))
             row += [node.seen, labels or "-", node.node_uid, node.reason or "-"]
+    if any(node.behind for node in items):
+        at = len(headers) - wide  # the reason has blanks, so it stays the last column
+        headers.insert(at, "BEHIND")
+        for row, node in zip(rows, items, strict=True):
+            row.insert(at, node.behind or "-")
     return headers, rows
 
 
@@ -91,7 +99,9 @@ def wide_tokens(items: Sequence[TokenView]) -> Table:
         names = ",".join(node.name for node in token.nodes)
         row[0] = token.jti
         row += [",".join(token.cidrs) or "any", token.name_pattern or "any", names or "-"]
-    return [*headers, "CIDR", "NAME", "NODES"], rows
+        row.append(",".join(f"{key}={value}" for key, value in token.labels.items()) or "-")
+        row.append("-" if token.replaces is None else token.replaces.name)
+    return [*headers, "CIDR", "NAME", "NODES", "LABELS", "REPLACES"], rows
 
 
 def workloads(items: Sequence[WorkloadRow | WorkloadView], now_ms: int, *, wide: bool) -> Table:

@@ -7,18 +7,24 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from msgspec import UNSET
+
 from swarmlet._native import TokenSeed
-from swarmlet.cli.admin import listing, recipes, tables
+from swarmlet.cli.admin import listing, one_line, recipes, tables
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import instant, whole
-from swarmlet.errors import Exit, error
+from swarmlet.errors import Exit, error, usage_error
 from swarmlet.model.brief import Page, TokenRow
 from swarmlet.model.requests import MintRequest, RevokeRequest
 from swarmlet.model.views import MintedView, TokenList, TokenView
 from swarmlet.tokens.durations import length_of_time
 
+_NO_AGENTS = (
+    "for one line that also installs the agent, the coordinator needs the files swarmlet-PROCESSOR and their"
+    " .sig (of a release, or of  make programs) in STRATOSWARM_AGENTS_DIR"
+)
 _TOKENS = listing.ItemKind(
     "/v1/tokens",
     TokenList,
@@ -78,9 +84,22 @@ def add_create(parser: Parser) -> None:
         metavar="HOST:PORT",
         help="the address at which devices reach the cluster",
     )
+    parser.add_argument(
+        "--label",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        help="give the nodes this label when they join (repeat for more)",
+    )
+    parser.add_argument(
+        "--replace",
+        metavar="NODE",
+        help="give the device the name and labels of this node, and what it was allowed;"
+        " that node is removed when the device joins",
+    )
     parser.add_argument("--force", action="store_true", help="allow --expires of more than 7 days")
     parser.add_argument("--qr", action="store_true", help="also print the token as a QR code on stderr")
-    add_output(parser, ("table", "json", *recipes.RECIPES))
+    add_output(parser, ("table", "json", *one_line.LINES, *recipes.RECIPES))
     parser.set_defaults(run=create)
 
 
@@ -103,12 +122,20 @@ def create(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         name_pattern=args.name,
         endpoints=tuple(args.endpoint),
         force=args.force,
+        labels=dict(map(_label, args.label)) or UNSET,
+        replace=UNSET if args.replace is None else args.replace,
     )
     minted, token = mint(admin, request)
     if args.output == "json":
         import json  # noqa: PLC0415 - only for -o json
 
         render.lines(json.dumps(_as_json(minted, token), indent=2))
+    elif args.output in one_line.LINES:
+        if minted.installer is None:
+            admin.change(TokenView, "POST", f"/v1/tokens/{minted.jti}/revoke", RevokeRequest())
+            raise error("SWL-737")
+        render.lines(lines(minted, token)[args.output])
+        render.say(_revocable(minted))
     elif args.output in recipes.RECIPES:
         render.lines(recipes.RECIPES[args.output](invitation(minted, token)).rstrip())
         render.say(_revocable(minted))
@@ -116,10 +143,19 @@ def create(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         render.out(token)
     else:
         _show(minted, token, render)
+    for note in minted.notes:
+        render.warn(note)
     if args.qr:
         render.warn("the QR code below is the token: anybody who sees it can use it")
         render.draw(drawing(token))
     return Exit.DONE
+
+
+def _label(word: str) -> tuple[str, str]:
+    key, equals, value = word.partition("=")
+    if not equals:
+        raise usage_error(f"{word[:40]!r} is not KEY=VALUE", "--label zone=garden")
+    return key, value
 
 
 def _show(minted: MintedView, token: str, render: Renderer) -> None:
@@ -128,7 +164,14 @@ def _show(minted: MintedView, token: str, render: Renderer) -> None:
     render.out(f"Cluster IP: {endpoint}")
     render.out(f"Expires: {instant(minted.expires_ms)}")
     render.say("")
-    render.say("on the device run one of these:")
+    if minted.installer is None:
+        render.say("on the device run one of these:")
+    else:
+        render.say(f"on a device with Linux ({', '.join(minted.installer.processors)}) paste this line:")
+        render.say(f"  {one_line.curl(minted.installer, token)}")
+        render.say("where it has no curl:")
+        render.say(f"  {one_line.wget(minted.installer, token)}")
+        render.say("where it has swarmlet or Docker, one of these works too:")
     render.say(f"  swarmlet join --token {token}")
     socket = "docker" in minted.allow
     render.say(f"  {recipes.DOCKER_RUN} \\")
@@ -140,7 +183,17 @@ def _show(minted: MintedView, token: str, render: Renderer) -> None:
             f"  (the token allows containers, so the agent gets Docker's socket: {recipes.SOCKET_MEANS})"
         )
     render.say(f"to keep the token in a file, ready to paste: --output {' | '.join(recipes.RECIPES)}")
+    if minted.installer is None:
+        render.say(_NO_AGENTS)
     render.say(_revocable(minted))
+
+
+def lines(minted: MintedView, token: str) -> dict[str, str]:
+    """Return the lines for a device that has nothing, by program; none if the cluster has no agents."""
+    installer = minted.installer
+    return (
+        {} if installer is None else {name: line(installer, token) for name, line in one_line.LINES.items()}
+    )
 
 
 def _revocable(minted: MintedView) -> str:
@@ -149,14 +202,16 @@ def _revocable(minted: MintedView) -> str:
 
 
 def _devices(minted: MintedView) -> str:
+    if minted.replaces:
+        return f"one device in place of {minted.replaces}"
     return "one device" if minted.max_uses == 1 else f"{minted.max_uses} devices"
 
 
 def invitation(minted: MintedView, token: str) -> recipes.Invitation:
     """Return the data of a token that recipes need."""
     endpoint = minted.endpoints[0] if minted.endpoints else "HOST:PORT"
-    containers = "docker" in minted.allow
-    return recipes.Invitation(token, endpoint, instant(minted.expires_ms), _devices(minted), containers)
+    containers, expires = "docker" in minted.allow, instant(minted.expires_ms)
+    return recipes.Invitation(token, endpoint, expires, _devices(minted), containers, minted.installer)
 
 
 def _as_json(minted: MintedView, token: str) -> dict[str, object]:
@@ -171,6 +226,9 @@ def _as_json(minted: MintedView, token: str) -> dict[str, object]:
         "expires_ms": minted.expires_ms,
         "max_uses": minted.max_uses,
         "fingerprint": minted.fingerprint,
+        "labels": minted.labels,
+        "replaces": minted.replaces or None,
+        "lines": lines(minted, token),
     }
 
 

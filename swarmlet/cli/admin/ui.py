@@ -189,4 +189,5 @@ def invite(admin: Admin, body: bytes) -> bytes:
     minted, token = tokens.mint(admin, partial(MintRequest, **msgspec.structs.asdict(request)))
     invitation = tokens.invitation(minted, token)
     forms = {name: recipe(invitation).rstrip() for name, recipe in recipes.RECIPES.items()}
+    forms |= tokens.lines(minted, token)
     return msgspec.json.encode(Invitation(minted.jti, token, minted.expires_ms, tokens.picture(token), forms))

@@ -8,6 +8,7 @@ prints why. When the third process is killed, the others end too; ``up_record.py
 from __future__ import annotations
 
 import contextlib
+import os
 import signal
 import subprocess
 import sys
@@ -16,16 +17,20 @@ from collections.abc import Callable, Iterator, Sequence
 from types import FrameType
 from typing import NamedTuple
 
+from swarmlet.boot.service import KEPT
 from swarmlet.cli.admin import up_log
 from swarmlet.cli.admin.client import ELECTING, Admin
 from swarmlet.cli.admin.up_record import STOP_TIMEOUT_S, Record, end_with_parent
 from swarmlet.cli.render import Renderer
+from swarmlet.config import installation
 from swarmlet.errors import Exit, SwarmletError
 from swarmlet.model import places
 from swarmlet.model.views import ClusterView
 from swarmlet.signals import MEANINGLESS, asking_to_end, go_on
 
 START_TIMEOUT_S = 30.0
+#: The same in a service: nobody waits there, and a small device may be slow while it boots.
+_SERVICE_START_S = 300.0
 #: Printed when a coordinator runs and has no leader, and the seconds that an election is given.
 WAITS = "no coordinator decides for the cluster yet: this one runs, and waits until more of them do"
 _ELECTED_S = 10.0
@@ -68,6 +73,7 @@ class Child:
             [*self.plan.words, *self.plan.once],
             stdin=subprocess.DEVNULL if secret is None else subprocess.PIPE,
             stdout=sys.stderr,
+            env={**os.environ, KEPT: "1"},
             start_new_session=True,
             # This process has no threads, which would make work between fork and exec unsafe.
             preexec_fn=end_with_parent(),  # noqa: PLW1509
@@ -171,9 +177,9 @@ def interruptible() -> Iterator[Interrupted]:
             signal.signal(number, handler)
 
 
-def program(module: str, *words: str) -> tuple[str, ...]:
-    """Return the command that runs one of our programs by this interpreter."""
-    return (sys.executable, "-m", f"swarmlet.cli.{module}", *words)
+def program(name: str, *words: str) -> tuple[str, ...]:
+    """Return the command that runs ``swarmlet`` or ``stratoswarm`` of this installation."""
+    return (*installation.command(name), *words)
 
 
 def start_coordinator(
@@ -196,10 +202,21 @@ def start_coordinator(
         raise
 
 
+def start_once(plan: Plan, directory: str, admin: Admin) -> None:
+    """Start a coordinator and end it again, for what only its first start does; it prints its own failure."""
+
+    def give_up(_child: Child) -> None:
+        raise EndedError(Exit.DONE)
+
+    with contextlib.suppress(EndedError):
+        start_coordinator(plan, directory, admin, Interrupted(), give_up)[0].end()
+
+
 def _await_answer(
     child: Child, directory: str, admin: Admin, interrupted: Interrupted, meanwhile: Callable[[Child], None]
 ) -> ClusterView:
-    until, waits_from = time.monotonic() + START_TIMEOUT_S, time.monotonic() + _ELECTED_S
+    start_s = _SERVICE_START_S if KEPT in os.environ else START_TIMEOUT_S
+    until, waits_from = time.monotonic() + start_s, time.monotonic() + _ELECTED_S
     while True:
         interrupted.check()
         code = child.process.poll()
@@ -214,7 +231,7 @@ def _await_answer(
             until = time.monotonic() + START_TIMEOUT_S  # the coordinator runs
             if time.monotonic() > waits_from:
                 meanwhile(child)
-        if cluster is not None and _pid_in(f"{directory}/{places.LOCK}") == child.process.pid:
+        if cluster is not None and child.process.pid in _holders(f"{directory}/{places.LOCK}"):
             return cluster
         time.sleep(0.03)
 
@@ -229,13 +246,15 @@ def _answer(admin: Admin, *, final: bool) -> ClusterView | None:
         return None
 
 
-def _pid_in(path: str) -> int | None:
-    """Return the process id in a lock or pid file, if it has one."""
-    try:
+def _holders(path: str) -> tuple[int, ...]:
+    """Return the process that a lock file names, and its parent: a version on trial runs as a child."""
+    holders: tuple[int, ...] = ()
+    with contextlib.suppress(OSError, ValueError, IndexError):
         with open(path) as file:  # noqa: PTH123
-            return int(file.read(32))
-    except (OSError, ValueError):
-        return None
+            holders = (int(file.read(32)),)
+        with open(f"/proc/{holders[0]}/stat", "rb") as status:  # noqa: PTH123
+            holders += (int(status.read().rpartition(b")")[2].split()[1]),)
+    return holders
 
 
 class EndedError(Exception):

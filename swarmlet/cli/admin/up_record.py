@@ -63,9 +63,12 @@ class Record:
             SwarmletError: ``SWL-306``; ``SWL-301`` when this is no directory.
         """
         check_directory(self.directory)
-        for entry in self._read():
-            if entry.name == _KEEPER and entry.alive:
-                raise error("SWL-306", program="stratoswarm up", path=self.directory, pid=str(entry.pid))
+        if (pid := self.keeper()) is not None:
+            raise error("SWL-306", program="stratoswarm up", path=self.directory, pid=str(pid))
+
+    def keeper(self) -> int | None:
+        """Return the process that keeps the cluster running, if one does."""
+        return next((entry.pid for entry in self._read() if entry.name == _KEEPER and entry.alive), None)
 
     def write(self, children: Iterable[tuple[str, int]]) -> None:
         """Record this process as the one that keeps the cluster running, and its children by name and pid.

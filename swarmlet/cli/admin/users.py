@@ -55,10 +55,15 @@ def add_token(parser: Parser) -> None:
     """Add the options of ``users token``."""
     add_common(parser)
     parser.add_argument("name", metavar="NAME", help="what the program is called, also in the audit log")
+    add_token_options(parser, "90d")
+    parser.set_defaults(run=token)
+
+
+def add_token_options(parser: Parser, life: str) -> None:
+    """Add the options for the rights of a new robot, and for the life of its token."""
     _add_role(parser, "--role", "needed for a new name")
     _add_scope(parser, "of the whole cluster")
-    _add_life(parser, "90d", "how long the token is good")
-    parser.set_defaults(run=token)
+    _add_life(parser, life, "how long the token is good")
 
 
 def add_grant(parser: Parser) -> None:

@@ -6,12 +6,13 @@ import argparse
 
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.confirm import agree
-from swarmlet.cli.admin.images import amount
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age, whole
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, error
+from swarmlet.model.names import to_node_name
+from swarmlet.model.sizes import amount
 from swarmlet.model.volume_list import VolumeList, VolumeView
 
 
@@ -26,7 +27,9 @@ def add_rm(parser: Parser) -> None:
     """Add the options of ``volume rm``."""
     add_common(parser)
     parser.add_argument(
-        "volume", metavar="NAME", help="the volume, or WORKLOAD/NAME if several have the name"
+        "volume",
+        metavar="NAME",
+        help="the volume; WORKLOAD/NAME or APP/WORKLOAD/NAME if several have the name",
     )
     parser.add_argument("--replica", type=whole, metavar="N", help="only that of this replica")
     parser.add_argument("--node", metavar="NODE", help="only what is on this node")
@@ -39,17 +42,22 @@ def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     volumes = admin.get(VolumeList, "/v1/volumes")
     now_ms = SystemClock().wall_ms()
 
+    def is_unmeasured(volume: VolumeView) -> bool:
+        return not volume.size and (volume.lost or volume.node in volumes.silent)
+
     def table(_wide: bool) -> tuple[list[str], list[list[str]]]:
-        headers = ["NAME", "WORKLOAD", "REPLICA", "NODE", "SIZE", "LIMIT", "LAST USED"]
-        return headers, [
+        headers = ["NAME", "WORKLOAD", "REPLICA", "NODE", "SIZE", "LIMIT", "LAST USED", "LAST BACKUP"]
+        return [*headers, "APP/WORKLOAD"], [
             [
                 volume.name,
                 volume.workload,
                 str(volume.replica),
-                volume.node,
-                amount(volume.size),
+                f"{volume.node} (lost)" if volume.lost else volume.node,
+                "?" if is_unmeasured(volume) else amount(volume.size),
                 "-" if volume.limit is None else amount(volume.limit),
                 "now" if volume.used_by else f"{age(max(0, now_ms - volume.used_ms))} ago",
+                f"{age(max(0, now_ms - volume.backed_up_ms))} ago" if volume.backed_up_ms else "never",
+                f"{volume.app}/{volume.service}" if volume.app else "-",
             ]
             for volume in volumes.items
         ]
@@ -59,6 +67,9 @@ def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     )
     for node, why in volumes.silent.items():
         render.say(f"{node} was not asked ({why}): its volumes are shown as it last told of them")
+    for name in sorted({_full_name(volume) for volume in volumes.items if volume.lost}):
+        render.warn(f"{name} is not where it was")
+        render.advise("next: ", error("SWL-589", volume=name).next)
     if not volumes.items and args.output in ("table", "wide"):
         render.say("no node keeps a volume; next: stratoswarm run --name db --volume data:/data IMAGE")
     return Exit.DONE
@@ -75,10 +86,15 @@ def remove(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
             f"{_full_name(volume)}, replica {volume.replica}, on {volume.node} ({amount(volume.size)})"
             for volume in volumes
         )
-        otherwise = "stratoswarm cp  copies data out first"
-        agree(
-            f"this destroys the data in {summary}", f"destroy the data in {summary}", otherwise, admin, render
-        )
+        if volumes[0].lost:
+            what, otherwise = (
+                f"up the lost data of {summary}",
+                "stratoswarm volume restore FILE  brings a backup",
+            )
+            agree(f"this gives {what}", f"give {what}, and begin empty", otherwise, admin, render)
+        else:
+            what, otherwise = f"the data in {summary}", "stratoswarm cp  copies data out first"
+            agree(f"this destroys {what}", f"destroy {what}", otherwise, admin, render)
     for volume in volumes:
         path = "/".join(map(part, (volume.workload, str(volume.replica), volume.name)))
         admin.change(VolumeList, "DELETE", f"/v1/nodes/{part(volume.node_uid)}/volumes/{path}")
@@ -91,13 +107,15 @@ def _full_name(volume: VolumeView) -> str:
 
 
 def _selected(args: argparse.Namespace, items: tuple[VolumeView, ...]) -> list[VolumeView]:
-    """Return the volumes that the arguments name, all of one workload."""
-    workload, _, name = args.volume.rpartition("/")
+    """Return the volumes that the arguments name, all of one workload; only the lost ones, if any are."""
+    owner, _, name = args.volume.rpartition("/")
+    app, _, service = owner.rpartition("/")
+    service = to_node_name(service) or service  # Compose files have names such as cash_desk
     selected = [
         volume
         for volume in items
         if volume.name == name
-        and workload in {"", volume.workload}
+        and ((app, service) == (volume.app, volume.service) if app else owner in {"", volume.workload})
         and args.replica in {None, volume.replica}
         and args.node in {None, volume.node, volume.node_uid}
     ]
@@ -106,4 +124,4 @@ def _selected(args: argparse.Namespace, items: tuple[VolumeView, ...]) -> list[V
     names = sorted({_full_name(volume) for volume in selected})
     if len(names) > 1:
         raise error("SWL-606", name=args.volume, matches=", ".join(names))
-    return selected
+    return [volume for volume in selected if volume.lost] or selected

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 
 from swarmlet.cli.admin.client import Admin, part
-from swarmlet.cli.admin.progress import in_window, stayed, why_taken_back
+from swarmlet.cli.admin.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
@@ -36,6 +36,8 @@ def why(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         render.out(why_taken_back(item.name, item.update))
     if item.update is not None and item.update.opens_ms:
         render.out(in_window(item.update))
+    if item.update is not None and item.update.why and item.update.why not in item.reason:
+        render.out(why_waiting(item.update))
     if item.stuck:
         render.out(stayed(item))
     wanted = [decision for decision in item.placement if args.replica in {None, decision.replica}]

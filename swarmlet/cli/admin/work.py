@@ -50,6 +50,8 @@ def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
             item = awaiting.until_over(admin, path, item, render, limit)
         elif not args.detach:
             item = awaiting.until_placed(admin, path, item, render)
+        else:
+            awaiting.delay_reporter(render)(item)
     except KeyboardInterrupt:
         _show_submitted(item, args.output, render)
         render.say(f"{item.name} keeps running; to stop it, stratoswarm stop {item.name}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from functools import partial
 
-from swarmlet.cli.admin import awaiting, ports, tables
+from swarmlet.cli.admin import apps, awaiting, ports, tables
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.for_each import with_each
 from swarmlet.cli.admin.polling import wait_until
@@ -15,8 +15,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import instant
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, usage_error
-from swarmlet.model.names import few, to_node_name
-from swarmlet.model.views import PlacementView, WorkloadList, WorkloadState, WorkloadView
+from swarmlet.model.views import PlacementView, WorkloadState, WorkloadView
 
 
 def add_inspect(parser: Parser) -> None:
@@ -59,6 +58,8 @@ def _facts(item: WorkloadView) -> list[tuple[str, str]]:
         ("name", item.name),
         ("id", item.workload_id),
         ("runs", f"{item.spec.kind}: {runs} {command}".replace("  ", " ").rstrip()),
+        *_pulls(item),
+        *_backups(item),
         ("state", f"{item.state} since {instant(item.since_ms)}{why}"),
         ("replicas", _counts(item)),
         *([("update", in_window(item.update))] if item.update and item.update.opens_ms else ()),
@@ -66,6 +67,31 @@ def _facts(item: WorkloadView) -> list[tuple[str, str]]:
         ("exit", _exit(item)),
         ("asked", f"{instant(item.created_ms)} by {item.created_by}"),
     ]
+
+
+def _backups(item: WorkloadView) -> list[tuple[str, str]]:
+    """Return when and where the workload's volumes are backed up, and what runs before."""
+    policy = item.spec.backup
+    if not policy:
+        return []
+    folder = f"{policy.folder} of {policy.node}" if policy.node else policy.folder
+    times = f"at {policy.schedule} ({policy.timezone}) to the folder {folder}, which keeps {policy.keep}"
+    parts = (policy.schedule and times, policy.command and f"first runs {' '.join(policy.command)}")
+    return [("backups", "; ".join(text for text in parts if text) or "-")]
+
+
+def _pulls(item: WorkloadView) -> list[tuple[str, str]]:
+    """Return the image that the workload's tag meant, and when the cluster asks again."""
+    pulled = item.spec.pulled
+    if not pulled:
+        return []
+    asked = f"its registry was asked at {instant(pulled.checked_ms)}" if pulled.checked_ms else ""
+    image = ", ".join(filter(None, (pulled.digest and f"sha256:{pulled.digest[:12]}", asked)))
+    is_waiting = item.update is not None and item.update.opens_ms is not None
+    is_refused = pulled.tried not in {"", pulled.digest} and not is_waiting
+    refused = f"not sha256:{pulled.tried[:12]} again, which was taken back" if is_refused else ""
+    times = "; ".join(filter(None, (f"at {pulled.every} ({pulled.timezone})", refused, pulled.trouble)))
+    return [*([("image", image)] if image else ()), *([("pulls", times)] if pulled.every else ())]
 
 
 def _counts(item: WorkloadView) -> str:
@@ -98,13 +124,7 @@ def add_stop(parser: Parser) -> None:
     """Add the options of ``stop``."""
     add_common(parser)
     parser.add_argument("workload", nargs="*", help="name, id or an unambiguous prefix")
-    parser.add_argument(
-        "--app",
-        action="append",
-        default=[],
-        metavar="APP",
-        help="stop all workloads of an application (repeat for more)",
-    )
+    apps.add_app(parser, "stop all workloads of")
     parser.add_argument(
         "--no-wait", action="store_true", help="return at once, without waiting until it has ended"
     )
@@ -117,22 +137,10 @@ def stop(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         raise usage_error(
             "nothing says what to stop", "stratoswarm stop NAME,  or  stop --app APP  for all of it"
         )
-    members = [member for app in args.app for member in _members(app, admin)]
+    members = [item.workload_id for item in apps.members(args.app, admin)]
     for workload_id in members:  # all at once: each may take its whole grace
         admin.change(WorkloadView, "POST", f"/v1/workloads/{part(workload_id)}/stop")
     return with_each([*args.workload, *members], lambda name: _stop(name, args, admin, render), render)
-
-
-def _members(app: str, admin: Admin) -> list[str]:
-    """Return the ids of the workloads of an application that have not ended."""
-    items = admin.get(WorkloadList, "/v1/workloads").items
-    names = {app, to_node_name(app)}  # a folder has names such as node_exporter
-    members = [item.workload_id for item in items if item.spec.app and item.spec.app in names]
-    if not members:
-        apps = sorted({item.spec.app for item in items if item.spec.app})
-        running = f"there are {few(apps, 5)}" if apps else "none is running"
-        raise usage_error(f"no application {app[:63]!r} is running: {running}", "stratoswarm ps")
-    return members
 
 
 def _stop(name: str, args: argparse.Namespace, admin: Admin, render: Renderer) -> None:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Coroutine
-from functools import partial
+import os
+from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from msgspec import structs
@@ -12,13 +12,17 @@ from msgspec import structs
 from swarmlet.cli.device.credentials import settle
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
+from swarmlet.cli.services import last_line, service_of
 from swarmlet.cli.settings import add_settings, load_node_settings
 from swarmlet.config import node_settings
-from swarmlet.errors import Exit, usage_error
+from swarmlet.config.load import NODE, as_variables
+from swarmlet.config.show import taken_flags
+from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.model.views import API_VERSION
 from swarmlet.tokens.durations import length_of_time
 
 if TYPE_CHECKING:
+    from swarmlet._native import Token
     from swarmlet.agent.connection.reach import ReachView
     from swarmlet.agent.options import Search
     from swarmlet.config.load import Loaded
@@ -60,6 +64,14 @@ class ShownSteps:
         self._render.tell(text)
 
 
+class _StepsBeforeService(ShownSteps):
+    """Leaves the last step to the service."""
+
+    def step(self, number: int, label: str, text: str, *, elapsed_s: float | None = None) -> None:
+        if label != "ready":
+            super().step(number, label, text, elapsed_s=elapsed_s)
+
+
 def add_join(parser: Parser) -> None:
     """Add the options of ``join``."""
     add_common(parser)
@@ -83,6 +95,9 @@ def add_joining(parser: Parser) -> None:
         help="a file that holds the join token (SWARM_AUTH_TOKEN_FILE);  -  for standard input",
     )
     parser.add_argument("--once", action="store_true", help="join and exit, without running work")
+    parser.add_argument(
+        "--at-boot", action="store_true", help="run as a service, which the machine starts at every boot"
+    )
     parser.add_argument("--reset-identity", action="store_true", help="replace an identity that is damaged")
     add_settings(
         parser,
@@ -100,7 +115,7 @@ def add_run(parser: Parser) -> None:
     """Add the options of ``run``."""
     add_common(parser)
     add_settings(parser, node_settings.SETTINGS)
-    parser.set_defaults(run=run, token=None, token_file=None, once=False, reset_identity=False)
+    parser.set_defaults(run=run, token=None, token_file=None, once=False, at_boot=False, reset_identity=False)
 
 
 def run(args: argparse.Namespace, render: Renderer) -> int:
@@ -122,6 +137,27 @@ def _begin(args: argparse.Namespace, render: Renderer) -> Loaded[Config]:
 
 def be_agent(args: argparse.Namespace, render: Renderer, search: Search | None = None) -> int:
     """Run the agent with the options of :func:`add_joining`; with ``search`` find the cluster first."""
+    if not args.at_boot:
+        return _run_agent(args, render, search, ShownSteps(render))
+    from swarmlet.cli.device.at_boot import install  # noqa: PLC0415 - for this alone
+
+    def join_only(on_token: Callable[[Token], None]) -> int:
+        args.once = True
+        try:
+            return _run_agent(args, render, search, _StepsBeforeService(render), on_token)
+        except SwarmletError as failure:
+            return render.fail(failure)
+
+    return install(args, render, join_only)
+
+
+def _run_agent(
+    args: argparse.Namespace,
+    render: Renderer,
+    search: Search | None,
+    steps: ShownSteps,
+    on_token: Callable[[Token], None] | None = None,
+) -> int:
     loaded, timeout_s = _begin(args, render), _join_timeout(args)
     from swarmlet.agent.options import Options  # noqa: PLC0415 - the agent is loaded by its own commands
     from swarmlet.agent.process import Start, run_process  # noqa: PLC0415 - as above
@@ -134,16 +170,34 @@ def be_agent(args: argparse.Namespace, render: Renderer, search: Search | None =
         reset_identity=args.reset_identity,
         chosen=frozenset(key.field for key in node_settings.SETTINGS if loaded.chosen(key.field)),
         timeout_s=timeout_s,
+        given=_given(args),
+        last_line=last_line(NODE, args),
     )
+
+    def token() -> Token | None:
+        taken = take_token(args.token, path, render)
+        if taken is not None and on_token is not None:
+            on_token(taken)
+        return taken
+
     start = Start(
         # No workload may read the token file, whether an option or a setting names it.
         config=structs.replace(loaded.config, auth_token_file=path) if in_file else loaded.config,
-        token=partial(take_token, args.token, path, render),
+        token=token,
         options=options,
         in_file=in_file and args.token is None,
         search=search,
     )
-    return run_process(start, ShownSteps(render))
+    return run_process(start, steps)
+
+
+def _given(args: argparse.Namespace) -> tuple[tuple[str, str], ...]:
+    """Return the typed settings and the environment's, for a service that takes this agent over."""
+    given = as_variables(NODE, taken_flags(args, node_settings.SETTINGS))
+    given.pop("SWARM_AUTH_TOKEN_FILE", None)
+    if args.config_file:
+        given["--config"] = os.path.abspath(os.path.expanduser(args.config_file))  # noqa: PTH100, PTH111
+    return tuple(given.items())
 
 
 def _join_timeout(args: argparse.Namespace) -> float | None:
@@ -169,18 +223,41 @@ def add_leave(parser: Parser) -> None:
         action="store_true",
         help="leave even if the cluster does not answer; the cluster will still list this node",
     )
+    parser.add_argument(
+        "--uninstall",
+        action="store_true",
+        help="also remove service, settings, data directory and program; volumes that hold data stay",
+    )
     add_settings(parser, node_settings.SETTINGS, _WHERE)
     parser.set_defaults(run=leave)
 
 
 def leave(args: argparse.Namespace, render: Renderer) -> Exit:
     """Leave the cluster for good: notify it, end all work, remove the identity."""
+    from swarmlet.boot import present  # noqa: PLC0415 - for this alone
+    from swarmlet.cli.device.uninstall import has_left, uninstall  # noqa: PLC0415 - as above
+
+    config = load_node_settings(args).config
+    manager = service_of("swarmlet", config.data_dir)
+    if manager is not None:
+        present.take_back(config.data_dir)
+    if not (args.uninstall and has_left(config.data_dir, manager)):
+        _leave(config, render, force=args.force)
+    if args.uninstall:
+        uninstall(config.data_dir, manager, render)
+    elif manager is not None and manager.options is not None:
+        manager.stop()
+        manager.uninstall()
+        render.say("its service is removed; to remove settings and program too:  swarmlet leave --uninstall")
+    return Exit.DONE
+
+
+def _leave(config: Config, render: Renderer, *, force: bool) -> None:
     from swarmlet.agent.leaving import leave as leave_cluster  # noqa: PLC0415 - as above
     from swarmlet.agent.place.lasting import contained  # noqa: PLC0415 - as above
 
-    config = load_node_settings(args).config
     settle(config)
-    result = complete(leave_cluster(config, force=args.force))
+    result = complete(leave_cluster(config, force=force))
     if result.node:
         render.out(result.node)
     notice = "the cluster knows" if result.told else "the cluster did not answer and still lists this node"
@@ -192,7 +269,6 @@ def leave(args: argparse.Namespace, render: Renderer) -> Exit:
         render.warn(result.detail)
     if contained():
         render.say("Docker may start this container again; to remove it: docker rm -f NAME")
-    return Exit.DONE
 
 
 def add_test_connection(parser: Parser) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -11,13 +12,14 @@ from swarmlet.cli.device.agent import complete
 from swarmlet.cli.device.credentials import settle
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.settings import add_settings
+from swarmlet.cli.services import service_of, with_settings_of
+from swarmlet.cli.settings import add_settings, node_to_show
 from swarmlet.config import node_settings
 from swarmlet.config.load import NODE, examine
 from swarmlet.config.node_settings import Config
 from swarmlet.config.resolve import Resolution
 from swarmlet.config.show import taken_flags
-from swarmlet.errors import Exit
+from swarmlet.errors import Exit, SwarmletError
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -46,12 +48,20 @@ def doctor(args: argparse.Namespace, render: Renderer) -> Exit:
     from swarmlet.doctor import checks  # noqa: PLC0415 - only this command
     from swarmlet.doctor.look import gather_facts  # noqa: PLC0415 - only this command
 
-    settings = examine(NODE, taken_flags(args, node_settings.SETTINGS), args.config_file)
+    manager = None
+    with contextlib.suppress(SwarmletError):  # the checks report wrong settings
+        manager = service_of(NODE.name, node_to_show(args).data_dir)
+    flags = taken_flags(args, node_settings.SETTINGS)
+    settings = examine(NODE, flags, args.config_file, with_settings_of(manager))
     config = usable(settings)
     token = take_token(args.token, args.auth_token_file or config.auth_token_file, render)
     settle(config)
     report = checks.examine(complete(gather_facts(config, settings, token)))
     render.emit(report, args.output, table=lambda _wide: _table(report, render.placed), names=list)
+    if manager is not None:
+        runs = "runs the agent" if manager.is_running() else "has stopped the agent"
+        boot = "starts it at boot" if manager.starts_at_boot() else "does not start it at boot"
+        render.say(f"{manager.name} {runs} and {boot}, with the settings in {manager.settings}")
     failed = sum(finding.state == checks.FAILED for finding in report.findings)
     warned = sum(finding.state == checks.WARNING for finding in report.findings)
     render.say(

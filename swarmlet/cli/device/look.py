@@ -11,6 +11,7 @@ from swarmlet.cli.settings import add_settings, load_node_settings
 from swarmlet.cli.words import instant
 from swarmlet.config import node_settings
 from swarmlet.config.load import NODE, examine
+from swarmlet.config.private import as_owner
 from swarmlet.config.show import rows, taken_flags
 from swarmlet.errors import Exit, error
 from swarmlet.model.views import API_VERSION, View
@@ -174,7 +175,8 @@ def identity_show(args: argparse.Namespace, render: Renderer) -> Exit:
     directory = config.data_dir
     settle(config)
     try:
-        identity = IdentityStore(f"{directory}/identity").load()
+        with as_owner(directory) as readable:
+            identity = IdentityStore(f"{readable}/identity").load()
     except NativeError as failure:
         raise from_native(*failure.args, path=f"{directory}/identity") from None
     if identity is None:

@@ -13,10 +13,10 @@ from swarmlet.cli.device.credentials import settle
 from swarmlet.cli.device.health import TIMEOUT_S, examine
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.settings import add_settings, load_node_settings
+from swarmlet.cli.settings import add_settings, node_to_show
 from swarmlet.cli.words import age, instant
 from swarmlet.config import node_settings
-from swarmlet.errors import Exit, SwarmletError, error
+from swarmlet.errors import Exit, SwarmletError
 from swarmlet.report.local import Command, send_command
 from swarmlet.report.status import GossipView, StatusView
 
@@ -33,7 +33,7 @@ def add_status(parser: Parser) -> None:
 
 def status(args: argparse.Namespace, render: Renderer) -> Exit:
     """Show this device's connection to its cluster: its state, since when and why, and what to do."""
-    config = load_node_settings(args).config
+    config = node_to_show(args)
     settle(config)
     agent = _ask(config.data_dir)
     link = agent.connection
@@ -75,10 +75,9 @@ def _ask(data_dir: str) -> StatusView:
         return msgspec.convert(send_command(data_dir, Command("status"), TIMEOUT_S), StatusView)
     except SwarmletError as failure:
         if failure.code == "SWL-308":
-            from swarmlet.identity.store import Vault  # noqa: PLC0415 - only when no agent answers
+            from swarmlet.identity.store import absence  # noqa: PLC0415 - only when no agent answers
 
-            if Vault(data_dir).load() is None:
-                raise error("SWL-307", path=data_dir) from None
+            raise absence(data_dir) from None
         raise
 
 
@@ -98,7 +97,7 @@ def add_health(parser: Parser) -> None:
 
 def health(args: argparse.Namespace, render: Renderer) -> Exit:
     """Show the health of this device's agent; exit 1 when it is failing or there is none."""
-    config = load_node_settings(args).config
+    config = node_to_show(args)
     settle(config)
     try:
         report = examine(config.data_dir)

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.coordinator.api import project_volumes
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.pending_reasons import remedy
 from swarmlet.coordinator.scheduling.together import (
@@ -28,21 +29,39 @@ from swarmlet.model.workload import WorkloadSpec
 
 _SPREAD: Final = (
     "ask for less, or let it spread over nodes, where they do not find each other:  x-together: false"
+    "  (for manifests:  --without limits  or  --spread)"
 )
 
 
-def in_application(cluster: ClusterState, app: str, specs: Iterable[WorkloadSpec]) -> list[WorkloadSpec]:
+def in_application(
+    cluster: ClusterState, app: str, specs: Iterable[WorkloadSpec], volumes: Collection[str] = ()
+) -> list[WorkloadSpec]:
     """Return the workloads of an application with names that are unique in the cluster.
 
     They do not run together if earlier versions left their data on several nodes: no data moves by itself.
+    ``volumes`` belong to the whole application, and keep their data whichever workloads mount them.
     """
     if not app:
         return list(specs)
+    requested = list(specs)
+    names = {spec.name: unique_name(cluster.whole, app, spec.name) for spec in requested}
+    named = _named(cluster, app, requested, names)
+    if taken := project_volumes.heirs(cluster.whole, named, volumes):
+        named = _named(cluster, app, requested, names | taken)
+    project_volumes.refuse_orphans(cluster.whole, named, volumes)
+    project_volumes.refuse_running(cluster.whole, names, taken)
+    return named
+
+
+def _named(
+    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], names: Mapping[str, str]
+) -> list[WorkloadSpec]:
+    """Return workloads under their unique ``names``, with the owners that their shared volumes had."""
     is_spread = len(nodes_with_data(cluster, app)) > 1
-    before = [cluster.workloads[item].spec for item in cluster.names.of_app(app)]
-    own = {spec.name: spec.own_name for spec in before}
-    complete = with_owners(list(specs), [_renamed(spec, own) for spec in before])
-    names = {spec.name: unique_name(cluster.whole, app, spec.name) for spec in complete}
+    rows = (cluster.workloads[item] for item in cluster.names.of_app(app))
+    before = [row.spec for row in sorted(rows, key=lambda row: row.created_ms)]
+    own = {spec.name: spec.own_name for spec in before} | {unique: name for name, unique in names.items()}
+    complete = with_owners(specs, [_renamed(spec, own) for spec in before])
     return [_placed(spec, names, is_spread=is_spread) for spec in complete]
 
 

@@ -14,7 +14,7 @@ from swarmlet.model.views import AuditView
 _SUBJECTS = ("name", "app", "node_uid", "jti", "workload_id")
 _LEFT_OUT = frozenset({
     "c", "at_ms", "actor", "key", "intent", "chain", "profile", "claims", "root", "intermediate", "token_key",
-    "token_kid", "csr_key", "env", "spec", "value", "certificate", "digest",
+    "token_kid", "csr_key", "env", "spec", "value", "certificate", "digest", "releases",
 })  # fmt: skip
 _LONGEST = 400
 
@@ -56,6 +56,10 @@ def _fields(payload: bytes | None) -> dict[str, object]:
     for field in ("submit", "update", "adjust"):
         if isinstance(decoded.get(field), list):
             decoded[field] = " ".join(str(entry["spec"].get("name", "")) for entry in decoded[field])
+    if decoded.get("c") == "change-objects":
+        decoded["objects"] = ", ".join(map(_object_summary, decoded.get("objects", ())))
+        steps = (_fields(msgspec.msgpack.encode(step)) for step in decoded.get("steps", ()))
+        decoded["steps"] = "; ".join(f"{step['c']} {_detail(step)}" for step in steps)
     steer = decoded.get("steer")
     if isinstance(steer, dict):
         decoded["workload_id"] = steer["workload_id"]
@@ -63,6 +67,10 @@ def _fields(payload: bytes | None) -> dict[str, object]:
     elif isinstance(steer, list):
         decoded["steer"] = "; ".join(f"{entry['workload_id']} {_rollout_summary(entry)}" for entry in steer)
     return {str(name): value for name, value in decoded.items()}
+
+
+def _object_summary(stored: dict[str, Any]) -> str:
+    return f"{stored['kind']} {stored['namespace']}/{stored['name']}{'' if stored['value'] else ' deleted'}"
 
 
 def _rollout_summary(steer: dict[str, Any]) -> str:

@@ -26,6 +26,9 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.history import History
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store.sqlite import Store
+from swarmlet.coordinator.transfers.schedule import Transfers
+from swarmlet.coordinator.updating.node_updates import NodeUpdates
+from swarmlet.coordinator.updating.own_program import OwnProgram
 from swarmlet.errors import invalid_request
 from swarmlet.model.views import ClusterView, View
 from swarmlet.model.workload import WorkloadSpec
@@ -72,6 +75,12 @@ class Services:
     #: The ports that workloads publish.
     publishing: Publishing
     stopping: asyncio.Event
+    #: Backs up, restores and moves volumes.
+    transfers: Transfers
+    #: Gives nodes the cluster's agent.
+    node_updates: NodeUpdates
+    #: Takes another version of this coordinator.
+    program: OwnProgram
     #: The measurements of nodes.
     history: History = field(default_factory=History)
     #: Keeps the output of workloads that ask for it.

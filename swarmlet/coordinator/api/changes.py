@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import secrets
 
-import msgspec
-
 from swarmlet.coordinator.api import lookup, volumes
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.contents import refuse_missing
@@ -31,33 +29,26 @@ from swarmlet.coordinator.store.work_commands import StopWorkload, SubmitWorkloa
 from swarmlet.errors import error, invalid_request
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
-from swarmlet.model.membership import Availability
+from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.requests import (
     ApproveRequest,
     AvailabilityRequest,
     EventRequest,
     LabelsRequest,
-    MintRequest,
     PairingRequest,
     ReadmitRequest,
     RevokeRequest,
 )
+from swarmlet.model.steps import all_env, with_env
 from swarmlet.model.views import (
     ClusterView,
     EventList,
-    MintedView,
     NodeView,
     PairingView,
     TokenView,
     WorkloadView,
 )
 from swarmlet.model.workload_requests import SubmitRequest
-
-
-async def mint(call: Call) -> MintedView:
-    """``POST /v1/tokens``: sign and record a token."""
-    request: MintRequest = call.body
-    return await call.services.mint(request, call.actor, call.key)
 
 
 async def revoke_token(call: Call) -> TokenView:
@@ -105,7 +96,12 @@ async def post_event(call: Call) -> EventList:
 async def remove_node(call: Call) -> NodeView:
     """``DELETE /v1/nodes/{ref}``; with ``block``, its hardware may not come back until it is allowed."""
     row = await lookup.named_whole(call)
-    hint = "they stay on its disk, and it has them again when it joins anew"
+    hint = f"stratoswarm nodes drain {row.name}  moves it away first"
+    if row.state is not NodeState.READY:
+        hint = (
+            f"{row.name} is {row.state}: start it and drain it, or first bring a backup to another node by"
+            "  stratoswarm volume restore FILE --to NODE --replace"
+        )
     await volumes.leave(call, row, hint, agreed=call.flag("leave-volumes"))
     await call.services.state_writer.apply(
         RemoveNode(
@@ -166,7 +162,7 @@ async def set_availability(call: Call) -> NodeView:
     request: AvailabilityRequest = call.body
     row = await lookup.member(call)
     if request.availability is Availability.DRAINING:
-        hint = f"stratoswarm nodes cordon {row.name}  keeps new work off it, and leaves this where it is"
+        hint = f"stratoswarm nodes drain {row.name}  takes it along"
         await volumes.leave(call, row, hint, agreed=request.leave_volumes)
     await call.services.state_writer.apply(
         SetAvailability(
@@ -199,10 +195,10 @@ async def submit(call: Call) -> WorkloadView:
             at_ms=_now_ms(call),
             actor=call.actor,
             key=call.key,
-            intent=call.intent(secret=bool(request.env)),
+            intent=call.intent(secret=bool(all_env(spec))),
             workload_id=workload_id,
-            spec=msgspec.structs.replace(spec, env={}),
-            env=close(keys, workload_id, spec.env),
+            spec=with_env(spec, {}),
+            env=close(keys, workload_id, all_env(spec)),
         )
     )
     # A repeated request returns the workload of the first one.

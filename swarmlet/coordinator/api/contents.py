@@ -10,7 +10,7 @@ from swarmlet.coordinator.content import Content
 from swarmlet.errors import invalid_request
 from swarmlet.model.bringing import ContentView
 from swarmlet.model.names import is_digest
-from swarmlet.model.workload import WorkloadSpec, content_of
+from swarmlet.model.workload import WorkloadSpec, content_of, pushed_images
 
 #: The largest file.
 MOST_BYTES = 1 << 40
@@ -77,8 +77,9 @@ def _content_faults(content: Content, spec: WorkloadSpec) -> Iterator[str]:
             yield f"{spec.name}: nobody brought {path} (SHA-256 {file.digest[:12]})"
         elif held != file.size:
             yield f"{spec.name}: {path} has {held} bytes, not {file.size}"
-    if spec.pushed is not None and not content.progress_of(spec.pushed.digest)[1]:
-        yield f"{spec.name}: the content of the image {spec.image} is gone"
+    for name, image in pushed_images(spec).items():
+        if not content.progress_of(image.digest)[1]:
+            yield f"{spec.name}: the content of the image {name} is gone"
 
 
 def _digest(call: Call) -> str:

@@ -59,7 +59,7 @@ async def enter(call: Call) -> EnteredView:
     """``POST /v1/coordinators``: add another machine, which then asks for a copy of everything."""
     request: EnterRequest = call.body
     group = _group(call)
-    record = await group.enter(request.name, request.api, request.endpoints)
+    record = await group.membership.enter(request.name, request.api, request.endpoints)
     cluster = call.services.cluster.cluster.name
     return EnteredView(number=record.number, name=record.name, cluster=cluster, passphrase=group.passphrase)
 
@@ -80,7 +80,7 @@ async def let_vote(call: Call) -> CoordinatorList:
 
     request: VoteRequest = call.body
     group, cluster = _group(call), call.services.cluster
-    await group.devices.request_vote(chosen(cluster, request.node))
+    await group.devices.request_vote(await chosen(cluster, request.node, call.services.clock))
     await group.reload()
     return group.listed()
 
@@ -89,7 +89,7 @@ async def remove(call: Call) -> CoordinatorList:
     """``DELETE /v1/coordinators/{name}``: remove a coordinator, or take the vote from a node."""
     group, cluster, name = _group(call), call.services.cluster, call.params["name"]
     if (number := group.devices.find(name, cluster)) is None:
-        await group.remove(name, call.query.get("by"))
+        await group.membership.remove(name, call.query.get("by"))
     else:
         await group.devices.take_vote(number)
         await group.reload()
@@ -100,7 +100,7 @@ async def lead(call: Call) -> CoordinatorList:
     """``POST /v1/coordinators/lead``: let another coordinator lead."""
     request: LeadRequest = call.body
     group = _group(call)
-    await group.hand_over(request.name)
+    await group.membership.hand_over(request.name)
     return group.listed()
 
 

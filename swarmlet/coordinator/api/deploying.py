@@ -4,15 +4,21 @@ from __future__ import annotations
 
 import secrets
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, Sequence
+from contextlib import aclosing
 from typing import NamedTuple
 
+import msgspec
+from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.coordinator.api import pull_rules
 from swarmlet.coordinator.api.applications import in_application, seat_for
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.contents import refuse_missing
+from swarmlet.coordinator.api.deployment_images import NEW, errands_of, fetched, note
 from swarmlet.coordinator.api.differences import Difference, differences
+from swarmlet.coordinator.api.image_survey import Errand
 from swarmlet.coordinator.api.images import with_image
 from swarmlet.coordinator.api.secrets import with_secrets
 from swarmlet.coordinator.fitting.facts import Demand, demand_of
@@ -28,22 +34,25 @@ from swarmlet.coordinator.sealing.environment import close
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
+from swarmlet.coordinator.transfers.backups import folder_warnings
 from swarmlet.errors import SwarmletError, invalid_request
+from swarmlet.manifests.backups import disagreements
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
+from swarmlet.model import cron
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.pulls import Finding
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import (
     DeployRequest,
 )
 from swarmlet.model.rollout import Rollout, sized
 from swarmlet.model.spec import Mode
+from swarmlet.model.steps import all_env, with_env
 from swarmlet.model.workload import WorkloadSpec
 
 #: Tries of a decision while the scheduler changes the same workload.
 TRIES = 5
-#: Changes after which nodes may have to download files.
-_NEW = frozenset({Change.CREATE, Change.REPLACE, Change.UPDATE})
 #: Most replicas for which a dry run looks for a node.
 _SHOWN = 1000
 
@@ -54,17 +63,20 @@ async def deploy(call: Call) -> DeploymentView:
     ids = [secrets.token_hex(8) for _ in request.workloads]
     requested = _specs(request, ids)
     zones.refuse_unknown(requested)
+    found = {finding.name: finding for finding in await _found(call, request, requested)}
     for tries_left in reversed(range(TRIES)):
-        specs = await _completed(call, request, requested)
+        now_ms = call.services.clock.wall_ms()
+        completed = await _completed(call, request, requested, is_trial=request.dry_run)
+        specs = [pull_rules.with_finding(spec, found.get(spec.name), now_ms) for spec in completed]
         diffs = differences(call.services.cluster, request.app, specs, prune=request.prune)
-        if request.dry_run or all(diff.change in {Change.UNCHANGED, Change.GONE} for diff in diffs):
-            return _deployment_view(call, request, diffs, {})
-        seat_for(call.services.cluster, _pool(call.services.cluster), request.app, specs)
-        new_specs = [diff.spec for diff in diffs if diff.change in _NEW]
-        await refuse_missing(call.services, new_specs)
+        if request.dry_run:
+            return await _dry_run_view(call, request, diffs)
+        if _changes(diffs):
+            seat_for(call.services.cluster, pool_of(call.services.cluster), request.app, specs)
+            await refuse_missing(call.services, [diff.spec for diff in diffs if diff.change in NEW])
         workload_ids = {diff.spec.name: workload_id for diff, workload_id in zip(diffs, ids, strict=False)}
         try:
-            await call.services.state_writer.apply(_command(call, request, diffs, workload_ids))
+            await enact(call, request, diffs, workload_ids, found)
         except SwarmletError as refusal:
             # Another deployment may have taken a name or changed a workload at the same moment.
             if refusal.code not in {"SWL-505", "SWL-608"} or not tries_left:
@@ -74,18 +86,110 @@ async def deploy(call: Call) -> DeploymentView:
     raise AssertionError("the last try returns or raises")
 
 
+async def enact(
+    call: Call,
+    request: DeployRequest,
+    diffs: Sequence[Difference],
+    ids: dict[str, str],
+    found: Mapping[str, Finding],
+) -> None:
+    """Make the changes of a deployment; new workloads get ``ids``, and ``found`` is what registries said.
+
+    A version that is replaced gets its digest first, so that it never waits for a revert without one.
+    """
+    now_ms = call.services.clock.wall_ms()
+
+    def noted(*changes: Change) -> Iterator[tuple[WorkloadRecord, WorkloadSpec]]:
+        for change, spec, row, _ in diffs:
+            if row is not None and change in changes and (change is Change.UPDATE or spec.name in found):
+                yield row, pull_rules.noted(row.spec, spec, found.get(spec.name), now_ms)
+
+    await note(call, request.app, noted(Change.UPDATE))
+    if _changes(diffs):
+        await call.services.state_writer.apply(_command(call, request, diffs, ids))
+    await note(call, request.app, noted(Change.UNCHANGED, Change.ADJUST, Change.SCALE))
+
+
+def _changes(diffs: Iterable[Difference]) -> bool:
+    return any(diff.change not in {Change.UNCHANGED, Change.GONE} for diff in diffs)
+
+
+async def fetch(call: Call) -> AsyncGenerator[bytes, None]:
+    """``POST /v1/deployments/images``: let nodes fetch the images of a deployment; change nothing else."""
+    request: DeployRequest = call.body
+    requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
+    zones.refuse_unknown(requested)
+    errands = await _errands(call, request, requested)
+
+    async def encoded() -> AsyncGenerator[bytes, None]:
+        async with aclosing(fetched(call.services, request.app, errands, pull=bool(request.pull))) as lines:
+            async for line in lines:
+                yield msgspec.json.encode(line) + b"\n"
+
+    return encoded()
+
+
+async def _found(call: Call, request: DeployRequest, requested: Sequence[WorkloadSpec]) -> Sequence[Finding]:
+    """Return what the tags of a deployment mean; ask for it if the sender has not, and wants to know."""
+    pulls = request.pull or (not request.dry_run and any(spec.pull for spec in requested))
+    if request.found is not UNSET or not pulls:
+        return request.found or ()
+    errands = [errand for errand in await _errands(call, request, requested) if errand.anew]
+    lines = [line async for line in fetched(call.services, request.app, errands, pull=bool(request.pull))]
+    return lines[-1].found or ()
+
+
+async def checked_specs(call: Call, request: DeployRequest) -> list[WorkloadSpec]:
+    """Return the workloads that a request would deploy, or its refusal; change nothing."""
+    requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
+    zones.refuse_unknown(requested)
+    specs = await _completed(call, replace(request, prune=False), requested, is_trial=True)
+    cluster = call.services.cluster
+    differences(cluster, request.app, specs, prune=False)
+    seat_for(cluster, pool_of(cluster), request.app, specs)
+    return specs
+
+
+async def _errands(call: Call, request: DeployRequest, requested: Iterable[WorkloadSpec]) -> list[Errand]:
+    """Return the images that nodes fetch before a deployment; refuse what the deployment would."""
+    cluster = call.services.cluster
+    specs = await _completed(call, request, requested, is_trial=True)
+    diffs = differences(cluster, request.app, specs, prune=request.prune)
+    seat = seat_for(cluster, pool_of(cluster), request.app, specs) if _changes(diffs) else None
+    errands = errands_of(call.services, diffs, None if seat is None else seat.node, pull=bool(request.pull))
+    return [errand for errand in errands if errand.anew or not request.dry_run]
+
+
 async def _completed(
-    call: Call, request: DeployRequest, requested: Iterable[WorkloadSpec]
+    call: Call, request: DeployRequest, requested: Iterable[WorkloadSpec], *, is_trial: bool
 ) -> list[WorkloadSpec]:
     """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
     store, publishing = call.services.store, call.services.publishing
-    named = in_application(call.services.cluster, request.app, requested)
+    named = in_application(call.services.cluster, request.app, requested, request.app_volumes or ())
     allowed = [call.services.allowed(spec) for spec in named]
-    renewed, now_ms = request.new_secrets or () if request.dry_run else (), call.services.clock.wall_ms()
+    renewed, now_ms = request.new_secrets or () if is_trial else (), call.services.clock.wall_ms()
     specs = [await with_secrets(store, await with_image(store, spec), renewed, now_ms) for spec in allowed]
-    publishing.refuse_taken(specs)
+    # Those that end with this deployment give up their ports.
+    diffs = differences(call.services.cluster, request.app, specs, prune=True) if request.prune else ()
+    ending = [replace(diff.spec, ports=()) for diff in diffs if diff.change is Change.REMOVE]
+    publishing.refuse_taken([*specs, *ending])
     publishing.refuse_shared(specs)
-    return specs
+    return list(pull_rules.carried(call.services.cluster, request.app, specs, _every(request)))
+
+
+def _every(request: DeployRequest) -> tuple[str, str] | None:
+    """Return the times and the time zone at which the cluster shall pull; refuse what is none."""
+    if request.every is UNSET:
+        return None
+    zone = request.timezone or zones.UTC
+    if request.every:
+        try:
+            cron.read(request.every)
+        except ValueError as fault:
+            raise invalid_request(f"every (--every) {fault}", "--every night") from None
+        if problem := zones.unknown(zone):
+            raise invalid_request(*problem)
+    return request.every, zone
 
 
 def _specs(request: DeployRequest, ids: list[str]) -> list[WorkloadSpec]:
@@ -105,6 +209,7 @@ def _specs(request: DeployRequest, ids: list[str]) -> list[WorkloadSpec]:
             faults.append(f"{workload.name}: {refusal.fields.get('detail', refusal.what)}")
     if not faults:
         faults = [f"{fault.workload}: {fault.detail}" for fault in sharing_faults(specs, request.app)]
+        faults += [f"{name}: {detail}" for name, _, detail in disagreements(specs) if request.app]
     if faults:
         raise invalid_request("; ".join(dict.fromkeys(faults)), "change that and deploy again")
     return specs
@@ -125,12 +230,12 @@ def _command(call: Call, request: DeployRequest, diffs: Iterable[Difference], id
         elif diff.change is Change.SCALE and diff.row is not None and _only_scales(diff.row, diff.spec):
             steer.append(steer_of(diff.row, sized(diff.row.rollout, diff.row.numbers, diff.spec.replicas)))
         elif diff.change in {Change.SCALE, Change.ADJUST} and diff.row is not None:
-            adjust.append(Adjust(diff.row.workload_id, diff.row.version, replace(diff.spec, env={})))
+            adjust.append(Adjust(diff.row.workload_id, diff.row.version, with_env(diff.spec, {})))
     return Deploy(
         at_ms=call.services.clock.wall_ms(),
         actor=call.actor,
         key=call.key,
-        intent=call.intent(secret=any(workload.env for workload in request.workloads)),
+        intent=call.intent(secret=any(map(all_env, request.workloads))),
         app=request.app,
         submit=tuple(submit),
         update=tuple(update),
@@ -141,12 +246,12 @@ def _command(call: Call, request: DeployRequest, diffs: Iterable[Difference], id
 
 
 def _only_scales(row: WorkloadRecord, spec: WorkloadSpec) -> bool:
-    return replace(spec, env={}, replicas=row.spec.replicas) == row.spec
+    return replace(with_env(spec, {}), replicas=row.spec.replicas) == row.spec
 
 
 def asked_of(call: Call, workload_id: str, spec: WorkloadSpec) -> Asked:
     """Return a workload in the form of a command, with its environment sealed."""
-    return Asked(workload_id, replace(spec, env={}), close(call.services.keys, workload_id, spec.env))
+    return Asked(workload_id, with_env(spec, {}), close(call.services.keys, workload_id, all_env(spec)))
 
 
 def steer_of(row: WorkloadRecord, rollout: Rollout, version: int | None = None) -> Steer:
@@ -163,16 +268,30 @@ def _deployment_view(
 ) -> DeploymentView:
     cluster, trial = call.services.cluster, None
     if request.dry_run:
-        pool = _pool(cluster)
+        pool = pool_of(cluster)
         trial = Trial(pool, seat_for(cluster, pool, request.app, [diff.spec for diff in diffs]))
     return DeploymentView(
         app=request.app,
         items=tuple(_change_view(call, diff, ids, trial) for diff in diffs),
         dry_run=request.dry_run,
+        warnings=folder_warnings(cluster, (workload.backup or None for workload in request.workloads)),
     )
 
 
-def _pool(cluster: ClusterState) -> NodePool:
+async def _dry_run_view(call: Call, request: DeployRequest, diffs: Sequence[Difference]) -> DeploymentView:
+    """Return the changes of a dry run, with the published ports that would not open."""
+    view = _deployment_view(call, request, diffs, {})
+    items = [
+        item
+        if item.change in {Change.GONE, Change.REMOVE}
+        else replace(item, unserved=await call.services.publishing.unavailable(diff.spec))
+        for item, diff in zip(view.items, diffs, strict=True)
+    ]
+    return replace(view, items=tuple(items))
+
+
+def pool_of(cluster: ClusterState) -> NodePool:
+    """Return the nodes of a cluster, to try placements on."""
     return NodePool(cluster.groups, cluster.nodes, cluster.loads, (), cluster.conditions)
 
 
@@ -206,7 +325,7 @@ def _change_view(call: Call, diff: Difference, ids: dict[str, str], trial: Trial
 
 
 def _starts_replicas(diff: Difference) -> bool:
-    return diff.change in {*_NEW, Change.SCALE}
+    return diff.change in {*NEW, Change.SCALE}
 
 
 def _places(call: Call, diff: Difference, trial: Trial) -> tuple[dict[str, int], str]:

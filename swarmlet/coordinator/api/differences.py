@@ -12,6 +12,7 @@ from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.errors import error
 from swarmlet.manifests.shared_volumes import begun_before
 from swarmlet.model.deployment_view import Change
+from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Mode
@@ -71,7 +72,7 @@ def _difference(
     if row is None or row.stopping:
         return Difference(Change.CREATE, spec)
     over = is_over(cluster, row)
-    if row.spec.app != app:
+    if (row.spec.app, row.spec.own_name) != (app, spec.own_name):
         if over:
             return Difference(Change.CREATE, spec)
         raise error("SWL-505", name=spec.name)
@@ -149,7 +150,15 @@ def _pushed(before: WorkloadSpec, after: WorkloadSpec) -> str:
     return f"{after.image} is another image now" if before.image == after.image else ""
 
 
-_DESCRIBE: Final = {"env": _env, "files": _files, "volumes": _volumes, "pushed": _pushed}
+def _pulled(before: WorkloadSpec, after: WorkloadSpec) -> str:
+    old, new = before.pulled or Pulled(), after.pulled or Pulled()
+    image = _pushed(before, after) if old.digest != new.digest and after.pushed is None else ""
+    times = f"pulls at {new.every} ({new.timezone})" if new.every else "pulls no more by itself"
+    is_same = (old.every, old.timezone) == (new.every, new.timezone)
+    return ", ".join(filter(None, (image, "" if is_same else times)))
+
+
+_DESCRIBE: Final = {"pulled": _pulled, "env": _env, "files": _files, "volumes": _volumes, "pushed": _pushed}
 
 
 def _few(names: Sequence[str]) -> str:

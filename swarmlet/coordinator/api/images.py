@@ -72,11 +72,17 @@ async def remove(call: Call) -> ImageView:
 
 
 async def with_image(store: Store, spec: WorkloadSpec) -> WorkloadSpec:
-    """Return a specification with the pushed image that its image's name refers to now, if there is one."""
-    pushed = None if spec.image is None else await store.read(queries.image, short_name(spec.image))
-    if pushed is None:
-        return spec
-    return replace(spec, pushed=Pushed(pushed.digest, pushed.size, pushed.platforms))
+    """Return a specification with the pushed images that its names of images refer to now, if any."""
+    steps = [
+        replace(step, pushed=await _pushed(store, step.image) or step.pushed) for step in spec.before or ()
+    ]
+    pushed = await _pushed(store, spec.image) or spec.pushed
+    return replace(spec, pushed=pushed, before=tuple(steps) or spec.before)
+
+
+async def _pushed(store: Store, name: str | None) -> Pushed | None:
+    image = None if name is None else await store.read(queries.image, short_name(name))
+    return None if image is None else Pushed(image.digest, image.size, image.platforms)
 
 
 async def with_other_tags(store: Store, view: WorkloadView) -> WorkloadView:

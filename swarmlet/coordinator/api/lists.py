@@ -138,7 +138,7 @@ def _shown_nodes(
 
     def show(part: Sequence[NodeRecord]) -> list[NodeRow] | list[NodeView]:
         heartbeats = services.members.heartbeats([node.node_uid for node in part])
-        now_ms = services.clock.wall_ms()
+        now_ms, newest = services.clock.wall_ms(), services.node_updates.version
         entries = (
             (
                 (
@@ -154,8 +154,8 @@ def _shown_nodes(
             for uid in (node.node_uid,)
         )
         if brief:
-            return [node_row(*facts, ailments, now_ms) for facts, ailments in entries]
-        return [node_view(*facts, now_ms, ailments) for facts, ailments in entries]
+            return [node_row(*facts, ailments, now_ms, newest) for facts, ailments in entries]
+        return [node_view(*facts, now_ms, ailments, newest) for facts, ailments in entries]
 
     return show
 

@@ -37,7 +37,11 @@ async def node(call: Call, name: str = "ref") -> NodeRecord:
     Raises:
         SwarmletError: ``SWL-605``, ``SWL-606``.
     """
-    reference, members = call.params[name], call.services.cluster.nodes
+    return await _node(call, call.params[name])
+
+
+async def _node(call: Call, reference: str) -> NodeRecord:
+    members = call.services.cluster.nodes
     if reference in members:
         return members[reference]
     # Only one member has a name, so past nodes need not be read for it.
@@ -48,15 +52,17 @@ async def node(call: Call, name: str = "ref") -> NodeRecord:
     return rows[resolve(reference, [_named(row) for row in rows.values()], "SWL-605")]
 
 
-async def named_whole(call: Call) -> NodeRecord:
+async def named_whole(call: Call, reference: str = "") -> NodeRecord:
     """Return the node whose full name or beginning of an id is ``{ref}``: for changes that cannot be undone.
 
-    After a restore, an unknown name may be the beginning of another one.
+    A ``reference`` from the body stands in for ``{ref}``. After a restore, an unknown name may be the
+    beginning of another one.
 
     Raises:
         SwarmletError: As :func:`node`, and ``SWL-606`` for the beginning of a name.
     """
-    row, reference = await node(call), call.params["ref"]
+    reference = reference or call.params["ref"]
+    row = await _node(call, reference)
     if row.name != reference and not row.node_uid.startswith(reference):
         raise error("SWL-606", name=reference, matches=row.name)
     return row

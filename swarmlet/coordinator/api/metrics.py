@@ -129,6 +129,7 @@ def _gauges(snapshot: Snapshot) -> Iterator[tuple[str, str, float]]:
     yield "stratoswarm_uptime_seconds", "Seconds since this coordinator started.", uptime_s
     yield "stratoswarm_replicas_wanted", "Replicas that should run now.", tally.wanted
     yield "stratoswarm_replicas_running", "Replicas that run, healthy where that is checked.", tally.running
+    yield "stratoswarm_nodes_behind", "Nodes with a lower version than the cluster's agent.", tally.behind
     suspended = view.reassignment_suspended is not None
     yield "stratoswarm_reassignment_suspended", "1 while most nodes are away and no work moves.", suspended
     yield "stratoswarm_pairing", "1 while devices without a token may ask to be approved.", view.pairing
@@ -179,6 +180,7 @@ class Tally:
         classes: Members by class and state.
         ailments: Ready members by their ailments.
         silence_ms: The longest time without a heartbeat, by state.
+        behind: Members with a lower version than the cluster's agent.
         wanted: Replicas that should run now. Those that ended by themselves do not count, nor those that
             wait for their schedule.
         running: Wanted replicas that run, and are healthy where that is checked.
@@ -189,6 +191,7 @@ class Tally:
         self.classes: Counter[tuple[str, str]] = Counter()
         self.ailments: Counter[str] = Counter({ailment.value: 0 for ailment in Ailment})
         self.silence_ms: dict[str, int] = {state.value: 0 for state in SILENT}
+        self.behind = 0
         self.wanted = 0
         self.running = 0
 

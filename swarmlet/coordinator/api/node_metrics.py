@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator
 
 from swarmlet.coordinator.api import lookup
 from swarmlet.coordinator.api.call import Call
-from swarmlet.coordinator.api.usages import read_answer
+from swarmlet.coordinator.members.node_stream import read_answer
 from swarmlet.errors import error, invalid_request
 from swarmlet.link.stream_targets import MetricsTarget
 from swarmlet.model.records import NodeRecord

@@ -12,7 +12,7 @@ from aiohttp import web
 
 from swarmlet.coordinator.api import lookup
 from swarmlet.coordinator.api.call import Call
-from swarmlet.coordinator.members.node_stream import NodeStream
+from swarmlet.coordinator.members.node_stream import Carrier
 from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.errors import error
 from swarmlet.link.stream_targets import PortTarget
@@ -25,7 +25,7 @@ PROTOCOL = "swarmlet-stream"
 class Upgrade(NamedTuple):
     """An answer whose connection carries bytes from then on."""
 
-    node_stream: AbstractAsyncContextManager[NodeStream]
+    node_stream: AbstractAsyncContextManager[Carrier]
     #: Whether the stream ends at once when the caller disconnects.
     ends_with_caller: bool = False
 

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple, TypeVar
 
 from swarmlet import __version__
 from swarmlet.clock import Clock
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.losses import losses, why_lost
+from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.workload_status import state_of
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import WorkloadRecord
@@ -20,6 +22,8 @@ _Row = TypeVar("_Row")
 
 #: Rows that are counted without a pause: a few milliseconds on a small device.
 _SLICE = 200
+#: Most notes of one kind.
+_MOST_NOTES = 5
 
 
 class FixedValues(NamedTuple):
@@ -34,6 +38,7 @@ class FixedValues(NamedTuple):
     heartbeat_ms: int
     lease_ms: int
     pairing: bool = False
+    downloads: tuple[str, ...] = ()
 
 
 async def overview(
@@ -59,12 +64,33 @@ async def overview(
         heartbeat_ms=facts.heartbeat_ms,
         lease_ms=facts.lease_ms,
         pairing=facts.pairing,
+        downloads=facts.downloads,
         nodes=nodes,
         workloads=workloads,
-        notes=facts.notes,
+        notes=(*facts.notes, *_first(_lost_volumes(cluster)), *_first(_failed_pulls(cluster))),
         reassignment_suspended=planning.suspended,
         stats=stats(),
     )
+
+
+def _first(notes: Iterable[str]) -> list[str]:
+    """Return the first notes of a kind, and the number of the others."""
+    every = list(notes)
+    more = len(every) - _MOST_NOTES
+    return every if more <= 0 else [*every[:_MOST_NOTES], f"and {more} more of that kind"]
+
+
+def _lost_volumes(cluster: ClusterState) -> Iterator[str]:
+    return (why_lost(cluster, loss) for loss in losses(cluster))
+
+
+def _failed_pulls(cluster: ClusterState) -> Iterator[str]:
+    """Yield a note for each workload that pulls at set times and whose last update failed."""
+    for row in cluster.workloads.values():
+        rollout, pulled = row.rollout, row.spec.pulled
+        if pulled and pulled.every and rollout.failed == rollout.newest and not row.stopping:
+            name = shown_name(cluster, row.spec)
+            yield f"the last update of {name} failed: {rollout.reason};  stratoswarm update status {name}"
 
 
 async def counts(cluster: ClusterState) -> tuple[dict[str, int], dict[str, int]]:

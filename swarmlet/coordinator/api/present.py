@@ -12,9 +12,10 @@ from swarmlet.coordinator.joining.pairings import Pairing
 from swarmlet.model.ailments import advice, current, explain, is_ill
 from swarmlet.model.brief import NodeRow, TokenRow
 from swarmlet.model.health import Reading
-from swarmlet.model.membership import Availability, NodeState
+from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.mesh import MeshView, peers_remark
 from swarmlet.model.records import AssignmentRecord, NodeRecord, TokenRecord
+from swarmlet.model.releases import is_higher
 from swarmlet.model.views import (
     MeshNodeView,
     NodeName,
@@ -71,6 +72,11 @@ def _report_of(
     return _Report(age_ms, reading, ailments, reason, mesh)
 
 
+def is_behind(node: NodeRecord, newest: str) -> bool:
+    """Return whether a member's agent has a lower version than ``newest``."""
+    return node.version != newest and node.state not in PAST and is_higher(newest, node.version)
+
+
 def two_speak(why: str) -> str:
     """Return the reason for a node whose identity two devices seem to use; ``why`` is the sign of it."""
     return f"two devices seem to use this node's identity: {why}"
@@ -84,6 +90,7 @@ def node_view(  # noqa: PLR0913, PLR0917 - one value per thing that is known
     peers: MeshView | None = None,
     now_ms: int = 0,
     ailments: tuple[str, ...] = (),
+    newest: str = "",
 ) -> NodeView:
     """Return the view of one node.
 
@@ -95,6 +102,7 @@ def node_view(  # noqa: PLR0913, PLR0917 - one value per thing that is known
         peers: The view of the node in the coordinator's mesh, if there is one.
         now_ms: Cluster time.
         ailments: The ailments that the node reports.
+        newest: The version of the cluster's agent.
     """
     report = _report_of(node, heartbeat, twice, peers, ailments)
     reading, hardware, classification = report.reading, node.profile.hardware, node.profile.classification
@@ -123,6 +131,7 @@ def node_view(  # noqa: PLR0913, PLR0917 - one value per thing that is known
         workloads=len(list(live)),
         heartbeat_age_ms=report.age_ms,
         version=node.version,
+        behind=newest if is_behind(node, newest) else None,
         labels=node.labels,
         capabilities=node.capabilities,
         limits=node.limits,
@@ -147,6 +156,7 @@ def node_row(  # noqa: PLR0913, PLR0917 - as above
     peers: MeshView | None = None,
     ailments: tuple[str, ...] = (),
     now_ms: int = 0,
+    newest: str = "",
 ) -> NodeRow:
     """Return the table row of one node, with the parameters of :func:`node_view`."""
     report = _report_of(node, heartbeat, twice, peers, ailments)
@@ -169,6 +179,7 @@ def node_row(  # noqa: PLR0913, PLR0917 - as above
         workloads=len(list(live)),
         heartbeat_age_ms=report.age_ms,
         version=node.version,
+        behind=newest if is_behind(node, newest) else None,
         labels=node.labels,
         seen=node.seen,
         mesh=report.mesh,
@@ -268,6 +279,8 @@ def token_view(token: TokenRecord, claims: Claims, nodes: Mapping[str, NodeRecor
         cidrs=claims.cidrs,
         name_pattern=claims.name_pattern,
         nodes=tuple(_node_name(uid, nodes) for uid in token.nodes),
+        labels=token.labels,
+        replaces=None if token.replaces is None else _node_name(token.replaces, nodes),
     )
 
 

@@ -9,15 +9,18 @@ from msgspec import UNSET
 from swarmlet.coordinator.scheduling.pending_reasons import Prospect
 from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.losses import loss_on, why_lost
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import is_in_place, is_live
 from swarmlet.coordinator.state.workload_status import WorkloadStatus, workload_status
 from swarmlet.model.brief import PlaceRow, RunRow, WorkloadRow
+from swarmlet.model.coordinators import NO_ROOM
 from swarmlet.model.health import Health
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, UpdateView
-from swarmlet.model.views import AssignmentView, PlacementView, WorkloadView
+from swarmlet.model.views import AssignmentView, PlacementView, WorkloadState, WorkloadView
+from swarmlet.model.workload import OnPartition
 
 #: The scores of decisions are only in memory: decisions can be repeated, and nothing depends on the scores.
 _NOT_KEPT = (
@@ -27,14 +30,27 @@ _NOT_KEPT = (
 
 
 def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadStatus:
-    """Return the current status of a workload."""
-    return workload_status(
+    """Return the current status of a workload; that of one that runs names a volume that has vanished."""
+    status = workload_status(
         workload,
         cluster.latest(workload.workload_id),
         cluster.nodes,
         cluster.of_workload(workload.workload_id) if workload.stopping else (),
         {uid for uid, health in cluster.health.items() if health is Health.FAILING},
     )
+    if status.state is WorkloadState.STARTING and not status.reason and cluster.is_disk_full():
+        return status._replace(reason=f"the coordinator's disk is full: {NO_ROOM}")
+    if workload.spec.on_partition is OnPartition.STOP:
+        for record in cluster.latest(workload.workload_id).values():
+            node = cluster.nodes.get(record.node_uid)
+            if node is not None and node.state is NodeState.READY and (reason := cluster.why_held(record)):
+                return status._replace(reason=reason)
+    if status.state is not WorkloadState.RUNNING or workload.spec.name not in cluster.homes.lost():
+        return status
+    live = (record for record in cluster.latest(workload.workload_id).values() if is_live(record))
+    found = ((record, loss_on(cluster, workload, record.replica, record.node_uid)) for record in live)
+    loss = next((loss for record, loss in found if loss and loss.node_uid == record.node_uid), None)
+    return status if loss is None else status._replace(reason=why_lost(cluster, loss))
 
 
 def workload_view(
@@ -104,6 +120,8 @@ def update_view(cluster: ClusterState, workload: WorkloadRecord) -> UpdateView |
         failed=rollout.failed,
         reason=rollout.reason,
         opens_ms=rollout.opens_ms or None,
+        obstacle=rollout.obstacle if rollout.active else None,
+        why=rollout.why if rollout.active else "",
     )
 
 

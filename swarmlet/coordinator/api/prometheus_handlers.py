@@ -14,6 +14,7 @@ from swarmlet.coordinator.api import paging
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.listing import Listing
 from swarmlet.coordinator.api.metrics import SILENT, Disk, Snapshot, Tally, exposition
+from swarmlet.coordinator.api.present import is_behind
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.views import ClusterView
 
@@ -42,6 +43,7 @@ async def _count_nodes(call: Call, tally: Tally) -> None:
         part = nodes[begin : begin + _SLICE]
         for node in part:
             tally.add_node(node, peers.get(node.node_uid), services.cluster.ailments.get(node.node_uid, ()))
+        tally.behind += sum(is_behind(node, services.node_updates.version) for node in part)
         silent = [node for node in part if node.state in SILENT]
         heartbeats = services.members.heartbeats([node.node_uid for node in silent])
         now_ms = services.clock.wall_ms()

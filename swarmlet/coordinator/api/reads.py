@@ -15,6 +15,7 @@ from swarmlet.coordinator.joining.pairings import Pairing
 from swarmlet.coordinator.scheduling.pending_reasons import Prospect, prospect_of
 from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.model.records import NodeRecord, TokenRecord, WorkloadRecord
+from swarmlet.model.rollout import Obstacle
 from swarmlet.model.views import (
     ClusterView,
     NodeView,
@@ -84,6 +85,7 @@ def show_node(call: Call, row: NodeRecord) -> NodeView:
         services.mesh.members([uid]).get(uid),
         services.clock.wall_ms(),
         services.cluster.ailments.get(uid, ()),
+        services.node_updates.version,
     )
 
 
@@ -92,6 +94,8 @@ def show_workload(call: Call, row: WorkloadRecord) -> WorkloadView:
     services = call.services
     cluster, row = services.cluster, replace(services.planning.explained(row), spec=shown_spec(row))
     prospect = prospect_of(cluster, row) if row.workload_id in cluster.waiting else Prospect(None)
+    if prospect.waits_for is None and row.rollout.obstacle is Obstacle.NO_FIT:
+        prospect = Prospect(None, prospect_of(cluster, row).remedy)
     placement = services.planning.placement(row.workload_id)
     view = workload_view(cluster, row, placement, status_of(services, row), prospect)
     if call.role >= Role.ADMIN:

@@ -12,14 +12,14 @@ from swarmlet.model.lines import Range
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.workload import TERMINAL, AssignmentState
 
-_MOST_LINES = 1_000_000
+MOST_LINES = 1_000_000
 #: The latest time that a request may name, in Unix milliseconds.
 LATEST_MS = 1 << 53
 
 
 def range_of(call: Call) -> Range:
     """Return the requested part of an output."""
-    tail, since_ms = call.number("tail", 0, _MOST_LINES), call.number("since", 0, LATEST_MS)
+    tail, since_ms = call.number("tail", 0, MOST_LINES), call.number("since", 0, LATEST_MS)
     return Range(call.flag("follow"), tail, since_ms)
 
 

@@ -13,6 +13,7 @@ from swarmlet.coordinator.api import (
     arriving,
     changes,
     contents,
+    coordinator_updates,
     coordinators,
     deploying,
     exec_stream,
@@ -24,12 +25,15 @@ from swarmlet.coordinator.api import (
     node_lines,
     node_metrics,
     node_streams,
+    node_updates,
     people,
     prometheus_handlers,
     reads,
     replica_text,
     scaling,
     secrets,
+    succession,
+    transfers,
     usages,
     volumes,
     workload_lines,
@@ -38,9 +42,11 @@ from swarmlet.coordinator.api.call import Answer, Call, Nothing
 from swarmlet.coordinator.api.listing import Listing
 from swarmlet.coordinator.api.paging import PAGES, VIEWS
 from swarmlet.coordinator.api.roles import Role
+from swarmlet.model import backups, requests
 from swarmlet.model import people as accounts
-from swarmlet.model import requests
+from swarmlet.model.coordinator_updates import ProgramRequest
 from swarmlet.model.coordinators import EnterRequest, LeadRequest, VoteRequest
+from swarmlet.model.node_updates import NodeUpdateRequest
 from swarmlet.model.workload_requests import SubmitRequest
 
 Handler = Callable[[Call], Awaitable[Answer | Listing[Any] | node_streams.Upgrade | live.Live]]
@@ -90,13 +96,14 @@ ROUTES: tuple[Route, ...] = (
     Route("POST", "/v1/pairings/{ref}/deny", _ADMIN, changes.deny, Nothing),
     _read("/v1/tokens", lists.tokens, *VIEWS),
     _read("/v1/tokens/{jti}", reads.token),
-    Route("POST", "/v1/tokens", _ADMIN, changes.mint, requests.MintRequest),
+    Route("POST", "/v1/tokens", _ADMIN, succession.mint, requests.MintRequest),
     Route("POST", "/v1/tokens/{jti}/revoke", _ADMIN, changes.revoke_token, requests.RevokeRequest),
     _read("/v1/nodes", lists.nodes, *VIEWS, "all", "where", part=True),
     _read("/v1/nodes/{ref}", reads.node, part=True),
     Route("DELETE", "/v1/nodes/{ref}", _ADMIN, changes.remove_node, Nothing, _REMOVAL),
     Route("POST", "/v1/nodes/{ref}/allow", _ADMIN, changes.allow_node, Nothing),
     Route("POST", "/v1/nodes/{ref}/readmit", _ADMIN, changes.readmit_node, requests.ReadmitRequest),
+    Route("POST", "/v1/nodes/{ref}/rename", _ADMIN, succession.rename_node, requests.RenameRequest),
     Route("PATCH", "/v1/nodes/{ref}/labels", _OPERATOR, changes.label_node, requests.LabelsRequest),
     Route(
         "POST",
@@ -109,7 +116,13 @@ ROUTES: tuple[Route, ...] = (
     _read("/v1/nodes/{ref}/history", node_metrics.history, "span", part=True),
     _read("/v1/nodes/{ref}/lines", node_lines.lines, "follow", "tail", "since"),
     Route("GET", "/v1/nodes/{ref}/metrics", Role.SCRAPER, node_metrics.metrics),
+    _read("/v1/agents/update", node_updates.status),
+    Route("POST", "/v1/agents/update", _ADMIN, node_updates.start, NodeUpdateRequest),
+    Route("POST", "/v1/agents/update/stop", _ADMIN, node_updates.stop, Nothing),
+    Route("POST", "/v1/agents/update/retry", _ADMIN, node_updates.retry, Nothing),
     _read("/v1/coordinators", coordinators.coordinators),
+    _read("/v1/coordinators/programs", coordinator_updates.programs),
+    Route("POST", "/v1/coordinators/{name}/update", _ADMIN, coordinator_updates.update, ProgramRequest),
     Route("GET", "/v1/coordinators/copy", _ADMIN, coordinators.copy),
     Route("POST", "/v1/coordinators/group", _ADMIN, coordinators.prepare, Nothing),
     Route("POST", "/v1/coordinators/lead", _ADMIN, coordinators.lead, LeadRequest),
@@ -130,6 +143,7 @@ ROUTES: tuple[Route, ...] = (
     _enter("POST", "/v1/workloads/{ref}/files", exec_stream.files, requests.FilesRequest),
     Route("POST", "/v1/workloads", _OPERATOR, changes.submit, SubmitRequest, part=True),
     Route("POST", "/v1/deployments", _OPERATOR, deploying.deploy, requests.DeployRequest, part=True),
+    Route("POST", "/v1/deployments/images", _OPERATOR, deploying.fetch, requests.DeployRequest, part=True),
     Route("POST", "/v1/workloads/{ref}/scale", _OPERATOR, scaling.scale, requests.ScaleRequest, part=True),
     Route("POST", "/v1/workloads/{ref}/restart", _OPERATOR, scaling.restart, Nothing, part=True),
     Route("POST", "/v1/workloads/{ref}/update", _OPERATOR, scaling.steer, requests.SteerRequest, part=True),
@@ -150,6 +164,15 @@ ROUTES: tuple[Route, ...] = (
     Route(
         "DELETE", "/v1/nodes/{ref}/volumes/{workload}/{replica}/{name}", _OPERATOR, volumes.remove, Nothing
     ),
+    _read("/v1/transfers", transfers.transfers),
+    Route("POST", "/v1/moves", _OPERATOR, transfers.move, backups.MoveRequest),
+    Route("GET", "/v1/backups/{ref}", _ADMIN, transfers.backup_plan),
+    Route("POST", "/v1/backups/{ref}", _ADMIN, transfers.back_up, backups.BackupRequest),
+    Route("POST", "/v1/backups/{ref}/export", _ADMIN, transfers.export, backups.ExportRequest),
+    Route("POST", "/v1/backups/{ref}/done", _ADMIN, transfers.backed_up, backups.BackedUpRequest),
+    Route("POST", "/v1/backups/{ref}/fetch", _ADMIN, transfers.fetch, backups.FetchRequest),
+    Route("POST", "/v1/restores", _ADMIN, transfers.restore, backups.RestoreRequest),
+    Route("POST", "/v1/nodes/{ref}/transfers/{name}", _ADMIN, transfers.receive, Nothing),
     Route("GET", "/v1/secrets", _ADMIN, secrets.secrets),
     Route("PUT", "/v1/secrets/{name}", _ADMIN, secrets.put, requests.SecretRequest),
     Route("DELETE", "/v1/secrets/{name}", _ADMIN, secrets.remove, Nothing),
@@ -163,8 +186,10 @@ ROUTES: tuple[Route, ...] = (
     _read("/v1/audit", lists.audit, *PAGES, "before", "all", "verify"),
 )  # fmt: skip
 
+#: The certificate that verifies the port for other machines; the admin socket has this route too.
+AUTHORITY = Route("GET", "/v1/ca", Role.NONE, arriving.authority, part=True)
 #: Routes at the port for other machines for people who have no token yet.
 BEFORE: tuple[Route, ...] = (
-    Route("GET", "/v1/ca", Role.NONE, arriving.authority, part=True),
+    AUTHORITY,
     Route("POST", "/v1/login", Role.NONE, arriving.login, accounts.LoginRequest, part=True),
 )

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.api import lookup, volumes
+from swarmlet.coordinator.api import batches, lookup, volumes
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.deploying import TRIES, steer_of
 from swarmlet.coordinator.api.reads import show_workload
@@ -17,6 +17,7 @@ from swarmlet.coordinator.scheduling.rebalance import crowded_out, moving
 from swarmlet.coordinator.scheduling.rollout import go_back
 from swarmlet.coordinator.scheduling.update_window import begin, give_up
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, stays
+from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
 from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignments, SteerWorkload
 from swarmlet.errors import SwarmletError, error, invalid_request
@@ -65,9 +66,9 @@ def _changeable(call: Call, action: str) -> WorkloadRecord:
     if row.stopping:
         raise error("SWL-504", name=f"{row.spec.name} any more: it was stopped")
     if ends_by_itself(row.spec):
-        raise invalid_request(
-            f"{row.spec.name} runs to its end and cannot be {action}", "run it again under another name"
-        )
+        name = shown_name(call.services.cluster, row.spec)
+        hint = f"stratoswarm trigger {name}  runs it again once it has ended"
+        raise invalid_request(f"{row.spec.name} runs to its end and cannot be {action}", hint)
     return row
 
 
@@ -154,7 +155,10 @@ def _steer_waiting(
 
 
 async def trigger(call: Call) -> WorkloadView:
-    """``POST /v1/workloads/{ref}/trigger``: run a scheduled workload once, as soon as possible."""
+    """``POST /v1/workloads/{ref}/trigger``: run a scheduled workload once, or an ended batch again."""
+    row = lookup.workload(call)
+    if ends_by_itself(row.spec):
+        return await batches.run_again(call, row)
     row = _changeable(call, "run out of turn")
     schedule, cluster = row.spec.schedule, call.services.cluster
     if schedule is None:
@@ -188,8 +192,10 @@ async def migrate(call: Call) -> WorkloadView:
         detail = (
             f"{row.spec.name} runs on one node with the rest of {row.spec.app}, and cannot leave it alone"
         )
-        raise invalid_request(detail, "stratoswarm nodes drain NODE  moves all that a node runs")
-    replica = _replica_to_move(row, request)
+        raise invalid_request(
+            detail, f"stratoswarm migrate {row.spec.app} --to {target.name}  moves all of it"
+        )
+    replica = replica_to_move(row, request.replica)
     record = cluster.latest(row.workload_id).get(replica)
     if (record is None and not stays(row)) or (record and record.node_uid == target.node_uid):
         raise invalid_request(
@@ -204,7 +210,9 @@ async def migrate(call: Call) -> WorkloadView:
         )
     home = home_of(cluster, row, replica)
     if home is not None and not request.leave_volumes:
-        raise volumes.left_behind(home, [(row, replica)], "it may stay where it is")
+        raise volumes.left_behind(
+            home, [(row, replica)], f"stratoswarm migrate {row.spec.name} --to {target.name}  takes it along"
+        )
     node = None if record is None else cluster.nodes.get(record.node_uid)
     # A replica with volumes that waits for its node, or is away with it, needs only a node to start on.
     waits = stays(row) and (node is None or node.state not in HEARD_OF)
@@ -219,13 +227,12 @@ async def migrate(call: Call) -> WorkloadView:
     return await _apply_decision(call, decide, row)
 
 
-def _replica_to_move(row: WorkloadRecord, request: MigrateRequest) -> int:
-    """Return the number of the replica to move."""
+def replica_to_move(row: WorkloadRecord, replica: int | None) -> int:
+    """Return the number of the replica to move: the named one, or the only one."""
     if row.spec.mode is Mode.DAEMON:
         raise invalid_request(
             f"{row.spec.name} has a replica on every node that fits", "nothing needs to move"
         )
-    replica = request.replica
     if replica is None and len(row.numbers) == 1:
         replica = row.numbers[0]
     if replica is None or replica not in row.numbers:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import hmac
 import re
-from collections.abc import Container, Iterable
+from collections.abc import Container, Sequence
+from itertools import groupby
+from operator import attrgetter
 
 from msgspec.structs import replace
 
@@ -20,7 +22,7 @@ from swarmlet.model.bringing import KeyView, SecretList, SecretView
 from swarmlet.model.oci import registry_of
 from swarmlet.model.records import SecretRecord
 from swarmlet.model.requests import SecretRequest
-from swarmlet.model.spec import CALLED, REGISTRY, Secret
+from swarmlet.model.spec import CALLED, REGISTRY, Secret, Step
 from swarmlet.model.workload import WorkloadSpec
 
 #: A registry in the name of an image, with the registry's port if it has one.
@@ -31,7 +33,7 @@ async def secrets(call: Call) -> SecretList:
     """``GET /v1/secrets``: the names of secrets, and the workloads that use them."""
     records = await call.services.store.read(queries.secrets)
     return SecretList(
-        items=tuple(_view(name, records) for name in dict.fromkeys(record.name for record in records))
+        items=tuple(_view(list(versions)) for _, versions in groupby(records, attrgetter("name")))
     )
 
 
@@ -51,7 +53,7 @@ async def put(call: Call) -> SecretView:
     if record is None and request.dry_run:
         return SecretView(name=name, set_ms=0, set_by="", used_by=())
     if request.dry_run or (is_same and not request.update):
-        return replace(_view(name, await call.services.store.read(queries.secrets)), is_same=is_same)
+        return replace(await _read_view(call, name), is_same=is_same)
     if record is None or not is_same:
         version = now_ms if record is None else max(now_ms, record.version + 1)
         record = SecretRecord(
@@ -71,7 +73,7 @@ async def put(call: Call) -> SecretView:
     )
     rows = map(call.services.cluster.workloads.get, result.workloads)
     updated = tuple(sorted(row.spec.name for row in rows if row is not None))
-    view = _view(name, await call.services.store.read(queries.secrets))
+    view = await _read_view(call, name)
     return replace(view, updated=updated, is_same=is_same)
 
 
@@ -92,7 +94,7 @@ def _is_same(call: Call, record: SecretRecord, value: bytes) -> bool:
 async def remove(call: Call) -> SecretView:
     """``DELETE /v1/secrets/{name}``: remove a secret that no workload needs."""
     name = call.params["name"]
-    view = _view(name, await call.services.store.read(queries.secrets))
+    view = await _read_view(call, name)
     await call.services.state_writer.apply(
         RemoveSecret(at_ms=call.services.clock.wall_ms(), actor=call.actor, key=call.key, name=name)
     )
@@ -141,15 +143,21 @@ async def with_secrets(
         Secret(name, now_ms if record is None or name in renewed else record.version)
         for name, record in records
     ]
-    if spec.image is not None and spec.pushed is None:
-        login = REGISTRY + registry_of(spec.image)
+    users: tuple[WorkloadSpec | Step, ...] = (spec, *(spec.before or ()))
+    images = (user.image for user in users if user.image is not None and user.pushed is None)
+    for login in dict.fromkeys(REGISTRY + registry_of(image) for image in images):
         secrets += [Secret(login)] if await store.read(queries.secret, login) is not None else []
     return replace(spec, secrets=tuple(secrets))
 
 
-def _view(name: str, records: Iterable[SecretRecord]) -> SecretView:
-    versions = [record for record in records if record.name == name]
+async def _read_view(call: Call, name: str) -> SecretView:
+    versions = await call.services.store.read(queries.secrets, name)
     if not versions:
         raise error("SWL-540", name=name)
-    users = sorted({user for record in versions for user in record.used_by})
-    return SecretView(name=name, set_ms=versions[0].version, set_by=versions[0].set_by, used_by=tuple(users))
+    return _view(versions)
+
+
+def _view(versions: Sequence[SecretRecord]) -> SecretView:
+    """Return the view of one secret from its kept versions, the newest first."""
+    newest, users = versions[0], sorted({user for record in versions for user in record.used_by})
+    return SecretView(name=newest.name, set_ms=newest.version, set_by=newest.set_by, used_by=tuple(users))

@@ -86,6 +86,8 @@ def _services(whole: Services, section: Section, scope: str) -> Services:
         allowed=lambda spec: allowed(whole, scope, spec),
         mint=_MISSING,
         pairing=_MISSING,
+        transfers=_MISSING,
+        program=_MISSING,
         collecting=None,
         group=None,
         troubles=tuple,
@@ -116,6 +118,8 @@ def _violations(whole: Services, scope: str, spec: WorkloadSpec) -> Iterator[tup
         )
     for secret in spec.secrets:
         yield f"uses the secret {secret.name}", "ask an administrator to deploy it"
+    if spec.backup and spec.backup.schedule:
+        yield f"is backed up to the folder {spec.backup.folder}", "ask an administrator to deploy it"
     if spec.keeps_volumes and not _has_own_volumes(whole, scope, spec.name):
         yield "would find volumes of that name that others may have left", "choose another name"
 
@@ -139,6 +143,7 @@ class _Guarded:
         self._state_writer = state_writer
         self._section = section
         self._scope = scope
+        self.on_changed = state_writer.on_changed
 
     async def apply(self, command: AnyCommand) -> Result:
         """Apply a command, as :meth:`StateWriter.apply` does.

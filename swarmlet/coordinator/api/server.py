@@ -12,6 +12,7 @@ import contextlib
 import logging
 from collections.abc import AsyncIterator, Sequence
 from functools import partial
+from http import HTTPStatus
 from typing import Any
 
 import msgspec
@@ -25,13 +26,14 @@ from swarmlet.coordinator.api.gate import Gate
 from swarmlet.coordinator.api.live import Boards, Live
 from swarmlet.coordinator.api.node_streams import Upgrade, upgrade
 from swarmlet.coordinator.api.roles import Access, Role
-from swarmlet.coordinator.api.routes import ROUTES, SAFE, Route
+from swarmlet.coordinator.api.routes import AUTHORITY, ROUTES, SAFE, Route
 from swarmlet.coordinator.api.sections import Sections
 from swarmlet.coordinator.api.sockets import listening
 from swarmlet.coordinator.api.streaming import stream
 from swarmlet.coordinator.api.tapping import TAPPED, Tap
 from swarmlet.errors import SwarmletError, error, invalid_request
 from swarmlet.manifests import body as bodies
+from swarmlet.model.places import KUBERNETES
 
 #: The largest request body, in bytes (P3).
 MAX_BODY = 1024 * 1024
@@ -61,16 +63,23 @@ def application(
     boards, sections = Boards(), Sections(services)
     for route in (*ROUTES, *more):
         app.router.add_route(route.method, route.path, _endpoint(route, sections, boards, gate))
+    app.router.add_route("*", KUBERNETES + "/{rest:.*}", partial(_kubernetes, sections, gate))
     return app
+
+
+async def _kubernetes(sections: Sections, gate: Gate | None, request: web.Request) -> web.StreamResponse:
+    """Answer by the table of ``kube/routes.py``, which is imported with the first request."""
+    from swarmlet.coordinator.api.kube.server import answer  # noqa: PLC0415 - most clusters never need it
+
+    return await answer(request, sections, local_user if gate is None else gate.greet)
 
 
 @contextlib.asynccontextmanager
 async def served(services: Services, path: str) -> AsyncIterator[None]:
     """Serve the API on the unix socket ``path`` for the length of an ``async with`` block."""
     # A client that disconnects cancels its handler; a change under way is finished anyway (state_writer.py).
-    runner = web.AppRunner(
-        application(services), access_log=None, shutdown_timeout=SHUTDOWN_S, handler_cancellation=True
-    )
+    app = application(services, more=(AUTHORITY._replace(role=Role.VIEWER),))
+    runner = web.AppRunner(app, access_log=None, shutdown_timeout=SHUTDOWN_S, handler_cancellation=True)
     await runner.setup()
     # One of several coordinators relays people to the leader on the same socket while it does not lead.
     with listening(path, instead=services.group is not None) as listener:
@@ -178,7 +187,10 @@ async def _handle(request: web.Request, handler: Any) -> web.StreamResponse:
     except web.HTTPException as refusal:
         return _error(answers.no_such_route(request.method, request.path), status=refusal.status)
     except ConnectionError:
-        raise  # the client is gone: nobody could read an answer
+        # The client is gone, which the server would log as a fault. Nobody reads this answer.
+        if request.transport is not None:
+            request.transport.close()
+        return web.Response(status=HTTPStatus.SERVICE_UNAVAILABLE)
     except Exception as bug:
         logger.exception("a request failed", extra={"method": request.method, "path": request.path})
         return _error(error("SWL-799", detail=f"{type(bug).__name__} in {request.method} {request.path}"))

@@ -83,7 +83,7 @@ async def _send_text(
     response.enable_chunked_encoding()
     mark = secrets.token_hex(16)
     response.headers[MARK] = mark
-    async with contextlib.aclosing(chunks), contextlib.aclosing(_until(chunks, stopping)) as coming:
+    async with contextlib.aclosing(chunks), contextlib.aclosing(until_stopped(chunks, stopping)) as coming:
         try:
             async for chunk in coming:
                 if not response.prepared:
@@ -102,7 +102,9 @@ async def _send_text(
     return response
 
 
-async def _until(chunks: AsyncGenerator[bytes, None], stopping: asyncio.Event) -> AsyncGenerator[bytes, None]:
+async def until_stopped(
+    chunks: AsyncGenerator[bytes, None], stopping: asyncio.Event
+) -> AsyncGenerator[bytes, None]:
     """Yield ``chunks`` until ``stopping`` is set."""
     stopped = asyncio.ensure_future(stopping.wait())
     coming: asyncio.Future[bytes | None] | None = None

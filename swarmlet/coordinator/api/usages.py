@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import socket
 from collections import defaultdict
+from collections.abc import Iterable
 
 import msgspec
 
 from swarmlet.coordinator.api import lookup
 from swarmlet.coordinator.api.call import Call
-from swarmlet.coordinator.members.node_stream import NodeStream
+from swarmlet.coordinator.members.node_stream import read_answer
 from swarmlet.errors import SwarmletError
 from swarmlet.link.stream_targets import UsageTarget
-from swarmlet.model.records import AssignmentRecord
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.usage import NodeUsage, ReplicaUsage, UsageList
 from swarmlet.model.workload import AssignmentState
 
-#: Seconds for a node to answer, and most bytes of the answer.
+#: Seconds for a node to answer.
 _ANSWER_S = 10.0
-_MOST_BYTES = 4 * 1024 * 1024
 #: Most nodes that are asked at a time.
 _AT_ONCE = 64
 
@@ -28,7 +26,14 @@ _AT_ONCE = 64
 async def usage(call: Call) -> UsageList:
     """``GET /v1/usage`` and ``GET /v1/workloads/{ref}/usage``: the current usage of replicas."""
     cluster = call.services.cluster
-    rows = [lookup.workload(call)] if "ref" in call.params else list(cluster.workloads.values())
+    return await measure(
+        call, [lookup.workload(call)] if "ref" in call.params else cluster.workloads.values()
+    )
+
+
+async def measure(call: Call, rows: Iterable[WorkloadRecord]) -> UsageList:
+    """Return the current usage of the replicas of some workloads, which their nodes are asked for."""
+    cluster = call.services.cluster
     places: defaultdict[str, list[AssignmentRecord]] = defaultdict(list)
     for row in rows:
         for record in cluster.latest(row.workload_id).values():
@@ -51,7 +56,7 @@ async def usage(call: Call) -> UsageList:
         except SwarmletError as failure:
             silent[node] = str(failure.fields.get("detail") or failure)
             return
-        except (TimeoutError, msgspec.MsgspecError) as failure:
+        except (TimeoutError, msgspec.MsgspecError, UnicodeDecodeError) as failure:
             silent[node] = (
                 "it does not answer" if isinstance(failure, TimeoutError) else "its answer is damaged"
             )
@@ -78,31 +83,3 @@ async def usage(call: Call) -> UsageList:
     return UsageList(
         items=tuple(sorted(items, key=lambda item: (item.workload, item.replica))), silent=silent
     )
-
-
-async def read_answer(node_stream: NodeStream) -> bytes:
-    """Return the answer on a stream; stop reading after the most bytes that a node may send."""
-    local, remote = socket.socketpair()
-    local.setblocking(False)  # noqa: FBT003 - the parameter has no name
-    loop = asyncio.get_running_loop()
-
-    async def read() -> bytes:
-        data = b""
-        while len(data) < _MOST_BYTES and (more := await loop.sock_recv(local, 65536)):
-            data += more
-        return data
-
-    with local, remote:
-        reading = asyncio.ensure_future(read())
-        carrying = asyncio.ensure_future(node_stream.carry(remote.fileno(), remote.fileno()))
-        try:
-            await asyncio.wait([reading, carrying], return_when=asyncio.FIRST_COMPLETED)
-            if not reading.done():
-                carrying.result()  # raises what went wrong
-                with contextlib.suppress(OSError):
-                    remote.shutdown(socket.SHUT_WR)
-            return await reading
-        finally:
-            for task in (reading, carrying):
-                task.cancel()
-            await asyncio.wait([reading, carrying])

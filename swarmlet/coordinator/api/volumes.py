@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 import msgspec
 from msgspec.structs import replace
 
 from swarmlet.coordinator.api import lookup
 from swarmlet.coordinator.api.call import Call
-from swarmlet.coordinator.api.usages import read_answer
+from swarmlet.coordinator.members.node_stream import read_answer
 from swarmlet.coordinator.scheduling.volume_affinity import at_home
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.homes import volumes_of
+from swarmlet.coordinator.state.homes import known_on, volumes_of
+from swarmlet.coordinator.state.losses import losses, outdated_with
 from swarmlet.coordinator.store.work_commands import EnterReplica, Steer, SteerWorkload
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import VolumesTarget
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
@@ -39,83 +40,133 @@ async def volumes(call: Call) -> VolumeList:
         for record in cluster.latest(row.workload_id).values()
     }
     members = (node for node in cluster.nodes.values() if node.state not in PAST)
-    nodes = [node for node in members if volumes_of(node) or node.node_uid in running_on]
+    nodes = [node for node in members if known_on(node) or node.node_uid in running_on]
     silent: dict[str, str] = {}
 
-    async def kept_on(node: NodeRecord) -> tuple[Kept, ...]:
+    async def kept_on(node: NodeRecord) -> NodeVolumes:
         try:
             return await _request(call, node, VolumesTarget())
         except SwarmletError as failure:
             silent[node.name] = str(failure.fields.get("detail") or failure)
-            return volumes_of(node)
+            return NodeVolumes(volumes_of(node))
 
     answers = await asyncio.gather(*map(kept_on, nodes))
     items = [
-        _view(call.services.cluster, node, volume)
-        for node, kept in zip(nodes, answers, strict=True)
-        for volume in kept
+        _view(cluster, node, volume, [user for key, user in answer.used if key == volume.key])
+        for node, answer in zip(nodes, answers, strict=True)
+        for volume in answer.items
+    ]
+    listed = {(view.node_uid, (view.workload, view.replica, view.name)) for view in items}
+    items += [
+        _view(cluster, cluster.nodes[loss.node_uid], loss.volume)
+        for loss in losses(cluster)
+        if (loss.node_uid, loss.volume.key) not in listed
     ]
     items.sort(key=lambda view: (view.workload, view.name, view.replica, view.node))
     return VolumeList(items=tuple(items), silent=silent)
 
 
 async def remove(call: Call) -> VolumeList:
-    """``DELETE /v1/nodes/{ref}/volumes/{workload}/{replica}/{name}``: remove a volume that nothing uses."""
-    node, cluster = await lookup.member(call), call.services.cluster
+    """``DELETE /v1/nodes/{ref}/volumes/{workload}/{replica}/{name}``: remove a volume that nothing uses.
+
+    Removing a lost volume is the decision to begin without it; its node may be away or removed.
+    """
+    node, cluster = await lookup.node(call), call.services.cluster
     workload, number, name = (call.params[part] for part in ("workload", "replica", "name"))
     if not number.isdecimal():
         raise error("SWL-591", name=f"{name} of replica {number[:20]} of {workload}")
     key = workload, int(number), name
-    known = {volume.key: volume for volume in volumes_of(node)}
-    view = _view(cluster, node, known.get(key, Kept(*key)))
+    volume = cluster.homes.copies(key).get(node.node_uid, Kept(*key))
+    if not volume.lost:
+        await lookup.member(call)
+    view = _view(cluster, node, volume)
     if view.used_by is not None:
         raise error("SWL-592", name=name, workload=workload, replica=number)
-    await call.services.state_writer.apply(
-        EnterReplica(
-            at_ms=call.services.clock.wall_ms(),
-            actor=call.actor,
-            workload_id="",
-            name=workload,
-            replica=key[1],
-            node=node.name,
-            program=f"volume rm {name}",
-        )
+    _refuse_older_copy(cluster, node, volume)
+    record = EnterReplica(
+        at_ms=call.services.clock.wall_ms(),
+        actor=call.actor,
+        workload_id="",
+        name=workload,
+        replica=key[1],
+        node=node.name,
+        program=f"volume rm {name}",
     )
-    await _request(call, node, VolumesTarget(key))
+    if node.state not in PAST:
+        await call.services.state_writer.apply(record)
+        try:
+            await _request(call, node, VolumesTarget(key))
+        except SwarmletError as failure:
+            if not volume.lost or failure.code not in {"SWL-518", "SWL-591"}:
+                raise
+    forget = tuple(dict.fromkeys((node.node_uid, *outdated_with(cluster, node, volume))))
+    now_ms = call.services.clock.wall_ms()
+    await call.services.state_writer.apply(replace(record, at_ms=now_ms, volume=name, forget=forget))
     return VolumeList(items=(view,))
 
 
-async def _request(call: Call, node: NodeRecord, target: VolumesTarget) -> tuple[Kept, ...]:
+def _refuse_older_copy(cluster: ClusterState, node: NodeRecord, volume: Kept) -> None:
+    """Refuse to forget a lost volume while an older copy would take its place."""
+    for loss in losses(cluster) if volume.lost else ():
+        if (loss.node_uid, loss.volume.key) != (node.node_uid, volume.key) or not loss.older_uid:
+            continue
+        if cluster.homes.copies(volume.key)[loss.older_uid].used_ms < volume.used_ms:
+            older, name = cluster.called(loss.older_uid), f"{volume.workload}/{volume.name}"
+            replica = f" --replica {volume.replica}" if volume.replica else ""
+            raise invalid_request(
+                f"{older} has an older copy of {name}, with which the replica might begin",
+                f"stratoswarm volume rm {name} --node {older}{replica}  destroys that first;"
+                f"  stratoswarm migrate {volume.workload} --to {older}{replica} --leave-volumes"
+                "  goes on with it",
+            )
+
+
+async def _request(call: Call, node: NodeRecord, target: VolumesTarget) -> NodeVolumes:
     """Send a request about volumes to a node, and return the volumes that it has afterwards."""
     try:
         async with (
             asyncio.timeout(_ANSWER_S),
             call.services.members.open_stream(node.node_uid, target) as node_stream,
         ):
-            return msgspec.msgpack.decode(await read_answer(node_stream), type=NodeVolumes).items
-    except (TimeoutError, msgspec.MsgspecError) as failure:
+            return msgspec.msgpack.decode(await read_answer(node_stream), type=NodeVolumes)
+    except (TimeoutError, msgspec.MsgspecError, UnicodeDecodeError) as failure:
         detail = "it does not answer" if isinstance(failure, TimeoutError) else "its answer is damaged"
         raise error("SWL-518", node=node.name, detail=detail) from None
 
 
-def _view(cluster: ClusterState, node: NodeRecord, kept: Kept) -> VolumeView:
-    used_by, limit = None, None
+def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection[str] = ()) -> VolumeView:
+    """Return the view of a volume; ``users`` are the assignments that its node has given it to."""
+    used_by, limit, known = None, None, cluster.homes.copies(kept.key).get(node.node_uid)
     for record in cluster.live_on(node.node_uid):
         spec = cluster.version(record.workload_id, record.version).spec
+        if used_by is None and record.assignment_id in users:  # only the node knows what images declare
+            used_by = record.assignment_id
         for volume in spec.volumes:
             if key_of(spec, record.replica, volume) == kept.key:
                 used_by, limit = record.assignment_id, volume.size_mb
+    app, service = _names_in_application(cluster, kept.workload)
     return VolumeView(
         name=kept.name,
         workload=kept.workload,
         replica=kept.replica,
         node=node.name,
         node_uid=node.node_uid,
-        size=kept.size,
+        size=kept.size or (known.size if kept.lost and known else 0),
         used_ms=kept.used_ms,
         limit=None if limit is None else limit * 1_000_000,
         used_by=used_by,
+        backed_up_ms=kept.backed_up_ms or None,
+        lost=kept.lost,
+        app=app,
+        service=service,
     )
+
+
+def _names_in_application(cluster: ClusterState, name: str) -> tuple[str, str]:
+    """Return the application of the last workload with a name and volumes, and its name there, if any."""
+    rows = (cluster.workloads[workload_id] for workload_id in cluster.names.named(name))
+    last = max((row for row in rows if row.spec.keeps_volumes), key=lambda row: row.created_ms, default=None)
+    return (last.spec.app, last.spec.own_name) if last is not None and last.spec.app else ("", "")
 
 
 # ---- volumes that are left behind

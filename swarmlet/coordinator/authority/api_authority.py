@@ -1,4 +1,4 @@
-"""Issues certificates for the API port. One of the modules that use ``cryptography``. Pure.
+"""Issues certificates for HTTPS: the API port, and downloads. It uses ``cryptography``. Pure.
 
 Browsers do not support Ed25519, so this authority is separate from that of the nodes, and uses ECDSA on
 P-256. It signs only the coordinator's certificates for this port: node certificates are not valid there.
@@ -6,7 +6,9 @@ P-256. It signs only the coordinator's certificates for this port: node certific
 
 from __future__ import annotations
 
+import base64
 import datetime as dt
+import hashlib
 import ipaddress
 from collections.abc import Sequence
 from typing import Final, NamedTuple
@@ -19,6 +21,7 @@ from cryptography.hazmat.primitives.serialization import (
     Encoding,
     NoEncryption,
     PrivateFormat,
+    PublicFormat,
     load_der_private_key,
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
@@ -36,6 +39,10 @@ from swarmlet.coordinator.authority.ca import (
 from swarmlet.model.address import is_ip
 
 LEAF_MS: Final = 90 * DAY_MS
+#: The end of a certificate that has none, in Unix milliseconds (RFC 5280, section 4.1.2.5).
+_NEVER_MS: Final = 253_402_300_799_000
+#: The number of points of P-256.
+_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 
 
 class ApiAuthority(NamedTuple):
@@ -43,6 +50,24 @@ class ApiAuthority(NamedTuple):
 
     certificate: bytes
     key: bytes
+
+
+class PinnedLeaf(NamedTuple):
+    """A certificate and its key, both PEM, and the key's digest as ``curl --pinnedpubkey`` takes it."""
+
+    certificate: bytes
+    key: bytes
+    pin: str
+
+
+def pinned_leaf(secret: bytes) -> PinnedLeaf:
+    """Return a certificate without an authority or an end, whose key follows from 32 secret bytes."""
+    key = ec.derive_private_key(int.from_bytes(secret) % (_ORDER - 1) + 1, ec.SECP256R1())
+    name = _name("StratoSwarm downloads")
+    certificate = _draft(name, name, key.public_key(), EARLY_MS, _NEVER_MS - EARLY_MS).sign(key, SHA256())
+    public = key.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+    pin = base64.b64encode(hashlib.sha256(public).digest()).decode()
+    return PinnedLeaf(certificate.public_bytes(Encoding.PEM), _bytes(key, Encoding.PEM), f"sha256//{pin}")
 
 
 def found(cluster: str, now_ms: int) -> ApiAuthority:

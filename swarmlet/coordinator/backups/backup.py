@@ -23,6 +23,7 @@ import msgspec
 from swarmlet import __version__
 from swarmlet.clock import Clock
 from swarmlet.coordinator.authority import ca
+from swarmlet.coordinator.authority.restores import read_restores
 from swarmlet.coordinator.backups import form
 from swarmlet.coordinator.backups.form import Manifest
 from swarmlet.coordinator.backups.sealed import seal
@@ -48,6 +49,7 @@ class BackupOptions(msgspec.Struct, frozen=True):
         clock: The clock for the time of the backup.
         content: Whether to include pushed images and the files of workloads.
         node: Whether to include the identity of the machine's own node.
+        endpoints: The addresses of the running coordinators.
     """
 
     directory: Path
@@ -55,6 +57,7 @@ class BackupOptions(msgspec.Struct, frozen=True):
     clock: Clock
     content: bool = True
     node: bool = True
+    endpoints: tuple[str, ...] = ()
 
 
 def write_backup(options: BackupOptions, name: str) -> Manifest:
@@ -110,6 +113,8 @@ def _compose(options: BackupOptions, directory: Path, out: BinaryIO) -> Manifest
         cluster_name=cluster.name,
         made_ms=options.clock.wall_ms(),
         version=__version__,
+        restore=read_restores(options.directory).own or msgspec.UNSET,
+        endpoints=options.endpoints or msgspec.UNSET,
     )
     text = msgspec.json.encode(manifest)
     with copy.open("rb") as database:

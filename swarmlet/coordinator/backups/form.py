@@ -22,6 +22,7 @@ from typing import Final
 import msgspec
 
 from swarmlet.model import places
+from swarmlet.model.restores import Restore
 
 #: The format with content, and the one without.
 FORMAT: Final = 2
@@ -56,13 +57,19 @@ class UnusableError(ValueError):
 
 
 class Manifest(msgspec.Struct, frozen=True, kw_only=True):
-    """The description of a backup; ``made_ms`` is in Unix milliseconds by the clock of its machine."""
+    """The description of a backup; ``made_ms`` is in Unix milliseconds by the clock of its machine.
+
+    ``restore`` is the latest restore that the cluster has been through, and ``endpoints`` are the
+    addresses at which its coordinators ran during the backup; earlier versions ignore both.
+    """
 
     format: int = PLAIN
     cluster_id: str
     cluster_name: str
     made_ms: int
     version: str
+    restore: Restore | msgspec.UnsetType = msgspec.UNSET
+    endpoints: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class _Form(msgspec.Struct):

@@ -19,13 +19,17 @@ from typing import BinaryIO, Final, NamedTuple
 
 import msgspec
 
+from swarmlet._native import IdentityStore, NativeError
+from swarmlet.clock import Clock
+from swarmlet.coordinator.authority import restores
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.backups import form
 from swarmlet.coordinator.backups.form import Manifest, UnusableError
 from swarmlet.coordinator.backups.sealed import unseal
-from swarmlet.coordinator.group.own import be_alone
+from swarmlet.coordinator.group.own import be_alone, machine_name
 from swarmlet.coordinator.host import lock
 from swarmlet.coordinator.host.disk import sync
+from swarmlet.coordinator.host.ended import forget_end
 from swarmlet.coordinator.sealing.armour import SealError
 from swarmlet.coordinator.store.copying import cluster_in, needed_content
 from swarmlet.errors import SwarmletError, error
@@ -37,8 +41,6 @@ _MOVE_ORDER: Final = (
 )  # fmt: skip
 #: Directory of the unpacked files, and its name once all files were checked.
 _UNPACKED, _CHECKED = "restore.new", "restore.checked"
-#: Directory of the node that ``stratoswarm up`` runs beside its coordinator.
-_NODE: Final = "node"
 _PART: Final = 1 << 20
 _NO_ROOM: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 
@@ -49,12 +51,28 @@ class Restored(NamedTuple):
     Attributes:
         manifest: The manifest of the backup.
         has_node: Whether the machine's own node is there.
+        is_node_copied: Whether that node came out of the backup.
         missing: Number of missing files of images and workloads.
     """
 
     manifest: Manifest
     has_node: bool
+    is_node_copied: bool
     missing: int
+
+
+class Purpose(NamedTuple):
+    """The purpose of a restore: to replace the cluster's coordinators, or only to try the backup.
+
+    Attributes:
+        clock: Gives the time of the restore.
+        is_trial: Whether the copy only tries the backup; it gets neither a rank nor the node of the backup.
+        check: Called with the verified manifest and the cluster's pin, except for a trial; raises to refuse.
+    """
+
+    clock: Clock
+    is_trial: bool = False
+    check: Callable[[Manifest, bytes], None] | None = None
 
 
 class _TakenError(Exception):
@@ -66,6 +84,7 @@ def restore_backup(
     directory: Path,
     passphrase: Callable[[], bytes],
     prepare: Callable[[Path], None] = lambda _: None,
+    purpose: Purpose | None = None,
 ) -> Restored:
     """Restore the backup in the file ``name``, or on standard input for ``-``.
 
@@ -74,6 +93,7 @@ def restore_backup(
         directory: The coordinator's directory; created if it is missing, and without a cluster.
         passphrase: Returns the passphrase; called only if the file is a backup and the directory is free.
         prepare: Called with the path of the database, before any file is moved.
+        purpose: Without it the copy keeps the cluster's rank, as that for one more coordinator must.
 
     Raises:
         SwarmletError: ``SWL-620`` if the backup cannot be used, ``SWL-621`` if the passphrase is wrong,
@@ -83,7 +103,7 @@ def restore_backup(
     directory = directory.resolve()
     with _catalogue_errors(name, directory), _opened(name) as file:
         archive = _Archive(file)
-        with _locked_directory(directory, "" if archive.has_node else _NODE):
+        with _locked_directory(directory):
             unpacked = directory / _UNPACKED
             try:
                 unpacked.mkdir(mode=0o700)
@@ -91,12 +111,16 @@ def restore_backup(
                 _check(unpacked, archive.manifest)
                 needed = needed_content(unpacked / form.DATABASE)
                 missing = sum(not (unpacked / form.content_name(digest)).exists() for digest in needed)
+                _rank(unpacked, archive.manifest, purpose)
+                is_node_copied = _brings_node(unpacked, directory)
                 be_alone(directory)
+                forget_end(directory)
+                (directory / restores.FILE).unlink(missing_ok=True)
                 prepare(unpacked / form.DATABASE)
                 _put_in_place(directory, unpacked)
             finally:
                 shutil.rmtree(unpacked, ignore_errors=True)
-        return Restored(archive.manifest, (directory / _NODE).exists(), missing)
+        return Restored(archive.manifest, (directory / places.NODE).exists(), is_node_copied, missing)
 
 
 # ---- the archive
@@ -111,11 +135,6 @@ class _Archive:
         self.manifest = form.read_manifest(text)
         self._digests = form.read_sums(self._read_file(form.SUMS))
         self._verify(form.MANIFEST, hashlib.sha256(text).hexdigest())
-
-    @property
-    def has_node(self) -> bool:
-        """Return whether the backup has the node that ran beside the coordinator."""
-        return any(name.startswith(f"{_NODE}/") for name in self._digests)
 
     def unpack(self, directory: Path, passphrase: Callable[[], bytes]) -> None:
         """Write all files into ``directory``."""
@@ -206,20 +225,57 @@ def _check(unpacked: Path, manifest: Manifest) -> None:
         raise UnusableError("its database is of another cluster than it says")
 
 
+def _rank(unpacked: Path, manifest: Manifest, purpose: Purpose | None) -> None:
+    """Give the unpacked files the rank that their cluster had, a higher one, or none for a trial."""
+    if manifest.restore:
+        restores.write_restores(unpacked, restores.Restores(manifest.restore))
+    if purpose is None:
+        return
+    if purpose.is_trial:
+        if (unpacked / places.NODE).exists():  # its copy would compete with the living node
+            shutil.rmtree(unpacked / places.NODE)
+        restores.mark_trial(unpacked, purpose.clock.wall_ms(), machine_name())
+        return
+    if purpose.check is not None:
+        purpose.check(manifest, Keys.open(unpacked).authority.pin)
+    restores.raise_number(unpacked, purpose.clock.wall_ms(), machine_name(), _copied_node(unpacked))
+
+
+def _brings_node(unpacked: Path, directory: Path) -> bool:
+    """Return whether the backup has a node; refuse it if the directory has a node of its own."""
+    has_node = (unpacked / places.NODE).exists()
+    if has_node and (directory / places.NODE).exists():
+        detail = "there is a node in it, and the backup brings another one"
+        raise _TakenError(detail, _move_command(directory, [places.NODE]))
+    return has_node
+
+
+def _copied_node(unpacked: Path) -> str:
+    """Return the uid of the node whose identity is in the backup, if there is a usable one."""
+    if not (unpacked / places.NODE).exists():
+        return ""
+    try:
+        identity = IdentityStore(str(unpacked / places.NODE / places.IDENTITY)).load()
+    except NativeError:
+        return ""
+    uris = () if identity is None else identity.uris
+    return next((uri.rpartition("/")[2] for uri in uris if "/node/" in uri), "")
+
+
 # ---- the directory
 
 
 @contextlib.contextmanager
-def _locked_directory(directory: Path, exempt: str) -> Iterator[None]:
+def _locked_directory(directory: Path) -> Iterator[None]:
     """Lock a directory without a cluster; after a failure delete the directory if it is new.
 
-    A file or directory with the name ``exempt`` may be in it, and stays.
+    A node may be in it, and stays.
     """
     is_new = not directory.exists()
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     try:
         with lock.locked(directory):
-            _clear(directory, exempt)
+            _clear(directory)
             yield
     except BaseException:
         if is_new:
@@ -231,14 +287,14 @@ def _locked_directory(directory: Path, exempt: str) -> Iterator[None]:
 
 def is_taken(directory: Path) -> bool:
     """Return whether a directory has parts of a cluster, other than remains of a restore."""
-    return not (directory / _CHECKED).exists() and bool(_cluster_files(directory, exempt=_NODE))
+    return not (directory / _CHECKED).exists() and bool(_cluster_files(directory))
 
 
-def _cluster_files(directory: Path, exempt: str) -> list[str]:
-    return [name for name in _MOVE_ORDER if name != exempt and (directory / name).exists()]
+def _cluster_files(directory: Path) -> list[str]:
+    return [name for name in _MOVE_ORDER if name != places.NODE and (directory / name).exists()]
 
 
-def _clear(directory: Path, exempt: str) -> None:
+def _clear(directory: Path) -> None:
     """Delete the remains of a killed restore, and refuse a directory with a cluster."""
     if (directory / _CHECKED).exists() and not (directory / form.DATABASE).exists():
         # The restore was moving files: until the database is there, all files are its remains.
@@ -247,7 +303,7 @@ def _clear(directory: Path, exempt: str) -> None:
             shutil.rmtree(path) if path.is_dir() else path.unlink(missing_ok=True)
     for name in (_CHECKED, _UNPACKED):
         shutil.rmtree(directory / name, ignore_errors=True)
-    existing = _cluster_files(directory, exempt)
+    existing = _cluster_files(directory)
     if existing:
         raise _TakenError(
             f"there is a cluster in it ({', '.join(existing)})", _move_command(directory, existing)
@@ -259,7 +315,7 @@ def _move_command(directory: Path, existing: list[str]) -> str:
 
     A mounted directory cannot be moved, and a node in it must stay. Then the files are moved.
     """
-    if directory.is_mount() or (directory / _NODE).exists():
+    if directory.is_mount() or (directory / places.NODE).exists():
         paths = " ".join(
             f"{directory}/{name}*" if name == form.DATABASE else f"{directory}/{name}" for name in existing
         )
@@ -283,7 +339,7 @@ def _put_in_place(directory: Path, unpacked: Path) -> None:
             os.chown(path, owner.st_uid, owner.st_gid)
         sync(path)
     checked = unpacked.rename(directory / _CHECKED)
-    for name in _MOVE_ORDER:
+    for name in (restores.FILE, *_MOVE_ORDER):
         if name == form.DATABASE:
             sync(directory)
         with contextlib.suppress(FileNotFoundError):

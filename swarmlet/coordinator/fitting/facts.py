@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 from swarmlet.model.ailments import Ailment, idle_for, strain_of
 from swarmlet.model.constraints import Constraint, parse_constraint
 from swarmlet.model.devices import Lent
-from swarmlet.model.features import MAPS_ROOT, Feature, begins_as_root, needs, network_rights
+from swarmlet.model.features import MAPS_ROOT, Feature, needs, needs_root, network_rights
 from swarmlet.model.health import Health
 from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.membership import RETURNED, Availability, NodeState
@@ -204,7 +204,7 @@ def demand_of(spec: WorkloadSpec) -> Demand:
         published=own_ports(spec) & {port_spec.publish for port_spec in spec.ports}
         if spec.ports
         else NO_PORTS,
-        root=begins_as_root(spec),
+        root=needs_root(spec),
         rights=network_rights(spec),
     )
 

@@ -64,7 +64,7 @@ _MEMORY = _Resource(
     MEMORY_LIMIT,
     "--memory",
     "how much memory it has is not known",
-    lambda megabytes: f"{megabytes:g} MB",
+    lambda megabytes: f"{megabytes:.10g} MB",
     "{:.0f} of {:.0f} MB free",
 )
 

@@ -34,6 +34,13 @@ class Loads:
             self._loads.insert(index, UNKNOWN_LOAD)
             self._index, self._by_load = {}, []
 
+    def drop(self, node_ref: NodeRef) -> None:
+        """Remove a node, if it is there."""
+        index = bisect_left(self.node_refs, node_ref)
+        if self.node_refs[index : index + 1] == [node_ref]:
+            del self.node_refs[index], self._loads[index]
+            self._index, self._by_load = {}, []
+
     def renew(self, loads: Iterable[int]) -> None:
         """Replace the loads of all nodes, in the order of :attr:`node_refs`."""
         self._loads = array("H", loads)

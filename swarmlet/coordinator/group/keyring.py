@@ -45,7 +45,7 @@ def read_keyring(directory: Path) -> Keyring:
         raise error("SWL-612", path=str(failure.filename), detail=failure.strerror or "?") from None
     try:
         change = msgspec.json.decode((directory / _NOTE).read_bytes(), type=Change)
-    except (OSError, msgspec.MsgspecError):
+    except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
         change = Change()  # the keys of any other coordinator are at least as new
     return Keyring(change, files)
 

@@ -19,12 +19,16 @@ class Leadership:
         self._loop = asyncio.get_running_loop()
         self._changed = asyncio.Event()
         self.role = Role()
+        #: The role for other threads: :attr:`role` follows it once the event loop runs.
+        self.latest = Role()
         self.voters: frozenset[int] = frozenset()
         self.standbys: frozenset[int] = frozenset()
         self.failure: SwarmletError | None = None
         #: Called with messages for others, on the writer's thread, and with members that lack data.
         self.on_send: Callable[[Sequence[tuple[int, bytes]]], None] = _ignore
         self.on_lacking: Callable[[Sequence[int]], None] = _ignore
+        #: Called on the writer's thread to hand the lead over; returns whether another coordinator takes it.
+        self.on_full: Callable[[], bool] = lambda: False
 
     def begin(self, voters: Sequence[int], standbys: Sequence[int]) -> None:
         """Set the members of the group at the start."""
@@ -33,11 +37,12 @@ class Leadership:
     def listener(self) -> Listener:
         """Return the listener that passes events of the writer to this object."""
         return Listener(
-            role=self._on_loop(self._set_role),
+            role=self._pass_role,
             send=self._send,
             lacking=self._on_loop(self._report_lacking),
             members=self._on_loop(self._set_members),
             failed=self._on_loop(self._set_failure),
+            full=self._give_way,
         )
 
     async def until(self, wanted: Callable[[Role], bool]) -> Role:
@@ -63,6 +68,13 @@ class Leadership:
     def _send(self, messages: Sequence[tuple[int, bytes]]) -> None:
         self.on_send(messages)
 
+    def _give_way(self) -> bool:
+        return self.on_full()
+
+    def _pass_role(self, role: Role) -> None:
+        self.latest = role
+        self._on_loop(self._set_role)(role)
+
     def _report_lacking(self, numbers: Sequence[int]) -> None:
         self.on_lacking(numbers)
 
@@ -76,7 +88,7 @@ class Leadership:
 
     def _set_failure(self, failure: SwarmletError) -> None:
         self.failure = failure
-        self.role = Role()
+        self.role = self.latest = Role()
         self._changed.set()
 
 

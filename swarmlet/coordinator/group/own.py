@@ -47,7 +47,7 @@ def read_own(directory: Path) -> Own | None:
         return msgspec.json.decode(path.read_bytes(), type=Own)
     except FileNotFoundError:
         return None
-    except msgspec.MsgspecError as failure:
+    except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
         raise error("SWL-611", path=str(path), detail=str(failure)) from None
 
 

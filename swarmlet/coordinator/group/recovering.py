@@ -1,4 +1,4 @@
-"""Lets a coordinator continue alone after most of the others are lost for good."""
+"""Lets a coordinator continue alone after most of the others are lost for good, or after it was outranked."""
 
 from __future__ import annotations
 
@@ -9,27 +9,34 @@ from typing import Final, NamedTuple
 
 from swarmlet.clock import Clock
 from swarmlet.coordinator.authority.keys import Keys
+from swarmlet.coordinator.authority.restores import raise_number, read_restores
 from swarmlet.coordinator.group.leadership import Leadership
 from swarmlet.coordinator.group.opening import open_group
-from swarmlet.coordinator.group.own import be_alone, read_own
+from swarmlet.coordinator.group.own import be_alone, machine_name, read_own
 from swarmlet.coordinator.host import lock
+from swarmlet.coordinator.host.ended import forget_end
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.applied import last_applied, write_applied
 from swarmlet.coordinator.store.connection import open_reader, open_writer, translated
 from swarmlet.errors import error
 from swarmlet.model import places
+from swarmlet.model.restores import Restore
 
 #: Seconds in which a group of one applies its log, unless the log's last entries name other members.
 _PATIENCE_S: Final = 10.0
 
 
 class Left(NamedTuple):
-    """The data of a coordinator: its newest record, the time of that record, and the other coordinators."""
+    """The data of a coordinator: its newest record, the time of that record, and the other coordinators.
+
+    ``outranked_by`` is the restore elsewhere that has ended this coordinator, if there is one.
+    """
 
     cluster: str
     record: int
     recorded_ms: int
     others: tuple[str, ...]
+    outranked_by: Restore | None
 
 
 def summary_of(directory: Path) -> Left:
@@ -41,8 +48,8 @@ def summary_of(directory: Path) -> Left:
     path = directory / places.DATABASE
     if not path.exists():
         raise error("SWL-601", path=str(directory))
-    identity = read_own(directory)
-    if identity is None:
+    identity, outranked_by = read_own(directory), read_restores(directory).outranked_by
+    if identity is None and outranked_by is None:
         raise error("SWL-725")
     with contextlib.closing(open_reader(path)) as db, translated(path):
         snapshot = queries.snapshot(db)
@@ -50,31 +57,33 @@ def summary_of(directory: Path) -> Left:
         other_names = tuple(
             coordinator.name
             for coordinator in queries.coordinators(db)
-            if coordinator.number != identity.number
+            if identity is not None and coordinator.number != identity.number
         )
     name = "" if snapshot.cluster is None else snapshot.cluster.name
-    return Left(name, record, snapshot.recorded_ms, other_names)
+    return Left(name, record, snapshot.recorded_ms, other_names, outranked_by)
 
 
-def go_on_alone(directory: Path, clock: Clock) -> None:
+def go_on_alone(directory: Path, clock: Clock, copied_node: str = "") -> None:
     """Make the coordinator in ``directory`` the only one, with all entries that it ever received.
 
-    After an interruption it is either in its group as before, or alone.
+    It outranks all others from then on. After an interruption it is either in its group as before, or alone.
+    ``copied_node`` is the uid of this machine's node if that has a copy elsewhere, which then must end.
 
     Raises:
         SwarmletError: ``SWL-306`` if the coordinator runs; other errors if its files cannot be used.
     """
     with lock.locked(directory):
         identity = read_own(directory)
-        if identity is None:
-            return
-        path = directory / places.DATABASE
-        with contextlib.closing(open_writer(path)) as db, translated(path):
-            applied = last_applied(db)
-            if applied is not None:
-                write_applied(db, applied._replace(voters=(identity.number,), standbys=()))
-        asyncio.run(_apply_all(directory, clock))
+        if identity is not None:
+            path = directory / places.DATABASE
+            with contextlib.closing(open_writer(path)) as db, translated(path):
+                applied = last_applied(db)
+                if applied is not None:
+                    write_applied(db, applied._replace(voters=(identity.number,), standbys=()))
+            asyncio.run(_apply_all(directory, clock))
+        raise_number(directory, clock.wall_ms(), machine_name(), copied_node)
         be_alone(directory)
+        forget_end(directory)
 
 
 async def _apply_all(directory: Path, clock: Clock) -> None:

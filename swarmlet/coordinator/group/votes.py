@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
 #: Most voters: more would make every change slower and nothing safer.
 MOST: Final = 7
+#: Log entries that a member may lack and still count as up to date.
+_NEAR: Final = 100
 
 
 class Device(NamedTuple):
@@ -81,3 +83,10 @@ def deciding(coordinators: int, devices: int) -> int:
 def copies(coordinators: int, devices: int) -> int:
     """Return how many coordinators must have data that no device keeps, so that every majority has it."""
     return max(1, coordinators - deciding(coordinators, devices) + 1)
+
+
+def up_to_date(status: Mapping[str, int], numbers: Iterable[int]) -> frozenset[int]:
+    """Return those of some members that have nearly all of the log, by the status of the leader's log."""
+    entries = {number: status.get(f"matched:{number}", 0) for number in numbers}
+    # A member without any entry is not up to date, however short the log is.
+    return frozenset(number for number, entry in entries.items() if entry and status["last"] - entry <= _NEAR)

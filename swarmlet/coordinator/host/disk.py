@@ -8,20 +8,8 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from swarmlet.config.saving import sync as sync  # noqa: PLC0414 - the coordinator takes it from here
 from swarmlet.errors import error
-
-
-def sync(path: Path) -> None:
-    """Flush a file's content, or the names in a directory, to disk.
-
-    Raises:
-        OSError: The data cannot be flushed.
-    """
-    handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        os.fsync(handle)
-    finally:
-        os.close(handle)
 
 
 @contextlib.contextmanager

@@ -122,7 +122,7 @@ def listen(
     """
 
     def bind(port: int) -> tuple[int, str]:
-        return engine.listen(str(Address(options.bind, port)), tls, **flood._asdict())
+        return engine.listen(str(Address(options.bind, port)), tls, https=True, **flood._asdict())
 
     listener, address, notes = _bind_cluster_port(bind, options, directory)
     listeners, bound = [listener], [address]
@@ -138,6 +138,11 @@ def listen(
         lambda: advertised(options, ports, reached_at(options.bind)),
         chosen=bool(options.advertise),
     )
+
+
+def cluster_address(options: ListenOptions, directory: Path) -> Address:
+    """Return the address on which :func:`listen` would open the cluster's port, if that is free."""
+    return Address(options.bind, (not options.asked and _stored_port(directory)) or options.port)
 
 
 def _bind_cluster_port(

@@ -14,7 +14,7 @@ import logging
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from swarmlet.clock import Clock, spoken
+from swarmlet.clock import Clock, spoken_offset
 from swarmlet.errors import error
 from swarmlet.tokens.durations import instant
 
@@ -177,14 +177,14 @@ class Timekeeper:
             f"the cluster goes on from that record, at {instant(recorded_ms // 1000)}",
         )
         if verdict is Clocks.AHEAD:
-            ahead = error("SWL-619", at=clock_time, ahead=spoken((wall_ms - recorded_ms) / 1000))
+            ahead = error("SWL-619", at=clock_time, ahead=spoken_offset(wall_ms - recorded_ms))
             return f"{ahead.what}; {fallback}; {ahead.next}"
         remedy = (
             "a time service sets this clock, so the record is wrong:"
             if self._synchronised()
             else "set the clock. If the clock is right and the record is wrong,"
         )
-        behind = spoken((recorded_ms - wall_ms) / 1000)
+        behind = spoken_offset(recorded_ms - wall_ms)
         return (
             f"this machine's clock says {clock_time}, {behind} earlier than the last record of this cluster;"
             f" {fallback}; {remedy} stop the coordinator and run  stratoswarm cluster start --accept-clock"

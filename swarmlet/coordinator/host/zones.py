@@ -36,6 +36,7 @@ def refuse_unknown(specs: Iterable[WorkloadSpec]) -> None:
         schedule, window = spec.schedule, spec.update.window
         problem = unknown(UTC if schedule is None else schedule.timezone)
         problem = problem or unknown(window.zone if window else UTC, "update.zone (--timezone)")
+        problem = problem or unknown(spec.backup.timezone if spec.backup else UTC, "backup.timezone")
         if problem is not None:
             raise invalid_request(problem[0], problem[1])
 

@@ -103,6 +103,7 @@ class Enrollment:
         limiter: Counts failures.
         missed_ms: Returns the milliseconds without a coordinator since a time; they do not count as absence.
         paired: Returns whether a token, by its id, was made for one device that an administrator approved.
+        update_keys: Returns the keys whose programs a new node takes as updates.
     """
 
     def __init__(  # noqa: PLR0913, PLR0917 - one collaborator each
@@ -117,7 +118,9 @@ class Enrollment:
         limiter: Limiter | None = None,
         missed_ms: Callable[[int], int] = lambda _since_ms: 0,
         paired: Callable[[str], bool] = lambda _jti: False,
+        update_keys: Callable[[], tuple[str, ...]] = tuple,
     ) -> None:
+        self._update_keys = update_keys
         self._paired = paired
         self._absence_ms = missed_ms
         self._apply = apply
@@ -210,8 +213,9 @@ class Enrollment:
         if first is None or result.repeated:
             return await self._repeat_answer(first, token) if first else UNPROVEN
         self.counts["joins"] += 1
-        return self._admitted(
-            first.node_uid, first.name, outcome.issued.chain, outcome.verdict, first.replaced
+        chain = outcome.issued.chain
+        return _told(
+            self._admitted(first.node_uid, first.name, chain, outcome.verdict, first.replaced), token
         )
 
     def _judge(self, request: JoinRequest, exporter: bytes, seen: str, now_ms: int) -> _Judged | None:
@@ -262,7 +266,7 @@ class Enrollment:
         if refusal is not None:
             raise refusal.to_error()
         chain = self._authority.complete(first.chain[0])
-        return self._admitted(first.node_uid, node.name, chain, node, None)
+        return _told(self._admitted(first.node_uid, node.name, chain, node, None), token)
 
     def _admitted(
         self,
@@ -283,6 +287,7 @@ class Enrollment:
             suitability=classification.suitability,
             reason=classification.reason,
             replaced=replaced,
+            update_keys=self._update_keys(),
         )
 
     async def _refuse(self, failure: SwarmletError, request: JoinRequest, source: str, seen: str) -> Refused:
@@ -382,6 +387,11 @@ class Enrollment:
         )
 
 
+def _told(admitted: Admitted, token: TokenRecord | None) -> Admitted:
+    """Return an admission that says whether its token gave it the name of another node."""
+    return msgspec.structs.replace(admitted, inherits=True) if token and token.replaces else admitted
+
+
 def _admission_command(
     applicant: Applicant, verdict: Admit, csr: CheckedCsr, issued: Issued, node_uid: str
 ) -> AdmitNode:
@@ -392,6 +402,7 @@ def _admission_command(
         jti=jti,
         csr_key=csr.key_digest,
         node_uid=node_uid,
+        in_place_of=None if applicant.facts.token is None else applicant.facts.token.replaces,
         name=verdict.name,
         asked_name=verdict.name,
         # Only the leaf: the certificates above it are the same for all nodes, and the log is kept for years.

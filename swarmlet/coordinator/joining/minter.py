@@ -6,7 +6,7 @@ A token is recorded before it is returned, so every token in use has a record.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 from swarmlet import _native
 from swarmlet.clock import Clock
@@ -18,7 +18,7 @@ from swarmlet.coordinator.store.results import Apply
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import error, from_native, invalid_request
 from swarmlet.model.requests import MintRequest
-from swarmlet.model.views import MintedView
+from swarmlet.model.views import Installer, MintedView
 from swarmlet.tokens.claims import Claims
 
 
@@ -32,6 +32,7 @@ class Minter:
         authority: Gives the cluster's id and the root's pin.
         cluster_name: The name shown to users.
         endpoints: Returns the cluster's addresses for nodes; called for every token.
+        installer: Returns where devices fetch the agent, given the addresses that a request chose, if any.
         clock: The coordinator's clock.
         random: Returns random bytes for token ids.
     """
@@ -46,6 +47,7 @@ class Minter:
         *,
         cluster_name: str,
         endpoints: Callable[[], tuple[str, ...]],
+        installer: Callable[[tuple[str, ...]], Awaitable[Installer | None]] | None = None,
         random: Callable[[int], bytes] = os.urandom,
     ) -> None:
         self._apply = apply
@@ -54,6 +56,7 @@ class Minter:
         self._authority = authority
         self._cluster_name = cluster_name
         self._endpoints = endpoints
+        self._installer = installer
         self._clock = clock
         self._random = random
 
@@ -80,12 +83,16 @@ class Minter:
             claims=encoded,
             expires_ms=claims.expires_s * 1000,
             max_uses=claims.max_uses,
+            labels=wishes.labels or {},
+            replaces=wishes.replace or None,
         )
         result = await self._apply(command)
         if result.repeated:
             encoded = await self._recorded_claims(result.tokens[0])
         signed = self._key.sign_claims(encoded)
-        return self._view(signed)
+        chosen = claims.endpoints if wishes.endpoints else ()
+        installer = None if self._installer is None else await self._installer(chosen)
+        return self._view(signed, command.labels, installer)
 
     def _mint(self, now_s: int) -> Mint:
         return Mint(
@@ -115,7 +122,7 @@ class Minter:
             raise error("SWL-604", name=jti)
         return token.claims
 
-    def _view(self, signed: bytes) -> MintedView:
+    def _view(self, signed: bytes, labels: dict[str, str], installer: Installer | None) -> MintedView:
         claims = Claims.from_tuple(_native.decode_claims(signed))
         return MintedView(
             signed=signed,
@@ -130,4 +137,6 @@ class Minter:
             allow=claims.allow,
             cidrs=claims.cidrs,
             name_pattern=claims.name_pattern,
+            installer=installer,
+            labels=labels,
         )

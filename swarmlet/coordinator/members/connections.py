@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 import msgspec
@@ -43,6 +43,7 @@ from swarmlet.link.messages import (
     Goodbye,
     Leave,
     MeshHello,
+    Outranked,
     Problem,
     Refused,
     Settings,
@@ -52,6 +53,8 @@ from swarmlet.link.messages import (
 )
 from swarmlet.link.pieces import Assembly
 from swarmlet.model.features import SETTLES
+from swarmlet.model.restores import Restore
+from swarmlet.model.updates import UpdateStatus
 
 #: Most waiting messages of one connection; a node sends a handful at a time.
 MOST_WAITING = 256
@@ -59,12 +62,20 @@ MOST_WAITING = 256
 logger = logging.getLogger("swarmlet.coordinator.connections")
 
 
+class Greeting(NamedTuple):
+    """What a node's hello said of its agent, and when it was welcomed, in seconds on the boot clock."""
+
+    version: str
+    updates: UpdateStatus | None
+    welcomed_s: float
+
+
 class Peer:
     """One connection with its state."""
 
     __slots__ = (
-        "asked", "assembly", "busy", "certificate", "conn", "dispatch", "engine", "exporter", "inbox", "mesh",
-        "phase", "relay", "seen", "welcomed",
+        "asked", "assembly", "busy", "certificate", "conn", "dispatch", "engine", "exporter", "greeting",
+        "inbox", "mesh", "phase", "relay", "seen", "welcomed",
     )  # fmt: skip
 
     def __init__(
@@ -80,6 +91,7 @@ class Peer:
         self.inbox: list[bytes] = []
         self.busy = False
         self.welcomed = False
+        self.greeting: Greeting | None = None
         self.dispatch = Dispatch()
         self.relay: Relay | None = None
         #: When the node last requested another certificate, in seconds on the boot clock.
@@ -139,6 +151,7 @@ class Connections:
         tasks: The group that owns the message tasks.
         handlers: The handler of each kind of message.
         apply: Records what a certificate proves.
+        restore: The latest restore that this coordinator's data has been through.
     """
 
     def __init__(  # noqa: PLR0913, PLR0917 - one collaborator each
@@ -149,7 +162,9 @@ class Connections:
         tasks: asyncio.TaskGroup,
         handlers: Mapping[type, Handler],
         apply: Apply | None = None,
+        restore: Restore | None = None,
     ) -> None:
+        self._restore = restore
         self._returning = Returning(apply, cluster, clock)
         self._engine = engine
         self._cluster = cluster
@@ -179,7 +194,9 @@ class Connections:
             return
         cluster = self._cluster.cluster
         now_ms, newest = self._clock.wall_ms(), PROTOCOL_VERSION if PROTOCOL_VERSION > OLDEST_VERSION else 0
-        peer.send(Challenge(OLDEST_VERSION, cluster.cluster_id, cluster.name, now_ms, seen, newest))
+        peer.send(
+            Challenge(OLDEST_VERSION, cluster.cluster_id, cluster.name, now_ms, seen, newest, self._restore)
+        )
 
     def frame(self, conn: int, kind: int, stream: int, payload: bytes) -> None:
         """Queue or pass on a frame that arrived."""
@@ -251,7 +268,8 @@ class Connections:
 
     async def _is_recorded(self, peer: Peer, message: AnyMessage) -> bool:
         """Record a certificate that the database lacks; return false when that is refused."""
-        if peer.certificate is None or isinstance(message, Goodbye):
+        # A certificate from a cluster that was restored elsewhere must not replace the one in use here.
+        if peer.certificate is None or isinstance(message, Goodbye | Outranked):
             return True
         reason = await self._returning.settle(peer.certificate, message, peer.seen)
         if reason is not None:

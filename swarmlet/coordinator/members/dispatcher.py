@@ -21,14 +21,17 @@ from itertools import islice
 from types import MappingProxyType
 from typing import NamedTuple, TypeVar
 
+from msgspec import UNSET
+from msgspec.structs import replace
+
 from swarmlet.coordinator.fitting.filters import MOST_REPLICAS
 from swarmlet.coordinator.host.zones import scheduled
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.assignment_size import PART_BYTES, size_of
-from swarmlet.model.features import PARTS, in_first_words, lacking
+from swarmlet.model.features import FORWARDS, PARTS, in_first_words, lacking
 from swarmlet.model.records import AssignmentRecord
-from swarmlet.model.workload import TERMINAL, Assignment, AssignmentState
+from swarmlet.model.workload import TERMINAL, Assignment, AssignmentState, published_targets
 
 #: Most messages of a change; a larger one is sent as a snapshot, as a node writes its journal after each.
 MOST_CHANGES = 32
@@ -94,11 +97,20 @@ def wanted(cluster: ClusterState, node_uid: str, now_ms: int, before: Wanted | N
 
 def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) -> Assignment:
     spec, needed = cluster.sent_spec_and_features(record)
+    if spec.image is not None:
+        pulled = cluster.version(record.workload_id, record.version).spec.pulled
+        if pulled and pulled.since_ms and pulled.holds_for(record.created_ms):
+            spec = replace(spec, image=pulled.name_for(spec.image))
     if spec.schedule is not None:
         requested_s = cluster.workloads[record.workload_id].rollout.asked
         spec = scheduled(spec, now_ms, _since(cluster, record), requested_s)
     # An agent that was downgraded is asked, in a form it supports, to stop replicas that it cannot run.
-    lacks = lacking(needed, cluster.features.get(record.node_uid, ())) is not None
+    features = cluster.features.get(record.node_uid, ())
+    lacks = lacking(needed, features) is not None
+    forwards = FORWARDS in features and not lacks
+    published = (
+        published_targets(cluster.version(record.workload_id, record.version).spec) if forwards else ()
+    )
     return Assignment(
         assignment_id=record.assignment_id,
         workload_id=record.workload_id,
@@ -106,6 +118,7 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
         epoch=record.epoch,
         spec=in_first_words(spec) if lacks else spec,
         stop=lacks or record.stop or record.state in TERMINAL,
+        published=published or UNSET,
     )
 
 

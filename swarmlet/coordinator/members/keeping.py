@@ -1,8 +1,12 @@
-"""Builds the record of the volumes that a node reports. Pure."""
+"""Builds the record of the volumes that a node reports. Pure.
+
+A connected node reports a volume no more once it has removed it. One that is missing when the node connects
+is lost, and stays in the record until the node has it again or a user removes it.
+"""
 
 from __future__ import annotations
 
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from swarmlet.coordinator.store.commands import UpdateNode
@@ -10,14 +14,16 @@ from swarmlet.link.messages import Hello
 from swarmlet.model.features import VOLUMES
 from swarmlet.model.profile import Profile
 from swarmlet.model.records import NodeRecord
-from swarmlet.model.volumes import Kept, plain
+from swarmlet.model.volumes import MOST, Kept, plain
 
 
 def greeted(node: NodeRecord, profile: Profile, hello: Hello, now_ms: int) -> Profile:
     """Return a node's new profile with its volumes; an agent without volume support keeps its old ones."""
     if VOLUMES not in hello.features:
         return replace(profile, volumes=node.profile.volumes)
-    return replace(profile, volumes=plain(hello.volumes, now_ms) or UNSET)
+    return replace(
+        profile, volumes=_with_lost(node, hello.volumes, now_ms, is_whole=len(hello.volumes) < MOST)
+    )
 
 
 def volumes_command(node: NodeRecord, volumes: tuple[Kept, ...], now_ms: int) -> UpdateNode:
@@ -28,7 +34,21 @@ def volumes_command(node: NodeRecord, volumes: tuple[Kept, ...], now_ms: int) ->
         node_uid=node.node_uid,
         boot_id=node.boot_id,
         version=node.version,
-        profile=replace(node.profile, volumes=plain(volumes, now_ms) or UNSET),
+        profile=replace(node.profile, volumes=_with_lost(node, volumes, now_ms, is_whole=False)),
         limits=node.limits,
         seen=node.seen,
     )
+
+
+def _with_lost(
+    node: NodeRecord, reported: tuple[Kept, ...], now_ms: int, *, is_whole: bool
+) -> tuple[Kept, ...] | UnsetType:
+    """Return a report with the lost volumes; where it ``is_whole``, each that it lacks is lost."""
+    before = {volume.key: volume for volume in node.profile.volumes or ()}
+    volumes = []
+    for volume in plain(reported, now_ms):
+        # An agent that has just started has measured nothing yet.
+        volumes.append(replace(volume, size=volume.size or before.get(volume.key, volume).size))
+        before.pop(volume.key, None)
+    lost = [replace(volume, lost=True) for volume in before.values() if volume.lost or is_whole]
+    return (*volumes, *lost[:MOST]) or UNSET

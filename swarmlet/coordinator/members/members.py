@@ -20,7 +20,7 @@ from swarmlet.clock import Clock
 from swarmlet.coordinator.content import Content
 from swarmlet.coordinator.host.limiter import Pace, Rate
 from swarmlet.coordinator.members.clones import Clones
-from swarmlet.coordinator.members.connections import Handler, Peer, node_bytes, resettle
+from swarmlet.coordinator.members.connections import Greeting, Handler, Peer, node_bytes, resettle
 from swarmlet.coordinator.members.dispatcher import wanted
 from swarmlet.coordinator.members.grouped_log import GroupedLog
 from swarmlet.coordinator.members.keeping import volumes_command
@@ -129,6 +129,7 @@ class Members:
         self._removal_listeners: list[Callable[[list[str], bool], None]] = []
         #: Called when the devices that a node lends changed: workloads may wait for them.
         self.on_lent: Callable[[], None] = lambda: None
+        self.on_welcomed: Callable[[], None] = lambda: None
         parts.state_writer.on_denied(self._denied)
         parts.state_writer.on_changed(self._changed)
 
@@ -191,7 +192,8 @@ class Members:
         await self._check_clone(peer, hello, replaced=replaced)
         node = self._cluster.nodes[peer.node_uid]
         peer.send(m.Welcome(node.name, self._enrollment.settings(node.node_uid), self._clock.wall_ms()))
-        peer.welcomed = True
+        peer.welcomed, peer.greeting = True, Greeting(hello.version, hello.updates, self._clock.boot())
+        self.on_welcomed()
         if acknowledged:
             peer.send(m.ObservedAck(acknowledged))
         self._send_assignments(peer)
@@ -364,6 +366,11 @@ class Members:
             peer.relay.drained()
         self._send_assignments(peer)
 
+    def send_all_assignments(self) -> None:
+        """Send every connected node the assignments that it lacks."""
+        for peer in list(self._peers.values()):
+            self._send_assignments(peer)
+
     def say_goodbye(self) -> None:
         """Send a goodbye to all nodes because the coordinator stops, and end all waits."""
         self._stopping.set()
@@ -417,6 +424,10 @@ class Members:
         if not peer.welcomed or peer.follow(self._clock.wall_ms()) is not Phase.MEMBER:
             return
         if self._cluster.nodes[peer.node_uid].state is NodeState.DOWN:
+            return
+        if self._cluster.singleton_hold and any(
+            map(self._cluster.why_held, self._cluster.live_on(peer.node_uid))
+        ):
             return
         latest = peer.dispatch.latest
         if latest is None or latest.generation != self._cluster.generations.get(peer.node_uid, 0):

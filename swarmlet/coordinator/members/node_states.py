@@ -13,6 +13,7 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
+from itertools import chain
 from typing import NamedTuple
 
 from swarmlet.coordinator.members.brake import Brake, Suspension
@@ -32,6 +33,8 @@ STATE_OF = {
     "lost": NodeState.DOWN,
 }
 _LEASED = frozenset({NodeState.READY, NodeState.SUSPECT})
+#: A node that went down at most so long before a start may have been cut off from the last leader only.
+_JUST_LAPSED_MS = 60_000
 
 
 class LeaseChange(NamedTuple):
@@ -89,14 +92,17 @@ class NodeStates:
         """
         ready: list[str] = []
         expected: list[str] = []
+        just_lapsed: list[str] = []
         for node in nodes:
+            if node.state is NodeState.DOWN and at_ms - node.state_since_ms <= _JUST_LAPSED_MS:
+                just_lapsed.append(node.node_uid)
             if node.state not in _LEASED:
                 continue
             expected.append(node.node_uid)
             self._mark_away(node.node_uid, now)
             if node.state is NodeState.READY:
                 ready.append(node.node_uid)
-        self._startup_grace = StartupGrace(expected, self.lease_s + self._return_s)
+        self._startup_grace = StartupGrace(expected, self.lease_s + self._return_s, just_lapsed)
         reason = "the coordinator restarted and waits for the node to come back"
         parts = [tuple(ready[start : start + AT_ONCE]) for start in range(0, len(ready), AT_ONCE)]
         return [SuspectNodes(at_ms=at_ms, actor=ACTOR, nodes=part, reason=reason) for part in parts], expected
@@ -217,10 +223,15 @@ class StartupGrace:
     Args:
         expected: The uids of these members.
         patience_s: Seconds after the first returned member in which all others may return.
+        lapsed: Further members to wait for, whose leases lapsed just before the start. They count only if
+            they are at least half of the members: a single one has failed by itself.
     """
 
-    def __init__(self, expected: Iterable[str] = (), patience_s: float = 0.0) -> None:
-        self._missing = set(expected)
+    def __init__(
+        self, expected: Collection[str] = (), patience_s: float = 0.0, lapsed: Collection[str] = ()
+    ) -> None:
+        self._lapsed = frozenset(lapsed if len(lapsed) >= len(expected) else ())
+        self._missing = {*expected, *self._lapsed}
         self._patience_s = patience_s
         self._until = math.inf
 
@@ -231,12 +242,12 @@ class StartupGrace:
 
     def suspended(self, now: float, down: Collection[str]) -> Suspension | None:
         """Return why the replicas of nodes with a lapsed lease, ``down``, are not placed again yet."""
-        if self._missing.isdisjoint(down):
+        if self._missing.isdisjoint(down) and self._missing.isdisjoint(self._lapsed):
             return None
         if now >= self._until:
             self._missing.clear()
             return None
-        late_count = len(self._missing.intersection(down))
+        late_count = len(self._missing.intersection(chain(down, self._lapsed)))
         nodes = "1 node" if late_count == 1 else f"{late_count} nodes"
         reason = f"the coordinator started a while ago and waits for {nodes} to come back as others do"
         return Suspension(reason, None if self._until == math.inf else self._until - now)

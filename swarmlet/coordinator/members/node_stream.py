@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import errno
+import socket
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from swarmlet.errors import SwarmletError, retold
 from swarmlet.link.events import Carried
@@ -17,6 +19,17 @@ if TYPE_CHECKING:
 #: Seconds of silence after which to check whether a node answers at all.
 QUIET_S = 3.0
 SILENT = "it does not answer"
+AT_ONCE = "it ended at once"
+#: Most bytes of an answer that is read whole.
+_MOST_BYTES = 4 * 1024 * 1024
+
+
+class Carrier(Protocol):
+    """A stream that waits for the descriptors of its other end."""
+
+    async def carry(self, source: int | None, sink: int | None) -> object:
+        """Exchange bytes with the descriptors until the stream ends; raise its failure."""
+        ...
 
 
 class NodeStream:
@@ -51,7 +64,7 @@ class NodeStream:
                 raise self._broken(SILENT)
         await asyncio.wait(answers_awaited, return_when=asyncio.FIRST_COMPLETED)
         if self._closed.done():
-            raise _refusal(self._closed.result()) or self._broken("it ended at once")
+            raise _refusal(self._closed.result()) or self._broken(AT_ONCE)
 
     async def carry(self, source: int | None, sink: int | None) -> StreamClose:
         """Carry bytes between the stream and descriptors to their end; return the node's last message.
@@ -107,6 +120,34 @@ class NodeStream:
         self.on_closed(StreamClose(self._number, failure.code, failure.fields))
         # The engine's own event will not reach this stream any more.
         self.on_carried(Carried(0, self._number, 0, 0, errno.ECANCELED))
+
+
+async def read_answer(node_stream: NodeStream) -> bytes:
+    """Return the answer on a stream; stop reading after the most bytes that a node may send."""
+    local, remote = socket.socketpair()
+    local.setblocking(False)  # noqa: FBT003 - the parameter has no name
+    loop = asyncio.get_running_loop()
+
+    async def read() -> bytes:
+        data = b""
+        while len(data) < _MOST_BYTES and (more := await loop.sock_recv(local, 65536)):
+            data += more
+        return data
+
+    with local, remote:
+        reading = asyncio.ensure_future(read())
+        carrying = asyncio.ensure_future(node_stream.carry(remote.fileno(), remote.fileno()))
+        try:
+            await asyncio.wait([reading, carrying], return_when=asyncio.FIRST_COMPLETED)
+            if not reading.done():
+                carrying.result()  # raises what went wrong
+                with contextlib.suppress(OSError):
+                    remote.shutdown(socket.SHUT_WR)
+            return await reading
+        finally:
+            for task in (reading, carrying):
+                task.cancel()
+            await asyncio.wait([reading, carrying])
 
 
 def _refusal(closed: StreamClose) -> SwarmletError | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from swarmlet.coordinator.members.connections import Handler, Peer
 from swarmlet.coordinator.sealing.nodes import sealed_for
@@ -18,7 +18,11 @@ from swarmlet.model.spec import Secret
 class Secrets:
     """Answers the nodes' requests for secrets."""
 
-    def __init__(self, store: Store, cluster: ClusterState, keys: DataKeys) -> None:
+    def __init__(
+        self, store: Store, cluster: ClusterState, keys: DataKeys, is_lent: Callable[[str, Secret], bool]
+    ) -> None:
+        """Send what replicas need, and what ``is_lent`` allows a node beside that."""
+        self._is_lent = is_lent
         self._store = store
         self._cluster = cluster
         self._keys = keys
@@ -43,7 +47,7 @@ class Secrets:
     async def _seal_for_node(self, node_uid: str, secret: Secret, key: bytes) -> bytes:
         """Return a secret sealed for a node, if a replica there needs the secret."""
         specs = map(self._cluster.sent_spec, self._cluster.live_on(node_uid))
-        if not any(secret in spec.secrets for spec in specs):
+        if not self._is_lent(node_uid, secret) and not any(secret in spec.secrets for spec in specs):
             raise LookupError("nothing that the cluster wants on this node needs it")
         stored = await self._store.read(queries.secret, secret.name, secret.version or None)
         if stored is None:

@@ -11,6 +11,7 @@ again before every message (C3), so that messages of a removed node are refused 
                      ANONYMOUS --PairRequest--> PAIRING --PairReveal--> SPENT
     expired          EXPIRED --RenewRequest--> EXPIRED            (renew-only)
     valid            CERTIFIED --Hello--> MEMBER --...--> MEMBER --Leave|Goodbye--> ENDING
+    either           EXPIRED|CERTIFIED --Outranked--> SPENT
 
 A certificate may end while its connection is open: :func:`phase_at` then makes a CERTIFIED peer EXPIRED, and
 a MEMBER OVERDUE, which may renew as well and keeps its lease.
@@ -51,10 +52,11 @@ TABLE: dict[Phase, dict[type[m.Message], Phase]] = {
     },
     Phase.PAIRING: {m.PairReveal: Phase.SPENT, m.Goodbye: Phase.ENDING},
     Phase.SPENT: {m.Goodbye: Phase.ENDING},
-    Phase.EXPIRED: {m.RenewRequest: Phase.EXPIRED, m.Goodbye: Phase.ENDING},
+    Phase.EXPIRED: {m.RenewRequest: Phase.EXPIRED, m.Outranked: Phase.SPENT, m.Goodbye: Phase.ENDING},
     Phase.CERTIFIED: {
         m.Hello: Phase.MEMBER,
         m.RenewRequest: Phase.CERTIFIED,
+        m.Outranked: Phase.SPENT,
         m.Leave: Phase.ENDING,
         m.Goodbye: Phase.ENDING,
     },

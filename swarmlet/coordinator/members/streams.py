@@ -6,9 +6,10 @@ import asyncio
 import contextlib
 import logging
 import os
-from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
-from typing import Any
+from typing import Any, get_args
 
 from swarmlet.clock import Clock
 from swarmlet.coordinator.content import Content
@@ -25,21 +26,36 @@ from swarmlet.link.stream_targets import (
     ContentTarget,
     DatagramsTarget,
     FilesTarget,
+    ImageTarget,
     MetricsTarget,
+    TransferTarget,
+    UpdateTarget,
     UsageTarget,
     VolumesTarget,
 )
 from swarmlet.link.streaming import ContentNone, ContentWant, LogsOpen, StreamClose, StreamOpened
-from swarmlet.model.features import COMMANDS, DATAGRAMS, METRICS, STREAMS, USAGE, VOLUMES
+from swarmlet.model.features import (
+    COMMANDS,
+    DATAGRAMS,
+    FETCHES,
+    METRICS,
+    STREAMS,
+    TRANSFERS,
+    UPDATES,
+    USAGE,
+    VOLUMES,
+)
 from swarmlet.model.lines import Range
 from swarmlet.model.names import is_digest
+from swarmlet.model.spec import Secret
 
 logger = logging.getLogger(__name__)
 
 #: The feature that an agent needs for each kind of target; other kinds are as old as streams.
 _KNOWN_BY: Mapping[type[AnyTarget], str] = {
     CommandTarget: COMMANDS, FilesTarget: COMMANDS, UsageTarget: USAGE, VolumesTarget: VOLUMES,
-    MetricsTarget: METRICS, DatagramsTarget: DATAGRAMS,
+    MetricsTarget: METRICS, DatagramsTarget: DATAGRAMS, ImageTarget: FETCHES, UpdateTarget: UPDATES,
+    **dict.fromkeys(get_args(TransferTarget), TRANSFERS),
 }  # fmt: skip
 
 Spawn = Callable[[Coroutine[Any, Any, None]], object]
@@ -64,6 +80,7 @@ class Streams:
         self._peers = peers
         self._cluster = cluster
         self._clock = clock
+        self._lent = Counter[tuple[str, Secret]]()
 
     @property
     def handlers(self) -> Mapping[type, Handler]:
@@ -90,8 +107,7 @@ class Streams:
         Raises:
             SwarmletError: The node cannot be reached (``SWL-518``), or cannot open the target.
         """
-        node = self._cluster.nodes.get(node_uid)
-        name = node_uid if node is None else node.name
+        name = self.name_of(node_uid)
 
         def broken(reason: str) -> SwarmletError:
             return error("SWL-518", node=name, detail=reason)
@@ -104,6 +120,25 @@ class Streams:
             raise broken(f"its agent is too old for it: update swarmlet on {name}")
         async with relay.open_stream(end, broken) as node_stream:
             yield node_stream
+
+    def name_of(self, node_uid: str) -> str:
+        """Return the name of a node, for errors."""
+        node = self._cluster.nodes.get(node_uid)
+        return node_uid if node is None else node.name
+
+    @contextlib.contextmanager
+    def lending(self, node_uid: str, logins: Iterable[Secret]) -> Iterator[None]:
+        """Let a node have logins of registries during a block, though no replica there needs them."""
+        lent = Counter((node_uid, login) for login in logins)
+        self._lent += lent
+        try:
+            yield
+        finally:
+            self._lent -= lent
+
+    def is_lent(self, node_uid: str, secret: Secret) -> bool:
+        """Return whether a node fetches an image for which it needs this login."""
+        return (node_uid, secret) in self._lent
 
     def carried(self, peer: Peer, event: Carried) -> None:
         """Pass on that the native engine has ended a stream."""

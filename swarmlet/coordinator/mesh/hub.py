@@ -326,6 +326,18 @@ class Hub:
         if self._authority is not None and state is NodeState.DOWN:
             self._mesh.declare("down", node_bytes(node_uid), 0)
 
+    def volume_event(self, what: str, node_uid: str, detail: str) -> None:
+        """Add the loss of a node's volume to the events, or the end of that loss."""
+        self.happenings.add(self._clock.wall_ms(), "volumes", what, node_uid, detail)
+
+    def update_event(self, what: str, node_uid: str, detail: str) -> None:
+        """Add a step in the update of a node's agent to the events."""
+        self.happenings.add(self._clock.wall_ms(), "updates", what, node_uid, detail)
+
+    def image_event(self, what: str, detail: str) -> None:
+        """Add the failure of a pull at a set time to the events."""
+        self.happenings.add(self._clock.wall_ms(), "images", what, "", detail)
+
     def removed(self, removed: list[str], left: bool) -> None:
         """Declare removed nodes, and begin an epoch that excludes them (G4)."""
         self._removed_nodes.update(removed)

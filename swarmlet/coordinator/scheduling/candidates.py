@@ -19,6 +19,7 @@ from swarmlet.coordinator.fitting.refusals import Refusals
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.ranking import Ranking
 from swarmlet.coordinator.scheduling.scoring import worth
+from swarmlet.model.membership import Availability
 
 #: Why a node gets no more tasks of a batch for now.
 SERVED: Final = NodeRefusal(
@@ -112,23 +113,25 @@ class Candidates:
         self._add_replica(best.node_uid)
         return Pick(best.node_uid, best.name, tuple(rows))
 
-    def place_on(self, node_uid: str) -> Pick | None:
+    def place_on(self, node_uid: str, *, past_cordon: bool = False) -> Pick | None:
         """Place one replica on a given node and return it, or ``None`` when that node refuses."""
         member = self._pool.find(node_uid)
-        if member is None or self.refusal(node_uid) is not None:
+        if member is None or self.refusal(node_uid, past_cordon=past_cordon) is not None:
             return None
         self._add_replica(node_uid)
         return Pick(node_uid, member[0].name, ())
 
-    def refusal(self, node_uid: str) -> NodeRefusal | None:
-        """Return why a given node cannot run a replica now."""
+    def refusal(self, node_uid: str, *, past_cordon: bool = False) -> NodeRefusal | None:
+        """Return why a given node cannot run a replica now; ``past_cordon`` for one that is not new there."""
         member = self._pool.find(node_uid)
         if member is None:
             return NodeRefusal("state", "it is no member")
         _, group = member
         usage = self._usage.get(node_uid, group.usage)
-        unmet = self._unmet.get(node_uid)
-        return barred(self._demand, group.facts) or unmet or crowded(self._demand, group.facts, usage)
+        unmet, facts = self._unmet.get(node_uid), group.facts
+        if past_cordon and facts.availability is Availability.CORDONED:
+            facts = facts._replace(availability=Availability.ACTIVE)
+        return barred(self._demand, facts) or unmet or crowded(self._demand, facts, usage)
 
     def settle(self) -> None:
         """Record all placements in the pool. Call it last."""

@@ -1,25 +1,28 @@
 """Plans daemon workloads, which have one replica on every node that fits. Pure.
 
 A replica stays with its node: it waits for a node that is away, and is removed when the node is drained, is
-removed or fits no more. A number that became free is used again.
+removed or fits no more; during an update it is judged by its own version. A number that became free is used
+again.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import count
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.facts import Demand, NodeFacts, Usage
+from swarmlet.coordinator.fitting.facts import Demand, NodeFacts, Usage, demand_of
 from swarmlet.coordinator.fitting.filters import NodeRefusal, barred, crowded, unmet
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.losses import loss_on, misses_volume, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.health import Health
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
-from swarmlet.model.rollout import Rollout, format_numbers
+from swarmlet.model.rollout import Phase, Rollout, format_numbers
+from swarmlet.model.volumes import LOST
 from swarmlet.model.workload import AssignmentState
 
 #: The reason of a workload that no node fits.
@@ -35,6 +38,7 @@ class DaemonPlan(NamedTuple):
         stop: Assignments to stop.
         lose: Assignments to declare lost because their node was removed.
         reason: Why a node that fits has no replica yet.
+        homeless: Replicas that have ended and that their nodes refuse now, each with the reason.
     """
 
     rollout: Rollout | None = None
@@ -42,6 +46,7 @@ class DaemonPlan(NamedTuple):
     stop: tuple[str, ...] = ()
     lose: tuple[str, ...] = ()
     reason: str = ""
+    homeless: Mapping[int, str] = {}
 
 
 def plan_daemon(
@@ -64,28 +69,49 @@ def plan_daemon(
     place: list[tuple[int, str]] = []
     gone: list[AssignmentRecord | None] = []
     leaving: list[AssignmentRecord | None] = []
+    waiting: list[AssignmentRecord] = []
     reasons: list[str] = []
+    homeless: dict[int, str] = {}
     for uid in sorted(nodes):
         node, current = cluster.nodes.get(uid), _assignment_of(cluster, workload, uid)
         if node is None or node.state in PAST:
             gone.append(current)
-        elif _must_leave(demand, node):
+        elif unwanted(_own_demand(cluster, workload, current) or demand, node):
             leaving.append(current)
+        elif current is not None and misses_volume(cluster, workload, current):
+            waiting.append(current)
         elif _may_start(current, workload.version):
+            loss = loss_on(cluster, workload, 0, uid)
             refusal = _refusal(cluster, demand, node, usage_of(uid))
+            refusal = NodeRefusal("volumes", why_lost(cluster, loss)) if loss else refusal
             if refusal is None:
                 place.append((next(numbers) if current is None else current.replica, uid))
-            elif _would_fit(cluster, demand, node):
+                continue
+            if current is not None:
+                homeless[current.replica] = f"{node.name}: {refusal.reason}"
+            if _would_fit(cluster, demand, node):
                 reasons.append(f"{node.name}: {refusal.reason}")
     removed = {record.replica for record in (*gone, *leaving) if record is not None}
     keep = (set(workload.numbers) - removed) | {number for number, _ in place}
     return DaemonPlan(
         None if keep == set(workload.numbers) else _renumbered(workload.rollout, keep),
         tuple(place),
-        stop=_live_ids(leaving),
+        stop=_live_ids((*leaving, *waiting)),
         lose=_live_ids(gone),
         reason=_combined_reason(reasons) if keep or reasons else _NO_NODE,
+        homeless=homeless,
     )
+
+
+def _own_demand(
+    cluster: ClusterState, workload: WorkloadRecord, current: AssignmentRecord | None
+) -> Demand | None:
+    """Return the demand of a copy that runs an earlier version, while the new one has not proved itself."""
+    if current is None or not is_live(current) or current.version == workload.version:
+        return None
+    if workload.rollout.phase in {Phase.SETTLED, Phase.REVERTING}:
+        return None
+    return demand_of(cluster.version(workload.workload_id, current.version).spec)
 
 
 def _renumbered(rollout: Rollout, numbers: set[int]) -> Rollout:
@@ -126,7 +152,7 @@ def _may_start(home: AssignmentRecord | None, version: int) -> bool:
     return home.state in ENDED_ITSELF and home.version != version
 
 
-def _must_leave(demand: Demand, node: NodeRecord) -> bool:
+def unwanted(demand: Demand, node: NodeRecord) -> bool:
     """Return whether a node must lose its replica; passing trouble (an engine that is down) is no reason."""
     wanted_class, node_class = demand.node_type, node.profile.classification.node_class
     return (
@@ -162,4 +188,6 @@ def _combined_reason(reasons: list[str]) -> str:
     if not reasons:
         return ""
     others = "" if len(reasons) == 1 else f", and {len(reasons) - 1} more"
-    return f"nodes that fit have no replica yet: {reasons[0]}{others}"
+    return (
+        f"nodes that fit have no replica yet: {min(reasons, key=lambda reason: LOST not in reason)}{others}"
+    )

@@ -25,6 +25,7 @@ from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.names import LABEL_KEY, LABEL_VALUE
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.views import WaitsFor
+from swarmlet.model.volumes import LOST
 from swarmlet.model.workload import Resources
 
 
@@ -37,6 +38,8 @@ class Prospect(NamedTuple):
 
 def prospect_of(cluster: ClusterState, workload: WorkloadRecord) -> Prospect:
     """Return what a replica of ``workload`` waits for if cluster and workload stay as they are."""
+    if LOST in workload.pending_reason:
+        return Prospect(WaitsFor.CHANGE)  # the reason names the ways out
     homes = (home_of(cluster, workload, replica) for replica in workload.numbers)
     if any(home is not None and home.state is not NodeState.READY for home in homes):
         return Prospect(WaitsFor.NODE)

@@ -11,6 +11,7 @@ the nodes that cannot run it, and :mod:`.scoring` ranks the others. Laws, tested
 * a singleton (``on_partition: stop``) of a removed node starts elsewhere once that node's lease would have
   lapsed: a removed node that is unreachable runs it until then;
 * a replica with volumes is placed on the node that has them, and waits for it (:mod:`.volume_affinity`);
+* no replica is placed while the newest copy of one of its volumes is lost (``state/losses.py``);
 * a cron workload that its node runs without the cluster stays there until the node is removed;
 * while reassignment is suspended (N6) no replica is declared lost and no lost replica is placed again.
 
@@ -23,33 +24,49 @@ reason is that of the last decision; :func:`explain` returns the current one.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping
 from itertools import islice
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from swarmlet.coordinator.fitting.facts import demand_of, own_ports
-from swarmlet.coordinator.fitting.filters import NodeRefusal
-from swarmlet.coordinator.scheduling.candidates import Candidates, Pick
+from swarmlet.coordinator.scheduling.candidates import Candidates
+from swarmlet.coordinator.scheduling.choices import (
+    SHOWN,
+    Choice,
+    choose_any,
+    choose_home,
+    choose_seat,
+    staying,
+    view_of,
+)
 from swarmlet.coordinator.scheduling.daemons import plan_daemon
 from swarmlet.coordinator.scheduling.node_pool import NodePool
-from swarmlet.coordinator.scheduling.replica_steps import HOMELESS, PlanContext, Step, judge, patience
-from swarmlet.coordinator.scheduling.rollout import Now, starts_first
-from swarmlet.coordinator.scheduling.scoring import shown
-from swarmlet.coordinator.scheduling.together import Applications, Seat
+from swarmlet.coordinator.scheduling.replica_steps import (
+    HOMELESS,
+    ImageKey,
+    PlanContext,
+    Step,
+    judge,
+    patience,
+)
+from swarmlet.coordinator.scheduling.rollout import starts_first
+from swarmlet.coordinator.scheduling.successors import Successors, may_fall_back
+from swarmlet.coordinator.scheduling.together import Applications
 from swarmlet.coordinator.scheduling.turns import Turns
 from swarmlet.coordinator.scheduling.update_window import advance
-from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
+from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.losses import loss_of, misses_volume, why_lost
 from swarmlet.coordinator.state.replicas import Replicas, is_finishing, is_live
 from swarmlet.coordinator.store.work_commands import Place, Steer
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
-from swarmlet.model.rollout import Phase, numbers_of
+from swarmlet.model.rollout import numbers_of
 from swarmlet.model.spec import Mode
-from swarmlet.model.views import PlacementView, RefusalView, ScoreView
+from swarmlet.model.views import PlacementView
 from swarmlet.model.workload import OnPartition
 
-#: Most rows in each explanation.
-_SHOWN = 16
 #: Most replicas of one decision whose whole score table is kept.
 _TABLES = 16
 
@@ -69,6 +86,7 @@ class Plan(NamedTuple):
         rest: Dirty workloads left for the next plan, because this one reached its limit.
         steer: Next rollout state of each workload whose replicas are exchanged or moved.
         unfinished: Whether more waiting workloads may fit the changed nodes, so that these are planned again.
+        fetch: Images that nodes should fetch before old copies are stopped.
     """
 
     place: tuple[Place, ...] = ()
@@ -82,6 +100,7 @@ class Plan(NamedTuple):
     rest: frozenset[str] = frozenset()
     unfinished: bool = False
     steer: tuple[Steer, ...] = ()
+    fetch: tuple[ImageKey, ...] = ()
 
     @property
     def empty(self) -> bool:
@@ -131,20 +150,6 @@ def explain(
     return reason, tuple(view for view in views if view.node is None)
 
 
-class _Choice(NamedTuple):
-    """The node chosen for one replica, or the reason why there is none.
-
-    Attributes:
-        pick: The node.
-        refused: Nodes that refuse the replica, by name.
-        reason: Why no node was chosen.
-    """
-
-    pick: Pick | None
-    refused: Sequence[tuple[str, NodeRefusal]]
-    reason: str = ""
-
-
 class _Planner:
     """Collects the decisions of one plan."""
 
@@ -164,6 +169,7 @@ class _Planner:
             cluster.groups, cluster.nodes, cluster.loads, self._changed_nodes, cluster.conditions
         )
         self._applications = Applications(cluster, self.pool)
+        self._successors = Successors(cluster, self.pool, self._applications, context)
         #: Number of replicas and groups of nodes judged so far.
         self.judged = 0
 
@@ -178,6 +184,7 @@ class _Planner:
             frozenset(self._later),
             decided,
             steer=tuple(self._steer),
+            fetch=tuple(self._successors.fetch),
         )
 
     def decide(self, workload: WorkloadRecord, *, anew: bool) -> None:
@@ -189,7 +196,11 @@ class _Planner:
                 self._stop_or_lose(record)
             self._set_reason(workload, "")
             return
+        if hold := self._cluster.holds.get(workload.workload_id):
+            self._set_reason(workload, hold)
+            return
         placed = len(self._place)
+        self._successors.release(workload)
         if workload.spec.mode is Mode.DAEMON:
             reason = self._plan_daemon(workload, replicas, anew=anew)
         else:
@@ -235,10 +246,15 @@ class _Planner:
                 self._apply_step(step, record, singleton=singleton)
             if step is Step.HOLD and self._context.suspended is not None:
                 waiting.append(self._context.suspended)
-        if homeless:
-            waiting += self._place_replicas(workload, replicas, homeless)
+        limit = _room_for_tasks(workload, replicas)
+        if limit is not None and limit < len(homeless):
+            waiting.append(f"{workload.spec.parallel} tasks run at a time; {len(homeless) - limit} follow")
+            homeless = dict(islice(homeless.items(), limit))
+        reasons = self._place_either_version(workload, replicas, homeless) if homeless else {}
+        waiting += reasons.values()
+        self._successors.hold(workload, placed=homeless.keys() - reasons.keys())
         if exchange:
-            self._advance_rollout(workload, replicas, crowded=bool(waiting))
+            self._advance_rollout(workload, replicas, reasons, crowded=bool(waiting))
         return _combined_reason(waiting, workload.wanted)
 
     def _next_step(
@@ -250,6 +266,8 @@ class _Planner:
         singleton: bool,
     ) -> Step:
         step = judge(record, node, self._context, singleton=singleton, version=workload.version)
+        if step is Step.KEEP and record is not None and misses_volume(self._cluster, workload, record):
+            return Step.STOP  # it waits without a node, since its volume may be restored on any
         # A node that is cut off continues its cron workload: a second node would run each job twice.
         stays = workload.spec.mode is Mode.CRON and workload.spec.on_partition is not OnPartition.STOP
         lives = record is not None and is_live(record)
@@ -273,7 +291,7 @@ class _Planner:
         """Plan a daemon workload; return why a node that fits has no replica yet."""
         cluster, workload_id = self._cluster, workload.workload_id
         nodes = self._changed_nodes
-        if anew or workload.pending_reason:
+        if anew or workload.pending_reason or workload.changing:
             nodes = frozenset(cluster.nodes) | {record.node_uid for record in replicas.latest.values()}
         steps = plan_daemon(cluster, workload, demand_of(workload.spec), self.pool.usage, nodes)
         self.judged += len(nodes)
@@ -285,8 +303,9 @@ class _Planner:
             self._add_placement(workload, replicas.latest.get(replica), replica, node_uid)
             spec = workload.spec
             self.pool.move(node_uid, self.pool.usage(node_uid).plus(spec.resources, own_ports(spec)))
+        self._successors.hold(workload, placed={replica for replica, _ in steps.place})
         if (workload.changing or workload.rollout.waits) and steps.rollout is None:
-            self._advance_rollout(workload, replicas, crowded=False)
+            self._advance_rollout(workload, replicas, steps.homeless, crowded=False)
         return steps.reason
 
     def _add_placement(
@@ -297,21 +316,17 @@ class _Planner:
         new_id, following = assignment_id(workload.workload_id, replica, epoch), workload.rollout.next
         # An earlier version must not read a volume that a later one wrote.
         keeps_version = workload.spec.keeps_volumes and record is not None and record.version == following
-        version = following if keeps_version else None
+        is_current = workload.version == self._cluster.workloads[workload.workload_id].version
+        version = following if keeps_version else None if is_current else workload.version
         self._place.append(Place(new_id, workload.workload_id, replica, epoch, node_uid, version))
 
-    def _advance_rollout(self, workload: WorkloadRecord, replicas: Replicas, *, crowded: bool) -> None:
-        """Plan the next step of an update or a move; ``crowded`` when a new replica finds no node."""
+    def _advance_rollout(
+        self, workload: WorkloadRecord, replicas: Replicas, homeless: Mapping[int, str], *, crowded: bool
+    ) -> None:
+        """Plan the next step of an update or a move; ``crowded`` when a replica waits."""
         cluster = self._cluster
         self.judged += len(replicas.numbers)
-        observed = Now(
-            replicas.latest,
-            cluster.nodes,
-            lambda record: cluster.version(record.workload_id, record.version).spec,
-            self._context.now_ms,
-            crowded,
-            replicas.seen,
-        )
+        observed = self._successors.observed(workload)._replace(homeless=homeless, crowded=crowded)
         step = advance(workload, cluster.next_version(workload.workload_id), observed)
         if step.rollout is not None and not step.rollout.active:
             replicas.seen.clear()
@@ -328,27 +343,29 @@ class _Planner:
 
     def _place_replicas(
         self, workload: WorkloadRecord, replicas: Replicas, homeless: dict[int, Step]
-    ) -> list[str]:
+    ) -> dict[int, str]:
         """Place the replicas in ``homeless``; return a reason for each that finds no node."""
-        seat = self._applications.seat(workload)
-        candidates = Candidates(demand_of(workload.spec), self.pool, _staying(workload, replicas))
-        reasons: list[str] = []
+        seat, rollout = self._applications.seat(workload), workload.rollout
+        candidates = Candidates(demand_of(workload.spec), self.pool, staying(workload, replicas))
+        reasons: dict[int, str] = {}
         views: list[PlacementView] = []
-        limit = _room_for_tasks(workload, replicas)
-        if limit is not None and limit < len(homeless):
-            reasons.append(f"{workload.spec.parallel} tasks run at a time; {len(homeless) - limit} follow")
-        for replica, step in islice(homeless.items(), limit):
+        for replica in sorted(homeless, key=lambda replica: replica not in rollout.reserved):
             record, home = replicas.latest.get(replica), home_of(self._cluster, workload, replica)
-            if home is not None:
-                choice = _choose_home(candidates, workload, home)
+            step, reserved_uid = homeless[replica], rollout.reserved.get(replica, "")
+            if loss := loss_of(self._cluster, workload, replica):
+                choice = Choice(None, (), why_lost(self._cluster, loss))
+            elif home is not None:
+                choice = choose_home(candidates, workload, home)
             elif seat is not None:
-                choice = _choose_seat(candidates, seat)
+                choice = choose_seat(candidates, seat)
             else:
-                table = _SHOWN if len(views) < _TABLES else 0
-                choice = _choose_any(candidates, workload.rollout.pins.get(replica, ""), table=table)
-            views.append(_view(replica, self._context.now_ms, choice))
+                table = SHOWN if len(views) < _TABLES else 0
+                choice = choose_any(candidates, rollout.pins.get(replica, reserved_uid), table=table)
+            views.append(view_of(replica, self._context.now_ms, choice))
             if choice.pick is None:
-                reasons.append(choice.reason if home else self._waiting_reason(record, step, choice.reason))
+                reasons[replica] = (
+                    choice.reason if home else self._waiting_reason(record, step, choice.reason)
+                )
                 continue
             if record is not None and step is Step.MOVE:
                 self._lose.append(record.assignment_id)
@@ -357,6 +374,30 @@ class _Planner:
         self.judged += candidates.judged
         self._placements[workload.workload_id] = tuple(views)
         return reasons
+
+    def _place_either_version(
+        self, workload: WorkloadRecord, replicas: Replicas, homeless: dict[int, Step]
+    ) -> dict[int, str]:
+        """Place replicas; one that ran the last good version keeps that where the new one fits nowhere."""
+        reasons = self._place_replicas(workload, replicas, homeless)
+        falling_back = {
+            replica: homeless[replica] for replica in reasons if may_fall_back(workload, replicas, replica)
+        }
+        if not falling_back:
+            return reasons
+        good, views = (
+            self._cluster.version(workload.workload_id, workload.rollout.good),
+            self._placements[workload.workload_id],
+        )
+        left = self._place_replicas(
+            replace(workload, spec=good.spec, version=good.version), replicas, falling_back
+        )
+        placed = tuple(view for view in self._placements[workload.workload_id] if view.node is not None)
+        waiting = {
+            replica: why for replica, why in reasons.items() if replica in left or replica not in falling_back
+        }
+        self._placements[workload.workload_id] = (*views, *placed)
+        return waiting
 
     def _waiting_reason(self, record: AssignmentRecord | None, step: Step, reason: str) -> str:
         node = self._node_of(record)
@@ -374,18 +415,6 @@ class _Planner:
     def _set_reason(self, workload: WorkloadRecord, reason: str) -> None:
         if reason != workload.pending_reason:
             self._pending[workload.workload_id] = reason
-
-
-def _staying(workload: WorkloadRecord, replicas: Replicas) -> Counter[str]:
-    """Return how many replicas stay on each node; one that is being replaced does not count."""
-    if not workload.changing or workload.rollout.phase is Phase.SETTLED:
-        return replicas.homes
-    records = (replicas.latest.get(number) for number in workload.numbers)
-    return Counter(
-        record.node_uid
-        for record in records
-        if record is not None and is_live(record) and not record.stop and record.version == workload.version
-    )
 
 
 def _room_for_tasks(workload: WorkloadRecord, replicas: Replicas) -> int | None:
@@ -417,40 +446,3 @@ def _combined_reason(reasons: list[str], replicas: int) -> str:
         return ""
     reason = Counter(reasons).most_common(1)[0][0]
     return reason if replicas == 1 else f"{len(reasons)} of {replicas} replicas wait: {reason}"
-
-
-def _choose_any(candidates: Candidates, pinned_uid: str, *, table: int) -> _Choice:
-    """Choose the pinned node if it accepts the replica, or else the best one."""
-    # The refusals are read first: this replica may fill its node.
-    refused = candidates.refused.first(_SHOWN)
-    pick = candidates.place_on(pinned_uid) or candidates.place_best(table=table)
-    return _Choice(pick, refused, "" if pick else candidates.refused.summary())
-
-
-def _choose_home(candidates: Candidates, workload: WorkloadRecord, home: NodeRecord) -> _Choice:
-    """Choose the node that has the replica's volumes, if that node accepts the replica."""
-    refused, refusal = candidates.refused.first(_SHOWN), candidates.refusal(home.node_uid)
-    if pick := candidates.place_on(home.node_uid):
-        return _Choice(pick, refused)
-    reason = why_not(workload, home, refusal)
-    return _Choice(None, [(home.name, reason)], reason.reason)
-
-
-def _choose_seat(candidates: Candidates, seat: Seat) -> _Choice:
-    """Choose the node of the replica's application, if that node accepts the replica."""
-    if seat.node is None:
-        return _Choice(None, [], seat.reason)
-    refused, refusal = candidates.refused.first(_SHOWN), candidates.refusal(seat.node.node_uid)
-    if pick := candidates.place_on(seat.node.node_uid):
-        return _Choice(pick, refused)
-    reason = seat.why_not(refusal)
-    return _Choice(None, [(seat.node.name, reason)], reason.reason)
-
-
-def _view(replica: int, now_ms: int, choice: _Choice) -> PlacementView:
-    refusals = tuple(RefusalView(node, refusal.filter, refusal.reason) for node, refusal in choice.refused)
-    if choice.pick is None:
-        return PlacementView(replica, now_ms, None, (), refusals)
-    scored = [(score_row.name, shown(score_row.parts)) for score_row in choice.pick.table]
-    scores = tuple(ScoreView(name, score.total, score.parts) for name, score in scored)
-    return PlacementView(replica, now_ms, choice.pick.name, scores, refusals)

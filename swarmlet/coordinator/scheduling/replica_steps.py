@@ -17,6 +17,22 @@ from swarmlet.model.workload import AssignmentState
 GRACE_S = 3.0
 
 
+class ImageKey(NamedTuple):
+    """The image of one version of a workload, on one node."""
+
+    workload_id: str
+    version: int
+    node_uid: str
+
+
+class ImageNews(NamedTuple):
+    """How far a node is with an image: it has the image once that ``is_over`` without a ``failure``."""
+
+    is_over: bool = False
+    failure: str = ""
+    may_pass: bool = False
+
+
 class PlanContext(NamedTuple):
     """The circumstances that a plan depends on beside the cluster state.
 
@@ -29,6 +45,7 @@ class PlanContext(NamedTuple):
         suspended: Why reassignment is suspended (N6), or ``None``.
         began_ms: When this coordinator started, as ``now_ms``.
         founded_ms: When the cluster was founded.
+        images: The news of the nodes that were asked to fetch images.
     """
 
     now_ms: int
@@ -39,6 +56,7 @@ class PlanContext(NamedTuple):
     suspended: str | None = None
     began_ms: int = 0
     founded_ms: int = 0
+    images: Mapping[ImageKey, ImageNews] = {}
 
 
 class Step(enum.Enum):

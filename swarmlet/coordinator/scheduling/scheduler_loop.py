@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from swarmlet.clock import Clock
 from swarmlet.coordinator.members.brake import Suspension
 from swarmlet.coordinator.members.node_states import NodeStates
+from swarmlet.coordinator.scheduling.image_fetches import Fetch, ImageFetches
 from swarmlet.coordinator.scheduling.overload_relief import OverloadRelief, relief
 from swarmlet.coordinator.scheduling.planner import Plan, explain, plan
 from swarmlet.coordinator.scheduling.rebalance import Move, going_back, moving
@@ -53,19 +54,22 @@ logger = logging.getLogger("swarmlet.coordinator.planning")
 class SchedulerLoop:
     """The scheduler's loop."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - its tools
         self,
         cluster: ClusterState,
         state_writer: StateWriter,
         registry: NodeStates,
         clock: Clock,
         renew_loads: Callable[[], None],
+        *,
+        fetch_image: Fetch,
     ) -> None:
         self._cluster = cluster
         self._state_writer = state_writer
         self._registry = registry
         self._clock = clock
         self._renew_loads = renew_loads
+        self._images = ImageFetches(cluster, fetch_image, self.wake)
         self._began = clock.boot()
         self._began_ms = clock.wall_ms()
         self._plan_requested = asyncio.Event()
@@ -98,6 +102,12 @@ class SchedulerLoop:
 
     async def run(self) -> None:
         """Plan after each change until cancelled."""
+        try:
+            await self._plan_for_ever()
+        finally:
+            self._images.close()
+
+    async def _plan_for_ever(self) -> None:
         wait_s: float | None = None
         failures = 0
         planned_s = 0.0
@@ -172,6 +182,7 @@ class SchedulerLoop:
         self._renew_loads()
         context = self.context()
         decided = plan(self._cluster, dirty, context, changed_nodes, JUDGEMENTS)
+        self._images.follow(decided.fetch)
         self._later = decided.decided
         self._changed_nodes = changed_nodes if decided.unfinished else frozenset()
         self._cluster.mark_dirty(decided.rest)
@@ -197,6 +208,7 @@ class SchedulerLoop:
             suspended=self.suspended,
             began_ms=self._began_ms,
             founded_ms=self._cluster.cluster.created_ms,
+            images=self._images.news,
         )
 
     async def _apply(self, decided: Plan) -> bool:

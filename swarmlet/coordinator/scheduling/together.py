@@ -1,8 +1,8 @@
 """Keeps an application on one node, where its workloads run in a network of their own. Pure.
 
 The node is the one that has volumes of the application, else the one where it runs, else the best for the
-sum of what its workloads need. A workload that does not fit there waits. Volumes that no file names, but an
-image declares, count only for a new start: the application goes back to them if their node has room for it.
+sum of what its workloads need. A workload that does not fit there waits. An application that has lost a
+volume gets no new node: its backup may come to any.
 """
 
 from __future__ import annotations
@@ -17,9 +17,11 @@ from msgspec.structs import replace
 from swarmlet.coordinator.fitting.facts import NO_PORTS, Demand, Usage, demand_of
 from swarmlet.coordinator.fitting.filters import NodeRefusal, crowded
 from swarmlet.coordinator.scheduling.candidates import Candidates, Pick
+from swarmlet.coordinator.scheduling.copies import is_drained
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.losses import loss_of, why_lost
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -67,12 +69,33 @@ class Applications:
             self._chosen[app] = current_seat(self._cluster, app, members) or self._best(app, members)
         return self._chosen[app]
 
-    def _best(self, app: str, members: Iterable[WorkloadRecord]) -> Seat:
+    def elsewhere(self, app: str) -> Seat | None:
+        """Return another node for an application without data, all of whose workloads have new versions."""
+        members = list(members_of(self._cluster, app))
+        if homes_of(self._cluster, members) or not all(
+            _is_unstarted(self._cluster, item) for item in members
+        ):
+            return None
+        seat = self._best(app, members)
+        if seat.node is None:
+            return None
+        self._chosen[app] = seat
+        return seat
+
+    def _best(self, app: str, members: Collection[WorkloadRecord]) -> Seat:
+        for member in members:
+            for loss in filter(None, (loss_of(self._cluster, member, number) for number in member.numbers)):
+                return Seat(None, why_lost(self._cluster, loss))
         specs = [(member.spec, member.wanted) for member in members]
         best = best_place(self._cluster, self._pool, specs)
         if best.pick is None:
             return Seat(None, f"no node has room for all of {app}: {best.reason}")
         return Seat(self._cluster.nodes[best.pick.node_uid], runs_on(app))
+
+
+def _is_unstarted(cluster: ClusterState, workload: WorkloadRecord) -> bool:
+    """Return whether no replica has the wanted version of a workload yet."""
+    return all(record.version != workload.version for record in cluster.latest(workload.workload_id).values())
 
 
 def runs_on(app: str) -> str:
@@ -96,8 +119,11 @@ def current_seat(cluster: ClusterState, app: str, members: Collection[WorkloadRe
     current, earlier = Counter[str](), Counter[str]()
     for member in members:
         for record in cluster.latest(member.workload_id).values():
-            node = cluster.nodes.get(record.node_uid)
-            if is_live(record) and not record.stop and _may_stay(node):
+            if record.stop or not is_live(record):
+                reserved_uid = member.rollout.reserved.get(record.replica, "")
+                if _may_stay(cluster.nodes.get(reserved_uid)):
+                    current[reserved_uid] += 1
+            elif _may_stay(cluster.nodes.get(record.node_uid)):
                 (current if record.version == member.version else earlier)[record.node_uid] += 1
     counts = current or earlier
     return Seat(cluster.nodes[_commonest(counts)], runs_on(app)) if counts else None
@@ -137,7 +163,7 @@ def best_place(cluster: ClusterState, pool: NodePool, specs: Collection[tuple[Wo
             used_ms = {
                 uid: at_ms
                 for uid, at_ms in cluster.homes.last_used(spec.name, replica).items()
-                if _may_stay(cluster.nodes.get(uid))
+                if uid in cluster.nodes and not is_drained(cluster.nodes[uid])
             }
             if used_ms:
                 homes[max(used_ms, key=lambda uid: (used_ms[uid], uid))] += 1
@@ -145,8 +171,7 @@ def best_place(cluster: ClusterState, pool: NodePool, specs: Collection[tuple[Wo
         there = f"name=={cluster.nodes[_commonest(homes)].name}"
         at_home = [(replace(spec, constraints=(*spec.constraints, there)), count) for spec, count in specs]
         best = best_node(pool, at_home)
-        if best.pick is not None:
-            return best
+        return best._replace(may_come=True)
     return best_node(pool, specs)
 
 

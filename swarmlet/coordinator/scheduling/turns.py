@@ -36,8 +36,8 @@ class Turns:
 
     def __init__(self, cluster: ClusterState, dirty: Iterable[str], pool: NodePool) -> None:
         self._pool = pool
-        # Daemon workloads are planned whenever a node changed.
-        self._given_ids = frozenset(dirty)
+        # Updates that wait, and daemon workloads, are planned whenever a node changed.
+        self._given_ids = frozenset(dirty).union(cluster.obstructed if pool.changed else ())
         listed = self._given_ids | (cluster.daemons if pool.changed else frozenset())
         workloads = (
             cluster.workloads[workload_id] for workload_id in listed if workload_id in cluster.workloads

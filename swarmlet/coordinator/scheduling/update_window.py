@@ -15,11 +15,13 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from swarmlet.coordinator.host.zones import shifts_of
+from swarmlet.coordinator.scheduling import failures
 from swarmlet.coordinator.scheduling import rollout as exchange
-from swarmlet.coordinator.scheduling.rollout import Next, Now
+from swarmlet.coordinator.scheduling.copies import Now
+from swarmlet.coordinator.scheduling.rollout import Next
 from swarmlet.model.records import VersionRecord, WorkloadRecord
-from swarmlet.model.rollout import Phase, Rollout, waiting_rollout
-from swarmlet.model.spec import OnFailure, UpdatePolicy
+from swarmlet.model.rollout import Phase, Rollout, untried, waiting_rollout
+from swarmlet.model.update_policy import OnFailure, UpdatePolicy
 from swarmlet.model.window import local_time, opening
 
 #: Most seconds until the time is checked again: the clock may have been set.
@@ -87,9 +89,9 @@ def give_up(workload: WorkloadRecord, now_ms: int) -> Next:
 def _step_while_waiting(workload: WorkloadRecord, following: VersionRecord, observed: Now) -> Next:
     rollout, policy = workload.rollout, following.spec.update
     wait = wait_of(policy, observed.now_ms)
-    if wait is None or exchange.runs_nothing(workload, observed):
+    if wait is None or failures.runs_nothing(workload, observed):
         return begin(workload, following, observed.now_ms, at_once=wait is not None)
-    fault = exchange.fault_of(workload, observed, following.version)
+    fault = failures.fault_of(workload, observed, following.version)
     if fault:
         pauses = policy.on_failure is OnFailure.PAUSE
         ended = replace(rollout, phase=Phase.PAUSED, opens_ms=0) if pauses else _reverted(rollout)
@@ -103,7 +105,7 @@ def _step_while_waiting(workload: WorkloadRecord, following: VersionRecord, obse
 
 
 def _reverted(rollout: Rollout) -> Rollout:
-    return replace(_without_next(rollout), phase=Phase.REVERTING)
+    return replace(untried(_without_next(rollout)), phase=Phase.REVERTING)
 
 
 def _without_next(rollout: Rollout) -> Rollout:

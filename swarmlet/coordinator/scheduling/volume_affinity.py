@@ -2,7 +2,8 @@
 
 A replica belongs to the last node that it ran on, and a new one to the last node of an earlier workload of
 the same name. It starts elsewhere, with empty volumes, only after an administrator allowed it
-(``Rollout.left``).
+(``Rollout.left``), or with its volumes after they were copied there (``Rollout.moved``). Volumes that
+an image declares count once a node has reported them.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from swarmlet.coordinator.fitting.filters import NodeRefusal
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.losses import loss_on
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -19,18 +21,27 @@ from swarmlet.model.volumes import owners
 
 def home_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> NodeRecord | None:
     """Return the node that has the volumes of a replica; ``None`` when the replica may start anywhere."""
-    if not stays(workload):
+    moved = workload.rollout.moved.get(replica)
+    is_tied = _is_tied(cluster, workload, replica)
+    if not is_tied and moved is None:
         return None
     record = cluster.latest(workload.workload_id).get(replica)
     if replica in workload.rollout.left and _epoch(record) <= workload.rollout.left[replica]:
         return None
-    owned_by = owners(workload.spec, replica)
+    if moved is not None and _epoch(record) <= moved.epoch and _member(cluster, moved.node_uid):
+        return cluster.nodes[moved.node_uid]
+    if not is_tied:
+        return None
+    owned_by = owners(workload.spec, replica) or {(workload.spec.name, replica)}
     last_used = _newest(cluster.homes.last_used(*owner) for owner in owned_by)
     if record is not None and _had_volumes(cluster, record):
-        if _member(cluster, record.node_uid) is not None:
+        loss = loss_on(cluster, workload, replica, record.node_uid)
+        has_lost = loss is not None and loss.node_uid == record.node_uid
+        if _member(cluster, record.node_uid) is not None and not has_lost:
             return cluster.nodes[record.node_uid]
         # A device that was removed and joined again is another node, with the same volumes.
-        last_used = {uid: used_ms for uid, used_ms in last_used.items() if used_ms >= record.created_ms}
+        since_ms = min(record.created_ms, loss.volume.used_ms) if loss else record.created_ms
+        last_used = {uid: used_ms for uid, used_ms in last_used.items() if used_ms >= since_ms}
     else:
         last_used = _newest((last_used, *_placed_since(cluster, workload, owned_by)))
     member_uids = [uid for uid in last_used if _member(cluster, uid) is not None]
@@ -45,10 +56,18 @@ def stays(workload: WorkloadRecord) -> bool:
     return bool(workload.spec.volumes) and workload.spec.mode is not Mode.DAEMON
 
 
+def _is_tied(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> bool:
+    """Return whether a replica has volumes on one node, of its own or of its image."""
+    spec = workload.spec
+    if spec.volumes or not spec.together or spec.mode is Mode.DAEMON:
+        return stays(workload)
+    return bool(cluster.homes.last_used(spec.name, replica))
+
+
 def at_home(cluster: ClusterState, node_uid: str) -> Iterator[tuple[WorkloadRecord, int]]:
     """Yield the wanted replicas that have volumes on a node."""
     for workload in cluster.workloads.values():
-        if stays(workload) and not workload.stopping:
+        if workload.spec.keeps_volumes and not workload.stopping:
             for replica in workload.numbers:
                 home = home_of(cluster, workload, replica)
                 if home is not None and home.node_uid == node_uid:
@@ -59,6 +78,7 @@ def why_not(workload: WorkloadRecord, home: NodeRecord, refusal: NodeRefusal | N
     """Return why a replica waits for the node with its volumes; ``refusal`` is that node's."""
     names = ", ".join(volume.name for volume in workload.spec.volumes)
     subject = f"its volume {names} is" if len(workload.spec.volumes) == 1 else f"its volumes {names} are"
+    subject = subject if names else "its data is"
     detail = "" if refusal is None else f": {refusal.reason}"
     if home.state is not NodeState.READY:
         detail = f", which is {home.state}"
@@ -95,4 +115,4 @@ def _member(cluster: ClusterState, node_uid: str) -> NodeRecord | None:
 
 
 def _had_volumes(cluster: ClusterState, record: AssignmentRecord) -> bool:
-    return bool(cluster.version(record.workload_id, record.version).spec.volumes)
+    return cluster.version(record.workload_id, record.version).spec.keeps_volumes

@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import Final
 
 import msgspec
-from msgspec.structs import replace
 
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.model.records import VersionRecord, WorkloadRecord
+from swarmlet.model.steps import with_env
 from swarmlet.model.workload import ClosedEnv, WorkloadSpec
 
 #: Replaces a value that is not shown.
@@ -48,10 +48,10 @@ def whole_spec(keys: DataKeys, workload: WorkloadRecord | VersionRecord) -> Work
     """
     if workload.env is None:
         return workload.spec
-    return replace(workload.spec, env=opened(keys, workload.workload_id, workload.env))
+    return with_env(workload.spec, opened(keys, workload.workload_id, workload.env))
 
 
 def shown_spec(workload: WorkloadRecord | VersionRecord) -> WorkloadSpec:
     """Return a workload's specification with only the names of its environment."""
     names = (*workload.spec.env, *(() if workload.env is None else workload.env.names))
-    return replace(workload.spec, env=dict.fromkeys(names, HIDDEN))
+    return with_env(workload.spec, dict.fromkeys(names, HIDDEN))

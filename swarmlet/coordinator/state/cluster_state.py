@@ -19,10 +19,10 @@ from swarmlet.coordinator.fitting.loads import Loads
 from swarmlet.coordinator.fitting.pending import Waiting
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.sealing.values import DataKeys
-from swarmlet.coordinator.state.homes import Homes
+from swarmlet.coordinator.state.homes import Homes, volumes_of
 from swarmlet.coordinator.state.names import WorkloadNames
 from swarmlet.coordinator.state.people import People
-from swarmlet.coordinator.state.replicas import Replicas, is_live, is_same_home
+from swarmlet.coordinator.state.replicas import Replicas, is_live, is_same_home, lacks_volume
 from swarmlet.coordinator.state.roster import Roster
 from swarmlet.model.devices import Lent, plain
 from swarmlet.model.features import Feature, needs
@@ -38,7 +38,14 @@ from swarmlet.model.records import (
 )
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import AssignmentState, Resources, WorkloadSpec, content_of, for_node
+from swarmlet.model.workload import (
+    AssignmentState,
+    OnPartition,
+    Resources,
+    WorkloadSpec,
+    content_of,
+    for_node,
+)
 
 _NONE = Usage()
 _NO_RESOURCES = Resources()
@@ -71,8 +78,16 @@ class ClusterState:
         self._versions: dict[str, dict[int, VersionRecord]] = {}
         #: Workloads whose replicas are being exchanged or moved.
         self.rolling: set[str] = set()
+        #: Those of them whose updates wait.
+        self.obstructed: set[str] = set()
         #: Workloads in daemon mode.
         self.daemons: set[str] = set()
+        #: Workloads of which nothing is placed while their volumes are copied, each with the reason.
+        self.holds: dict[str, str] = {}
+        #: The reason why no singleton starts yet (``members/singleton_hold.py``), or an empty text.
+        self.singleton_hold = ""
+        #: Returns whether the disk of the deciding coordinator is full.
+        self.is_disk_full: Callable[[], bool] = lambda: False
         self.nodes: dict[str, NodeRecord] = {}
         self.workloads: dict[str, WorkloadRecord] = {}
         self.assignments: dict[str, AssignmentRecord] = {}
@@ -143,16 +158,32 @@ class ClusterState:
             return
         self.nodes[node.node_uid] = node
         self.roster.put(before, node)
+        if before is not None and before.name != node.name:
+            self.loads.drop(NodeRef(before.name, node.node_uid))
         if node.state not in PAST:
             self.loads.put(NodeRef(node.name, node.node_uid))
         self.conditions.changed(before, node)
-        self.homes.put_node(before, node)
+        names = self.homes.put_node(before, node)
+        if before is not None and (before.state, before.availability) != (node.state, node.availability):
+            names.update(volume.workload for volume in volumes_of(node))
+        self.mark_dirty(self._waiting_for_volumes(names))
         if not is_same_home(before, node):
             for record in self.live_on(node.node_uid):
                 self.replicas(record.workload_id).put(record, node)
                 self._dirty_workloads.add(record.workload_id)
+        elif self.rolling and before is not None and before.state is not node.state:
+            self.mark_dirty(self.rolling & {record.workload_id for record in self.live_on(node.node_uid)})
         self._ungrouped.add(node.node_uid)
         self._changed_nodes.add(node.node_uid)
+
+    def _waiting_for_volumes(self, names: Iterable[str]) -> Iterator[str]:
+        """Yield the workloads with these names and the rest of their applications, if they may wait."""
+        for name in names:
+            own_ids = set(self.names.named(name))
+            apps = {self.workloads[workload_id].spec.app for workload_id in own_ids} - {""}
+            for workload_id in own_ids.union(*map(self.names.of_app, apps)):
+                if workload_id in self.waiting or name in self.homes.lost():
+                    yield workload_id
 
     def put_health(self, node_uid: str, health: Health) -> None:
         """Store the health that a node reports."""
@@ -247,6 +278,10 @@ class ClusterState:
             self._replicas[workload.workload_id] = Replicas(workload.numbers, workload.version)
         self.replicas(workload.workload_id).want(workload.numbers, workload.version)
         _set_membership(self.rolling, workload.workload_id, on=workload.changing and not workload.stopping)
+        is_obstructed = workload.workload_id in self.rolling and workload.rollout.obstacle is not None
+        _set_membership(self.obstructed, workload.workload_id, on=is_obstructed)
+        if before is not None and before.rollout.reserved != workload.rollout.reserved:
+            self._changed_nodes.update(before.rollout.reserved.values())  # their room may be free again
         is_daemon = workload.spec.mode is Mode.DAEMON and not workload.stopping
         _set_membership(self.daemons, workload.workload_id, on=is_daemon)
         if before is not None and before.spec != workload.spec:
@@ -280,9 +315,14 @@ class ClusterState:
         continues = before is not None and was_live and before.stop == record.stop
         needs_plan = record.workload_id in self.waiting or record.workload_id in self.rolling
         # A replica that was allowed to finish on a drained node may have ended.
-        needs_plan = needs_plan or self._is_on_draining_node(record)
-        if not continues or record.state not in _EXPECTED or needs_plan:
+        needs_plan = needs_plan or self._is_on_draining_node(record) or lacks_volume(record)
+        if not continues or record.state not in _EXPECTED or needs_plan or self._has_next_version(record):
             self._dirty_workloads.add(record.workload_id)
+
+    def _has_next_version(self, record: AssignmentRecord) -> bool:
+        """Return whether a replica has the version that waits for its next window, and can still fail it."""
+        workload = self.workloads.get(record.workload_id)
+        return workload is not None and workload.rollout.next == record.version
 
     def _is_on_draining_node(self, record: AssignmentRecord) -> bool:
         node = self.nodes.get(record.node_uid)
@@ -332,6 +372,7 @@ class ClusterState:
             self._unsealed_specs.pop((workload_id, version), None)
             self._node_specs.pop((workload_id, version), None)
         self.rolling.discard(workload_id)
+        self.obstructed.discard(workload_id)
         self.daemons.discard(workload_id)
         self._of_workload.pop(workload_id, None)
         self._replicas.pop(workload_id, None)
@@ -367,6 +408,13 @@ class ClusterState:
     def live_on(self, node_uid: str) -> Iterator[AssignmentRecord]:
         """Yield the assignments on a node that have not ended."""
         return iter(self._live_on.get(node_uid, {}).values())
+
+    def why_held(self, record: AssignmentRecord) -> str:
+        """Return why an assignment must not start yet, if it is a singleton; otherwise an empty text."""
+        if not self.singleton_hold or record.stop or not is_live(record):
+            return ""
+        spec = self.version(record.workload_id, record.version).spec
+        return self.singleton_hold if spec.on_partition is OnPartition.STOP else ""
 
     def ended_on(self, node_uid: str) -> Iterator[AssignmentRecord]:
         """Yield the assignments that ended recently on a node."""

@@ -15,7 +15,7 @@ from swarmlet.coordinator.content import Content
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.retention import spent
 from swarmlet.coordinator.state.state_writer import StateWriter
-from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store import node_updates, queries
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import CountTries, Prune
 from swarmlet.coordinator.store.sqlite import Store
@@ -79,13 +79,16 @@ class Housekeeping:
             tries.saved(part)
 
     async def sweep(self) -> None:
-        """Delete files that neither an image nor a kept version of a workload has needed for a while.
+        """Delete files that no image, kept version of a workload or update of nodes has needed for a while.
 
         Raises:
             SwarmletError: Any error of :meth:`~swarmlet.coordinator.store.sqlite.Store.read`.
         """
         images = {digest for image in await self._store.read(queries.images) for digest in image.content}
-        deleted_count = await asyncio.to_thread(self._content.sweep, self._cluster.content() | images)
+        agents = await self._store.read(node_updates.content)
+        deleted_count = await asyncio.to_thread(
+            self._content.sweep, self._cluster.content() | images | agents
+        )
         if deleted_count:
             logger.info("deleted files that nothing needs", extra={"files": deleted_count})
 

@@ -9,6 +9,7 @@ from typing import Any
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord
 from swarmlet.model.spec import Mode
+from swarmlet.model.volumes import LOST
 from swarmlet.model.workload import TERMINAL, AssignmentState, WorkloadSpec
 
 #: States of a replica that ended by itself; its node decides whether it restarts.
@@ -85,6 +86,11 @@ def is_live(record: AssignmentRecord) -> bool:
     return record.state not in TERMINAL
 
 
+def lacks_volume(record: AssignmentRecord) -> bool:
+    """Return whether a replica does not begin because its node has lost one of its volumes."""
+    return record.reason.startswith(LOST) and is_live(record) and not record.stop
+
+
 def is_finishing(record: AssignmentRecord, spec: WorkloadSpec) -> bool:
     """Return whether a batch task or cron job runs that would start from the beginning on another node."""
     return spec.mode in {Mode.BATCH, Mode.CRON} and record.state is AssignmentState.RUNNING
@@ -113,7 +119,7 @@ def is_settled(
         return not outdated
     if not is_live(record) or node is None or node.state in PAST or node.state is NodeState.DOWN:
         return False
-    return record.stop or node.availability is not Availability.DRAINING
+    return record.stop or (node.availability is not Availability.DRAINING and not lacks_volume(record))
 
 
 def is_same_home(before: NodeRecord | None, after: NodeRecord) -> bool:

@@ -7,7 +7,8 @@ rest. Texts of nodes and the scheduler about other workloads are removed from it
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from collections.abc import Set as AbstractSet
 from itertools import chain
 from typing import Final
 
@@ -23,12 +24,21 @@ from swarmlet.coordinator.store.results import Result
 from swarmlet.model.devices import Lent
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import AssignmentRecord, NodeRecord, VersionRecord, WorkloadRecord
+from swarmlet.model.rollout import Obstacle
+from swarmlet.model.volumes import Kept, Key
 from swarmlet.model.workload import WorkloadSpec
 
 #: Replaces the uid of a node outside the section, for replicas placed before the node's label changed.
 ELSEWHERE: Final = "elsewhere"
 #: Reason of each waiting workload, until an explanation is requested.
 _GENERIC_REASON: Final = "no node has taken it yet"
+#: Replaces the reason of an update that waits.
+_GENERIC_WHY: Final = {
+    Obstacle.IMAGE: "a node fetches its image",
+    Obstacle.TROUBLE: "a node cannot run it at present",
+    Obstacle.NO_FIT: "no node takes it",
+    Obstacle.AWAY: "replicas are on nodes that are down",
+}
 #: The part of an update's reason that names the node of a failed replica.
 _PLACE: Final = re.compile(r"(replica \d+) on (\S+):")
 
@@ -42,6 +52,12 @@ class _WholeHomes(Homes):
 
     def last_used(self, workload: str, replica: int) -> dict[str, int]:
         return self._whole.last_used(workload, replica)
+
+    def copies(self, key: Key) -> Mapping[str, Kept]:
+        return self._whole.copies(key)
+
+    def lost(self) -> Mapping[str, AbstractSet[Key]]:
+        return self._whole.lost()
 
     def ids_of(self, workload: str) -> frozenset[str]:
         return self._whole.ids_of(workload)
@@ -64,6 +80,10 @@ class Section(ClusterState):
     def whole(self) -> ClusterState:
         """The state of the whole cluster."""
         return self._whole
+
+    def why_held(self, record: AssignmentRecord) -> str:
+        """Return why an assignment must not start yet, as the whole cluster does."""
+        return self._whole.why_held(record)
 
     def _reload(self) -> None:
         """Load everything that belongs to the section."""
@@ -143,6 +163,8 @@ class Section(ClusterState):
 
     def _shown_workload(self, workload: WorkloadRecord) -> WorkloadRecord:
         rollout = workload.rollout
+        if rollout.why:
+            rollout = replace(rollout, why=_GENERIC_WHY[rollout.obstacle or Obstacle.NO_FIT])
         if rollout.reason or rollout.stuck:
             reason, stuck = self._without_place(rollout.reason), self._without_place(rollout.stuck)
             rollout = replace(rollout, reason=reason, stuck=stuck)
@@ -151,10 +173,7 @@ class Section(ClusterState):
         )
 
     def _without_place(self, text: str) -> str:
-        match = _PLACE.match(text)
-        if match is None or self.has_member(match[2]):
-            return text
-        return f"{match[1]}:{text[match.end() :]}"
+        return _PLACE.sub(lambda match: match[0] if self.has_member(match[2]) else f"{match[1]}:", text)
 
     def has_member(self, name: str) -> bool:
         """Return whether a member of the section has a name."""

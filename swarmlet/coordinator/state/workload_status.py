@@ -13,6 +13,7 @@ from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.views import WorkloadState
+from swarmlet.model.volumes import LOST
 from swarmlet.model.workload import TERMINAL, AssignmentState, OnPartition
 
 _WITHOUT_NODE = frozenset({AssignmentState.LOST, AssignmentState.STOPPED})
@@ -151,7 +152,7 @@ def _reason(
     nodes: Mapping[str, NodeRecord],
     failing: Collection[str],
 ) -> str:
-    if state is WorkloadState.PENDING:
+    if state is WorkloadState.PENDING or LOST in workload.pending_reason:
         return workload.pending_reason
     failed = next((record for record in current if record.state is AssignmentState.FAILED), None)
     if failed is not None:
@@ -171,7 +172,8 @@ def _reason(
     reason = next((record.reason for record in current if record.reason), "")
     unhealthy = next((record for record in current if _is_unhealthy(workload, record)), None)
     if reason or unhealthy is None:
-        return reason
+        waits = workload.rollout.why and workload.rollout.active and not workload.stopping
+        return reason or (f"version {workload.version} waits: {workload.rollout.why}" if waits else "")
     return f"replica {unhealthy.replica} has not answered its health check well yet"
 
 

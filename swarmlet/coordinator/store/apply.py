@@ -33,9 +33,13 @@ from swarmlet.coordinator.store import (
     apply_work,
     audit,
     commands,
+    node_updates,
+    objects,
     queries,
     rows,
+    succession,
     time_limits,
+    update_commands,
     work_commands,
 )
 from swarmlet.coordinator.store.command import Command
@@ -68,6 +72,7 @@ _HANDLERS: Final[dict[type[Command], Callable[[sqlite3.Connection, Any, Effects]
     commands.RemoveNode: apply_nodes.remove_node,
     commands.AllowHardware: apply_nodes.allow_hardware,
     commands.LabelNode: apply_nodes.label_node,
+    commands.RenameNode: succession.rename_node,
     commands.SetAvailability: apply_nodes.set_availability,
     commands.NodeTransition: apply_nodes.node_transition,
     commands.SuspectNodes: apply_nodes.suspect_nodes,
@@ -81,8 +86,9 @@ _HANDLERS: Final[dict[type[Command], Callable[[sqlite3.Connection, Any, Effects]
     work_commands.RemoveImage: apply_images.remove_image,
     work_commands.SetSecret: apply_secrets.set_secret,
     work_commands.RemoveSecret: apply_secrets.remove_secret,
+    work_commands.ChangeObjects: objects.change_objects,
     work_commands.PlanAssignments: apply_work.plan_assignments,
-    work_commands.EnterReplica: _only_log,
+    work_commands.EnterReplica: apply_nodes.forget_volume,
     work_commands.ReportObserved: apply_work.report_observed,
     commands.Prune: apply_prune.prune,
     commands.FoundApiAuthority: apply_people.found_api_authority,
@@ -95,7 +101,15 @@ _HANDLERS: Final[dict[type[Command], Callable[[sqlite3.Connection, Any, Effects]
     commands.DropCoordinator: apply_group.drop_coordinator,
     commands.GiveVote: apply_group.give_vote,
     commands.TakeVote: apply_group.take_vote,
+    update_commands.StartNodeUpdate: node_updates.start,
+    update_commands.StopNodeUpdate: node_updates.stop,
+    update_commands.RetryNodeUpdate: node_updates.retry,
+    update_commands.StepNodeUpdate: node_updates.step,
+    update_commands.UpdateCoordinator: _only_log,
 }
+
+#: The tags of all commands that this version knows.
+KINDS: Final = frozenset(kind.__struct_config__.tag for kind in _HANDLERS)
 
 #: Fields that differ between two attempts of one request: the key, the time, chosen values.
 _CHOSEN: Final = frozenset(

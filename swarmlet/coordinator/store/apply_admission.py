@@ -11,14 +11,14 @@ import sqlite3
 
 import msgspec
 
-from swarmlet.coordinator.store import node_names, queries, rows, time_limits
+from swarmlet.coordinator.store import node_names, queries, rows, succession, time_limits
 from swarmlet.coordinator.store.apply_removal import deny, forgive, remove
 from swarmlet.coordinator.store.commands import AdmitNode, ConfirmCertificate, RenewCertificate
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.results import Admission
 from swarmlet.errors import error
 from swarmlet.model.membership import NodeState
-from swarmlet.model.records import NodeRecord
+from swarmlet.model.records import NodeRecord, TokenRecord
 from swarmlet.tokens import check
 
 
@@ -28,15 +28,19 @@ def admit_node(db: sqlite3.Connection, command: AdmitNode, effects: Effects) -> 
     if first is not None and time_limits.may_repeat(first.at_ms, command.at_ms):
         _repeat_admission(db, first, effects)
         return
-    _use_token(db, command)
+    token = _use_token(db, command)
+    old = None if token.replaces is None else succession.make_way(db, token.replaces, command, effects)
     replaced = _replace_twin(db, command, effects)
-    name = node_names.choose(db, command.asked_name)
+    name = node_names.choose(db, command.asked_name) if old is None else old.name
     if check.misnamed(command.must_fit, name) is not None:
         detail = f"{name}, because a node named {command.asked_name} exists already"
         raise error("SWL-109", pattern=command.must_fit, name=detail)
     insert_node(db, command, name)
-    if replaced is not None:
-        db.execute("UPDATE node SET replaced_by = ? WHERE node_uid = ?", (command.node_uid, replaced))
+    _inherit(db, command.node_uid, token, old)
+    db.execute(
+        "UPDATE node SET replaced_by = ? WHERE node_uid IN (?, ?)",
+        (command.node_uid, replaced, token.replaces),
+    )
     effects.token(command.jti)
     effects.node(command.node_uid)
     effects.admission = Admission(command.node_uid, name, command.chain, replaced, command.at_ms)
@@ -47,6 +51,15 @@ def admit_node(db: sqlite3.Connection, command: AdmitNode, effects: Effects) -> 
     )
 
 
+def _inherit(db: sqlite3.Connection, node_uid: str, token: TokenRecord, old: NodeRecord | None) -> None:
+    """Give a new node the labels and availability of the one that it replaces, and its token's labels."""
+    if old is not None:
+        db.execute("UPDATE node SET availability = ? WHERE node_uid = ?", (old.availability.value, node_uid))
+    if labels := {**({} if old is None else old.labels), **token.labels}:
+        text = rows.text(dict(sorted(labels.items())))
+        db.execute("UPDATE node SET labels = ? WHERE node_uid = ?", (text, node_uid))
+
+
 def _repeat_admission(db: sqlite3.Connection, first: Admission, effects: Effects) -> None:
     node = queries.node(db, first.node_uid)
     if node is None or node.state is NodeState.REVOKED:
@@ -55,8 +68,8 @@ def _repeat_admission(db: sqlite3.Connection, first: Admission, effects: Effects
     effects.repeated = True
 
 
-def _use_token(db: sqlite3.Connection, command: AdmitNode) -> None:
-    """Burn one use of the token, or refuse with the reason."""
+def _use_token(db: sqlite3.Connection, command: AdmitNode) -> TokenRecord:
+    """Burn one use of the token and return it, or refuse with the reason."""
     token = queries.token(db, command.jti, with_nodes=False)
     if token is None:
         raise error("SWL-100")
@@ -68,6 +81,7 @@ def _use_token(db: sqlite3.Connection, command: AdmitNode) -> None:
     if refusal is not None:
         raise refusal.to_error()
     db.execute("UPDATE token SET uses = uses + 1 WHERE jti = ?", (command.jti,))
+    return token
 
 
 def _replace_twin(db: sqlite3.Connection, command: AdmitNode, effects: Effects) -> str | None:

@@ -9,7 +9,7 @@ import sqlite3
 
 import msgspec
 
-from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store import queries, rows, succession
 from swarmlet.coordinator.store.apply_removal import remove
 from swarmlet.coordinator.store.commands import (
     CountTries,
@@ -60,10 +60,12 @@ def mint_token(db: sqlite3.Connection, command: MintToken, effects: Effects) -> 
     existing = db.execute("SELECT 1 FROM token WHERE jti = ?", (command.jti,)).fetchone()
     if existing:
         raise invalid_request(f"a token {command.jti} exists already", "mint another")
+    if command.replaces is not None:
+        succession.replaceable(db, command.replaces)
     db.execute(
         """
-        INSERT INTO token (jti, claims, created_ms, created_by, expires_ms, max_uses)
-        VALUES (?, ?, ?, ?, ?, ?)
+        INSERT INTO token (jti, claims, created_ms, created_by, expires_ms, max_uses, labels, replaces)
+        VALUES (?, ?, ?, ?, ?, ?, ?, ?)
         """,
         (
             command.jti,
@@ -72,6 +74,8 @@ def mint_token(db: sqlite3.Connection, command: MintToken, effects: Effects) -> 
             command.actor,
             command.expires_ms,
             command.max_uses,
+            rows.text(dict(sorted(command.labels.items()))),
+            command.replaces,
         ),
     )
     effects.token(command.jti)

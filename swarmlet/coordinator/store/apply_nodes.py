@@ -8,6 +8,9 @@ from __future__ import annotations
 import math
 import sqlite3
 
+from msgspec import UNSET
+from msgspec.structs import replace
+
 from swarmlet.coordinator.store import queries, rows
 from swarmlet.coordinator.store.apply_removal import remove
 from swarmlet.coordinator.store.commands import (
@@ -21,6 +24,7 @@ from swarmlet.coordinator.store.commands import (
     UpdateNode,
 )
 from swarmlet.coordinator.store.effects import Effects
+from swarmlet.coordinator.store.work_commands import EnterReplica
 from swarmlet.errors import error, invalid_request
 from swarmlet.model.marks import same_device
 from swarmlet.model.membership import NodeState, may_follow
@@ -147,6 +151,17 @@ def update_node(db: sqlite3.Connection, command: UpdateNode, effects: Effects) -
     )
     if changed.rowcount or command.clamped:
         effects.node(command.node_uid)
+
+
+def forget_volume(db: sqlite3.Connection, command: EnterReplica, effects: Effects) -> None:
+    """Delete a lost volume from the records of nodes, also of removed ones; else change only the log."""
+    effects.touch()
+    key = command.name, command.replica, command.volume
+    for node in filter(None, (queries.node(db, node_uid) for node_uid in command.forget)):
+        volumes = tuple(volume for volume in node.profile.volumes or () if volume.key != key)
+        profile = replace(node.profile, volumes=volumes or UNSET)
+        db.execute("UPDATE node SET profile = ? WHERE node_uid = ?", (rows.text(profile), node.node_uid))
+        effects.node(node.node_uid)
 
 
 def suspect_clone(db: sqlite3.Connection, command: SuspectClone, effects: Effects) -> None:

@@ -28,7 +28,7 @@ def set_secret(db: sqlite3.Connection, command: SetSecret, effects: Effects) -> 
         raise invalid_request(detail, "try again")
     if command.update:
         _update_users(db, Secret(command.name, command.version), command.at_ms, effects)
-    drop_unused(db)
+    drop_unused(db, command.name)
     effects.touch()
 
 
@@ -59,7 +59,7 @@ def _with_secret(spec: WorkloadSpec, new: Secret) -> WorkloadSpec:
 
 def remove_secret(db: sqlite3.Connection, command: RemoveSecret, effects: Effects) -> None:
     """Delete a secret, unless a workload needs it."""
-    versions = [version for version in queries.secrets(db) if version.name == command.name]
+    versions = queries.secrets(db, command.name)
     if not versions:
         raise error("SWL-540", name=command.name)
     users = sorted({name for version in versions for name in version.used_by})
@@ -69,11 +69,13 @@ def remove_secret(db: sqlite3.Connection, command: RemoveSecret, effects: Effect
     effects.touch()
 
 
-def drop_unused(db: sqlite3.Connection) -> int:
-    """Delete earlier values of secrets that no workload needs; return their number."""
+def drop_unused(db: sqlite3.Connection, only: str | None = None) -> int:
+    """Delete earlier values that no workload needs, of all secrets or ``only`` one; return their number."""
+    condition, values = ("", ()) if only is None else ("name = ? AND", (only,))
     earlier = db.execute(
-        "SELECT name, version FROM secret AS one"
-        " WHERE version < (SELECT max(version) FROM secret WHERE name = one.name)"
+        f"SELECT name, version FROM secret AS one WHERE {condition}"  # noqa: S608 - own text
+        " version < (SELECT max(version) FROM secret WHERE name = one.name)",
+        values,
     ).fetchall()
     used = queries.users(db, queries.SECRETS) if earlier else {}
     unused = [key for key in earlier if key not in used]

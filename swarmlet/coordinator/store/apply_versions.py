@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sqlite3
 
+from msgspec import UnsetType
 from msgspec.structs import replace
 
 from swarmlet.coordinator.store import queries
@@ -15,6 +16,7 @@ from swarmlet.coordinator.store.apply_work import check_needs, stop, submit
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, SteerWorkload
 from swarmlet.errors import error, invalid_request
+from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, begun, sized, waiting_rollout
 from swarmlet.model.spec import Mode
@@ -31,7 +33,7 @@ def deploy(db: sqlite3.Connection, command: Deploy, effects: Effects) -> None:
     for rollout_change in command.steer:
         steer(db, rollout_change, effects)
     for change in command.adjust:
-        _adjust(db, change, effects)
+        _adjust(db, change, command.at_ms, effects)
 
 
 def update(db: sqlite3.Connection, request: Asked, at_ms: int, effects: Effects) -> None:
@@ -65,7 +67,7 @@ def _interim_version(
     return None if good is None else queries.version(db, workload.workload_id, good)
 
 
-def _adjust(db: sqlite3.Connection, adjustment: Adjust, effects: Effects) -> None:
+def _adjust(db: sqlite3.Connection, adjustment: Adjust, at_ms: int, effects: Effects) -> None:
     """Change a specification in parts that nodes do not get; the replicas continue."""
     workload = queries.workload(db, adjustment.workload_id)
     if workload is None or workload.stopping:
@@ -78,7 +80,9 @@ def _adjust(db: sqlite3.Connection, adjustment: Adjust, effects: Effects) -> Non
         rollout = sized(rollout, workload.numbers, adjustment.spec.replicas)
     rollout = replace(rollout, revision=workload.rollout.revision + 1)
     # Nodes get the original number of replicas, so keep it in the specification.
-    spec = replace(adjustment.spec, replicas=workload.spec.replicas)
+    spec = replace(
+        adjustment.spec, replicas=workload.spec.replicas, pulled=_pulled(db, workload, adjustment, at_ms)
+    )
     become(
         db,
         workload,
@@ -86,6 +90,19 @@ def _adjust(db: sqlite3.Connection, adjustment: Adjust, effects: Effects) -> Non
         rollout,
         effects,
     )
+
+
+def _pulled(
+    db: sqlite3.Connection, workload: WorkloadRecord, adjustment: Adjust, at_ms: int
+) -> Pulled | UnsetType:
+    """Return ``pulled`` of an adjusted version: a digest stays, and a new one is for later assignments."""
+    before, after = workload.spec.pulled, adjustment.spec.pulled
+    if before and before.digest:
+        return replace(after or Pulled(), digest=before.digest, since_ms=before.since_ms)
+    if not after or not after.digest:
+        return after
+    records = queries.assignments(db, workload_id=workload.workload_id)
+    return replace(after, since_ms=max([at_ms, *(record.created_ms for record in records)]) + 1)
 
 
 def steer_workload(db: sqlite3.Connection, command: SteerWorkload, effects: Effects) -> None:

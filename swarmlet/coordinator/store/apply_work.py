@@ -25,14 +25,15 @@ from swarmlet.errors import SwarmletError, error, invalid_request
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.rollout import Rollout
+from swarmlet.model.runs import last_runs
 from swarmlet.model.spec import Mode
 from swarmlet.model.workload import (
     TERMINAL,
     AssignmentState,
     Observation,
     WorkloadSpec,
-    last_runs,
     may_advance,
+    pushed_images,
 )
 
 #: States in which a node may run its replicas.
@@ -76,10 +77,10 @@ def check_needs(db: sqlite3.Connection, spec: WorkloadSpec) -> None:
     Raises:
         SwarmletError: ``SWL-608`` if one of them was changed or removed since its name was looked up.
     """
-    if spec.pushed is not None:
-        row = db.execute("SELECT 1 FROM image WHERE digest = ?", (spec.pushed.digest,)).fetchone()
+    for name, image in pushed_images(spec).items():
+        row = db.execute("SELECT 1 FROM image WHERE digest = ?", (image.digest,)).fetchone()
         if row is None:
-            raise invalid_request(f"the image {spec.image} was removed at the same moment", "try again")
+            raise invalid_request(f"the image {name} was removed at the same moment", "try again")
     for item in spec.secrets:
         if queries.secret(db, item.name, item.version or None) is None:
             raise invalid_request(f"the secret {item.name} was changed at the same moment", "try again")

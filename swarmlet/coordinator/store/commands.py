@@ -14,7 +14,9 @@ from __future__ import annotations
 import msgspec
 
 from swarmlet.coordinator.store.command import Command
+from swarmlet.coordinator.store.update_commands import NodeUpdateCommand, StopNodeUpdate, UpdateCoordinator
 from swarmlet.coordinator.store.work_commands import (
+    ChangeObjects,
     Deploy,
     EnterReplica,
     PlanAssignments,
@@ -60,12 +62,17 @@ class RotateDataKey(Command, frozen=True, kw_only=True, tag="turn-key"):
 
 
 class MintToken(Command, frozen=True, kw_only=True, tag="mint-token"):
-    """Record a signed token. ``jti`` is hex; ``claims`` are canonical bytes, without signature."""
+    """Record a signed token. ``jti`` is hex; ``claims`` are canonical bytes, without signature.
+
+    Its nodes get ``labels``. ``replaces`` is the uid of the node whose place the token's one node takes.
+    """
 
     jti: str
     claims: bytes
     expires_ms: int
     max_uses: int
+    labels: dict[str, str] = msgspec.field(default_factory=dict)
+    replaces: str | None = None
 
 
 class RevokeToken(Command, frozen=True, kw_only=True, tag="revoke-token"):
@@ -82,12 +89,13 @@ class AdmitNode(Command, frozen=True, kw_only=True, tag="admit-node"):
     the same (jti, csr_key) within ten minutes returns the first admission. ``replaces`` is the uid of a node
     with the same fingerprint and a lapsed lease, when there is one. If ``must_fit`` is a pattern, a name with
     an appended number that does not match it is refused. Records of earlier versions have no ``must_fit``,
-    ``boot_id`` or ``limits``.
+    ``boot_id`` or ``limits``. ``in_place_of`` repeats for readers of the log which node the token replaces.
     """
 
     jti: str
     csr_key: str
     node_uid: str
+    in_place_of: str | None = None
     name: str
     asked_name: str
     chain: tuple[bytes, ...]
@@ -205,6 +213,14 @@ class LabelNode(Command, frozen=True, kw_only=True, tag="label-node"):
 
     node_uid: str
     labels: dict[str, str | None]
+
+
+class RenameNode(Command, frozen=True, kw_only=True, tag="rename-node"):
+    """Give a member another name; ``was`` is for readers of the log."""
+
+    node_uid: str
+    was: str
+    to: str
 
 
 class SetAvailability(Command, frozen=True, kw_only=True, tag="set-availability"):
@@ -367,6 +383,7 @@ AnyCommand = (
     | RemoveNode
     | AllowHardware
     | LabelNode
+    | RenameNode
     | SetAvailability
     | NodeTransition
     | SuspectNodes
@@ -380,6 +397,7 @@ AnyCommand = (
     | RemoveImage
     | SetSecret
     | RemoveSecret
+    | ChangeObjects
     | PlanAssignments
     | EnterReplica
     | ReportObserved
@@ -394,6 +412,8 @@ AnyCommand = (
     | DropCoordinator
     | GiveVote
     | TakeVote
+    | NodeUpdateCommand
+    | UpdateCoordinator
 )
 
 #: Commands that are recorded even on a full disk, from the reserve (N9): refusals, states of nodes and their
@@ -411,6 +431,7 @@ URGENT = (
     SetPairing,
     SetAvailability,
     StopWorkload,
+    StopNodeUpdate,
     RemovePrincipal,
     Grant,
     RevokeCredential,

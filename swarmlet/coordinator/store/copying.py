@@ -9,7 +9,7 @@ import sqlite3
 from pathlib import Path
 
 from swarmlet.coordinator.sealing.values import DataKeys
-from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store import node_updates, queries
 from swarmlet.coordinator.store.connection import is_full, open_reader, translate, translated
 from swarmlet.coordinator.store.unsealed import open_sealed
 from swarmlet.model.records import ClusterRecord
@@ -42,13 +42,13 @@ def copy_database(source: Path, target: Path) -> None:
 
 
 def needed_content(path: Path) -> frozenset[str]:
-    """Return the digests of all files that the workloads and images in a copy need."""
+    """Return the digests of all files that workloads, images and the update of nodes in a copy need."""
     with contextlib.closing(open_reader(path)) as db, translated(path):
         specs = [record.spec for record in queries.workloads(db)] + [
             record.spec for record in queries.versions(db)
         ]
         images = (record.content for record in queries.images(db))
-        return frozenset().union(*map(content_of, specs), *images)
+        return frozenset().union(*map(content_of, specs), *images, node_updates.content(db))
 
 
 def cluster_in(path: Path, keys: DataKeys) -> ClusterRecord | None:

@@ -14,11 +14,11 @@ from swarmlet.model.names import number_in, with_number
 
 def choose(db: sqlite3.Connection, asked: str) -> str:
     """Return the name for a new node that requested ``asked``."""
-    if not _is_taken(db, asked):
+    if not is_taken(db, asked):
         return asked
     row = db.execute("SELECT next FROM suffix WHERE base = ?", (asked,)).fetchone()
     number = 2 if row is None else int(row[0])
-    while _is_taken(db, with_number(asked, number)):
+    while is_taken(db, with_number(asked, number)):
         number += 1
     db.execute(
         "INSERT INTO suffix (base, next) VALUES (?, ?) ON CONFLICT (base) DO UPDATE SET next = excluded.next",
@@ -36,5 +36,6 @@ def release(db: sqlite3.Connection, name: str) -> None:
         )
 
 
-def _is_taken(db: sqlite3.Connection, name: str) -> bool:
+def is_taken(db: sqlite3.Connection, name: str) -> bool:
+    """Return whether a member has a name."""
     return db.execute("SELECT 1 FROM node WHERE name_key = ?", (name,)).fetchone() is not None

@@ -80,7 +80,7 @@ def unpacked(db: sqlite3.Connection, *, newest_first: bool = False) -> Iterator[
 def _unpack_run(first: int, blob: bytes) -> list[AuditRecord]:
     try:
         run = _decoder.decode(zlib.decompress(blob))
-    except (zlib.error, msgspec.MsgspecError):
+    except (zlib.error, msgspec.MsgspecError, UnicodeDecodeError):
         return []
     records, previous = [], run.previous
     for seq, packed_record in enumerate(run.records, first):

@@ -50,6 +50,9 @@ _SPECS: Final = """
 #: Queries for :func:`users`: images by digest, and secrets by name and version.
 IMAGES: Final = """
     SELECT workload_id, name, spec ->> '$.pushed.digest' AS digest FROM specs WHERE digest IS NOT NULL
+    UNION ALL
+    SELECT workload_id, name, step.value ->> '$.pushed.digest' AS digest
+    FROM specs, json_each(spec, '$.before') AS step WHERE digest IS NOT NULL
 """
 SECRETS: Final = """
     SELECT workload_id, name, one.value ->> 'name', one.value ->> 'version'
@@ -79,15 +82,14 @@ def snapshot(db: sqlite3.Connection) -> Snapshot:
         assignments=assignments(db),
         denied=denied_serials(db),
         head=head(db),
-        recorded_ms=next(
-            (at_ms for (at_ms,) in db.execute("SELECT at_ms FROM log ORDER BY seq DESC LIMIT 1")), 0
-        ),
+        recorded_ms=recorded_ms(db),
         tried=tuple(
             RepeatCount(*row) for row in db.execute("SELECT who, what, last_ms, seen, times, seq FROM tried")
         ),
         versions=versions(db),
         people=people(db),
         api_authority=api_authority(db),
+        past_keepers=_nodes(db, "WHERE removed_ms IS NOT NULL AND profile ->> 'volumes' IS NOT NULL", ()),
     )
 
 
@@ -348,10 +350,12 @@ def secret(db: sqlite3.Connection, name: str, version: int | None = None) -> Sec
     return None if row is None else SecretRecord(*row)
 
 
-def secrets(db: sqlite3.Connection) -> tuple[SecretRecord, ...]:
-    """Return every kept version of all secrets by name, the newest of each first."""
+def secrets(db: sqlite3.Connection, only: str | None = None) -> tuple[SecretRecord, ...]:
+    """Return every kept version of all secrets, or ``only`` of one, by name and the newest of each first."""
     used_by = users(db, SECRETS)
-    cursor = db.execute(f"SELECT {rows.SECRET} FROM secret ORDER BY name, version DESC")  # noqa: S608 - own text
+    where, values = ("", ()) if only is None else ("WHERE name = ?", (only,))
+    query = f"SELECT {rows.SECRET} FROM secret {where} ORDER BY name, version DESC"  # noqa: S608 - own text
+    cursor = db.execute(query, values)
     return tuple(
         # A reference without a version means the newest version.
         SecretRecord(name, version, value, set_by, tuple(used_by[name, version] or used_by[name, 0]))
@@ -403,6 +407,11 @@ def coordinators(db: sqlite3.Connection) -> tuple[CoordinatorRecord, ...]:
 
 
 # ---- the log
+
+
+def recorded_ms(db: sqlite3.Connection) -> int:
+    """Return the time of the newest record, in Unix milliseconds; 0 without one."""
+    return next((at_ms for (at_ms,) in db.execute("SELECT at_ms FROM log ORDER BY seq DESC LIMIT 1")), 0)
 
 
 def head(db: sqlite3.Connection) -> Head:

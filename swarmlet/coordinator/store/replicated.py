@@ -10,12 +10,13 @@ apply an entry stops, and never skips one.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import select
 import sqlite3
 import threading
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -50,8 +51,6 @@ _MOST_APPLIED: Final = 64
 _ENTRIES: Final = 2000
 _BYTES: Final = 8 << 20
 _CHECKPOINT_S: Final = 60.0
-#: Seconds between two attempts to hand over the lead because the disk is full.
-_HANDOVER_PAUSE_S: Final = 30.0
 
 _encoder: Final = msgspec.msgpack.Encoder()
 _payloads: Final = msgspec.msgpack.Decoder(tuple[msgspec.Raw, ...])
@@ -84,6 +83,8 @@ class Listener(NamedTuple):
     members: Callable[[Sequence[int], Sequence[int]], None]
     #: Called with the error when this member has failed.
     failed: Callable[[SwarmletError], None]
+    #: Called when the leader's disk is full; returns whether another member takes the lead.
+    full: Callable[[], bool] = lambda: False
 
 
 class GroupWriter:
@@ -115,7 +116,6 @@ class GroupWriter:
         self._tickets = 0
         self._applied = self._durable = self._bytes_since_checkpoint = 0
         self._checkpointed_s = clock.boot()
-        self._handed_over_s = -_HANDOVER_PAUSE_S
         self._stats = new_stats()
         self._wake = os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
         self._thread = threading.Thread(target=self._run, name="store-writer", daemon=True)
@@ -145,6 +145,13 @@ class GroupWriter:
         """Return whether the disk was full and the reserve is not refilled yet."""
         return not self._reserve.whole
 
+    def leave(self) -> None:
+        """End this member's part in the group: it does not vote, and waiting commands fail; blocks."""
+        self._quorum.close()
+        with self._lock:
+            if not self._ended:
+                os.eventfd_write(self._wake, 1)
+
     def stop(self) -> None:
         """Finish the proposed entries if possible, and close; blocks, idempotent."""
         with self._lock:
@@ -168,6 +175,7 @@ class GroupWriter:
                 self._request_confirmation()
                 self._propose()
                 self._checkpoint()
+                self._reserve.fill()
         except (SwarmletError, NativeError, sqlite3.Error, OSError) as failure:
             self._listener.failed(_to_error(failure, self._path))
         finally:
@@ -271,11 +279,7 @@ class GroupWriter:
         if self._reserve.fill():
             return commands
         refused = [item for item in commands if not item.urgent]
-        now_s = self._clock.boot()
-        if refused and now_s - self._handed_over_s >= _HANDOVER_PAUSE_S:
-            # Another member may have room. The pause avoids constant handovers if none has.
-            self._handed_over_s = now_s
-            self._quorum.hand_over()
+        if refused and (not self._role.serves or self._listener.full()):
             answer(refused, [_not_the_leader() for _ in refused])
         else:
             answer(refused, [full(self._path) for _ in refused])
@@ -307,7 +311,9 @@ class GroupWriter:
         index, term = entries[-1][:2]
         self._bytes_since_checkpoint += sum(len(entry) for *_, entry, _ in entries)
         groups = [members for *_, members in entries if members is not None]
-        outcomes = self._apply_works(works, AppliedEntry(index, term, *(groups[-1] if groups else ())))
+        # After a power cut the database must not ask for the votes of members that were sent away.
+        with _synced(self._db) if groups else contextlib.nullcontext():
+            outcomes = self._apply_works(works, AppliedEntry(index, term, *(groups[-1] if groups else ())))
         self._applied = index
         self._quorum.applied(index)
         if groups:  # before the results, so that callers see the change
@@ -347,6 +353,16 @@ class GroupWriter:
         if not busy and written == checkpointed:
             self._durable = self._applied
             self._quorum.durable(self._durable)
+
+
+@contextlib.contextmanager
+def _synced(db: sqlite3.Connection) -> Iterator[None]:
+    """Sync each transaction of a block to the disk; otherwise the log repeats those that are lost."""
+    db.execute("PRAGMA synchronous = FULL")
+    try:
+        yield
+    finally:
+        db.execute("PRAGMA synchronous = NORMAL")
 
 
 def _to_error(failure: Exception, path: Path) -> SwarmletError:

@@ -41,6 +41,7 @@ class Reserve:
         self._clock = clock
         self._size = size
         self._tried_s = -_RETRY_S
+        self._was_full = False
         self.held = _size_of(path) if size else 0
 
     @property
@@ -64,11 +65,15 @@ class Reserve:
                 # writes.
                 logger.warning("no reserve can be kept on the disk", extra={"why": failure.strerror})
                 self._size = 0
+            self._was_full = True
             with contextlib.suppress(OSError):
                 os.truncate(self._path, self.held)
             return self.whole
         self.held = self._size
         logger.info("the reserve on the disk is whole", extra={"bytes": self._size})
+        if self._was_full:
+            logger.warning("the disk has room again")
+        self._was_full = False
         return True
 
     def release(self) -> bool:
@@ -77,7 +82,7 @@ class Reserve:
             return False
         if self.whole:
             logger.error("the disk is full: only what must be is recorded, from the reserve")
-        self.held = max(0, self.held - _STEP)
+        self.held, self._was_full = max(0, self.held - _STEP), True
         with contextlib.suppress(OSError):
             os.truncate(self._path, self.held)
         return True

@@ -94,6 +94,7 @@ class Snapshot(msgspec.Struct, frozen=True):
     versions: tuple[VersionRecord, ...] = ()
     people: tuple[PrincipalRecord, ...] = ()
     api_authority: tuple[bytes, bytes] | None = None
+    past_keepers: tuple[NodeRecord, ...] = ()  # removed nodes whose records have volumes
 
 
 class ChangedRecords(msgspec.Struct, frozen=True):

@@ -24,7 +24,8 @@ from swarmlet.model.records import (
     WorkloadRecord,
 )
 from swarmlet.model.rollout import Rollout
-from swarmlet.model.workload import AssignmentState, ClosedEnv, Ran, WorkloadSpec
+from swarmlet.model.runs import Ran
+from swarmlet.model.workload import AssignmentState, ClosedEnv, WorkloadSpec
 
 _UNTOUCHED: Final = Rollout()
 
@@ -52,7 +53,7 @@ NODE: Final = (
     "limits, version, boot_id, seen, joined_ms, jti, serial, next_serial, not_after_ms, replaced_by, "
     "readmitted_ms"
 )
-TOKEN: Final = "jti, claims, created_ms, created_by, expires_ms, max_uses, uses, revoked_ms"  # noqa: S105 - columns
+TOKEN: Final = "jti, claims, created_ms, created_by, expires_ms, max_uses, uses, revoked_ms, labels, replaces"  # noqa: S105 - columns
 WORKLOAD: Final = "workload_id, spec, created_ms, created_by, stopping, pending_reason, env, version, rollout"
 VERSION: Final = "workload_id, version, spec, env"
 IMAGE: Final = "name, digest, size, platforms, content, pushed_ms, pushed_by, current"
@@ -105,8 +106,20 @@ def _shared(part: _T) -> _T:
 
 def token(row: Row, nodes: tuple[str, ...]) -> TokenRecord:
     """Return the token in a row of :data:`TOKEN`; ``nodes`` joined with it."""
-    jti, claims, created_ms, created_by, expires_ms, max_uses, uses, revoked_ms = row
-    return TokenRecord(jti, claims, created_ms, created_by, expires_ms, max_uses, uses, revoked_ms, nodes)
+    jti, claims, created_ms, created_by, expires_ms, max_uses, uses, revoked_ms, given, replaces = row
+    return TokenRecord(
+        jti,
+        claims,
+        created_ms,
+        created_by,
+        expires_ms,
+        max_uses,
+        uses,
+        revoked_ms,
+        nodes,
+        labels(given),
+        replaces,
+    )
 
 
 def workload(row: Row) -> WorkloadRecord:

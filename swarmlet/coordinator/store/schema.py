@@ -36,6 +36,9 @@ STATE_TABLES: Final = (
     "credential",
     "coordinator",
     "voter",
+    "node_update",
+    "node_update_step",
+    "object",
 )
 
 _FIRST: Final = (
@@ -344,6 +347,49 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
             node_uid TEXT NOT NULL UNIQUE,
             asked INTEGER NOT NULL CHECK (asked IN (0, 1)),
             added_ms INTEGER NOT NULL
+        ) STRICT
+        """,
+    ),
+    # The newest update of nodes, and the last step of each node in it.
+    (
+        """
+        CREATE TABLE node_update (
+            id INTEGER PRIMARY KEY CHECK (id = 1),
+            update_id TEXT NOT NULL,
+            version TEXT NOT NULL,
+            releases TEXT NOT NULL,
+            request TEXT NOT NULL,
+            created_ms INTEGER NOT NULL,
+            resumed_ms INTEGER NOT NULL,
+            stopped INTEGER NOT NULL CHECK (stopped IN (0, 1))
+        ) STRICT
+        """,
+        """
+        CREATE TABLE node_update_step (
+            node_uid TEXT PRIMARY KEY,
+            stage TEXT NOT NULL CHECK (stage IN ('switching', 'updated', 'again', 'failed', 'refused')),
+            since_ms INTEGER NOT NULL,
+            wave INTEGER NOT NULL,
+            interruptions INTEGER NOT NULL,
+            reason TEXT NOT NULL
+        ) STRICT, WITHOUT ROWID
+        """,
+    ),
+    # What a token gives to its nodes: labels, and the place of the node with the uid in replaces.
+    (
+        "ALTER TABLE token ADD COLUMN labels TEXT NOT NULL DEFAULT '{}'",
+        "ALTER TABLE token ADD COLUMN replaces TEXT CHECK (replaces IS NULL OR max_uses = 1)",
+    ),
+    # Sealed objects that kubectl applied; revision is the record of the log that changed one last.
+    (
+        """
+        CREATE TABLE object (
+            kind TEXT NOT NULL,
+            namespace TEXT NOT NULL,
+            name TEXT NOT NULL,
+            revision INTEGER NOT NULL CHECK (revision >= 1),
+            value BLOB NOT NULL,
+            PRIMARY KEY (kind, namespace, name)
         ) STRICT
         """,
     ),

@@ -116,6 +116,8 @@ def _holds_sealed(db: sqlite3.Connection) -> bool:
         return False
     if db.execute("SELECT 1 FROM workload WHERE env IS NOT NULL").fetchone():
         return True
+    if db.execute("SELECT 1 FROM log WHERE kind IN ('set-secret', 'change-objects')").fetchone():
+        return True
     payloads = db.execute("SELECT payload FROM log WHERE kind = 'submit-workload'")
     return any("env" in _fields(payload) for (payload,) in payloads)
 
@@ -195,6 +197,6 @@ def _fields(payload: bytes | None) -> dict[str, Any]:
     """Return the fields of a record; none for a damaged one, which the check of the chain reports."""
     try:
         fields = {} if payload is None else msgspec.msgpack.decode(payload)
-    except msgspec.DecodeError:
+    except (msgspec.DecodeError, UnicodeDecodeError):
         return {}
     return fields if isinstance(fields, dict) else {}

@@ -141,6 +141,7 @@ class EnterReplica(Command, frozen=True, kw_only=True, tag="enter-replica"):
     """Record that a user is about to run a command in a replica, copy files, or remove its volume.
 
     A command is recorded only as its program and the number of its words, as arguments may have secrets.
+    ``forget`` has the uids of nodes whose records lose the replica's volume with the name ``volume``.
     """
 
     workload_id: str
@@ -149,6 +150,8 @@ class EnterReplica(Command, frozen=True, kw_only=True, tag="enter-replica"):
     node: str
     program: str
     words: int = 0
+    volume: str = ""
+    forget: tuple[str, ...] = ()
 
 
 class ReportObserved(Command, frozen=True, kw_only=True, tag="report-observed"):
@@ -156,3 +159,27 @@ class ReportObserved(Command, frozen=True, kw_only=True, tag="report-observed"):
 
     node_uid: str
     observations: tuple[Observation, ...]
+
+
+ObjectStep = SetSecret | Deploy | SteerWorkload | StopWorkload | RemoveSecret
+
+
+class StoredObject(msgspec.Struct, frozen=True):
+    """An object; ``revision`` is the number of the log's record that changed it last.
+
+    In a command ``revision`` is the one that is replaced, 0 for a new object, and no ``value`` deletes it.
+    """
+
+    kind: str
+    namespace: str
+    name: str
+    revision: int
+    value: bytes | None
+
+
+class ChangeObjects(Command, frozen=True, kw_only=True, tag="change-objects"):
+    """Store and delete objects and apply ``steps``, all or none; ``name`` says what the user changed."""
+
+    name: str
+    objects: tuple[StoredObject, ...] = ()
+    steps: tuple[ObjectStep, ...] = ()

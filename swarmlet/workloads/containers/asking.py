@@ -42,5 +42,5 @@ async def request_json(
         raise error("SWL-503", detail=words(str(failure))) from failure
     try:
         return msgspec.json.decode(text) if text.strip() else None
-    except msgspec.DecodeError as failure:
+    except (msgspec.DecodeError, UnicodeDecodeError) as failure:
         raise error("SWL-507", detail=f"its answer cannot be read: {failure}") from failure

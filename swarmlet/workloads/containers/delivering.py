@@ -98,7 +98,7 @@ class Deliveries:
             if self._engine.podman:  # Podman expects TLS even on loopback, unless it is turned off
                 target = f"/libpod/images/pull?{urlencode({'reference': by_digest, 'tlsVerify': 'false'})}"
             try:
-                await watch_pull(partial(self._engine.stream, target, "POST"), called)
+                await watch_pull(partial(self._engine.stream, target, "POST"), called, self._engine.progress)
             except (SwarmletError, NotYetError) as failure:
                 if registry.failure is not None:
                     raise registry.failure from failure
@@ -145,7 +145,7 @@ class Deliveries:
         try:
             images = msgspec.json.decode(await self._ask("GET", f"/images/json?filters={filters}"))
             tags = [tag for image in images for tag in image.get("RepoTags") or ()]
-        except (EngineStreamError, msgspec.DecodeError, AttributeError):
+        except (EngineStreamError, msgspec.DecodeError, UnicodeDecodeError, AttributeError):
             return
         for tag in tags:
             if tag.startswith(f"{repository}:") and tag != name:

@@ -11,10 +11,13 @@ from collections.abc import Awaitable, Callable, Collection
 from functools import partial
 from typing import Any
 
+from msgspec import UNSET
+
 from swarmlet.clock import Clock
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.features import begins_as_root, needs_network_apart
-from swarmlet.model.spec import Isolation, Network
+from swarmlet.model.spec import Isolation, Network, Step
+from swarmlet.model.steps import spec_of_step, steps_of
 from swarmlet.model.workload import Assignment, OnPartition, host_ports
 from swarmlet.workloads.containers import ends, features, identity, request, volumes
 from swarmlet.workloads.containers.apart import network_apart
@@ -28,6 +31,7 @@ from swarmlet.workloads.containers.layers import Layers, give_folders
 from swarmlet.workloads.containers.networks import ApplicationNetworks
 from swarmlet.workloads.containers.output import Link, Output
 from swarmlet.workloads.containers.run import ContainerRun
+from swarmlet.workloads.containers.scratch import SharedScratch
 from swarmlet.workloads.containers.sharing import Sharing
 from swarmlet.workloads.driver_protocol import Job, Node, NotYetError, bad_environment
 from swarmlet.workloads.granting import Grant, ResourceProviders
@@ -67,6 +71,7 @@ class ContainerDriver:
         self._ends = EndWatcher(engine, node, spawn, self._link, self._connected, self._record_trouble)
         self._sharing = Sharing(engine)
         self._networks = ApplicationNetworks(engine, node)
+        self._scratch = SharedScratch(engine, node)
         self._trouble: str | None = None
         #: Measures what containers write to their root file systems.
         self.layers = Layers(engine)
@@ -148,16 +153,8 @@ class ContainerDriver:
         image = await self._image(assignment)
         for container in present:
             await self._engine.remove(container.container_id)
-        places = uncovered(await self._engine.places(image), image, assignment.spec)
-        # Docker Compose keeps what the image of a service declares as volumes, so people rely on that.
-        declared = image.volumes if assignment.spec.together else ()
-        grant = await self._providers.grant(job._replace(declared=declared))
-        held = any(place.held for place in grant.places)
-        places = with_root(assignment.spec, image, places, allowed=self._allows_root(facts), held=held)
+        places, grant = await self._places(job, image, facts)
         program = self._program(assignment, image, facts, lacks_root=places.wants_root)
-        for place in grant.places:
-            if place.begin is not None:
-                await place.begin(image.identity, places.owner)
         async with self._sharing.room(job) as bounds:
             engine = facts._replace(init=facts.init and image.wants_init)
             body = request.create_body(job._replace(bounds=bounds), self._node, engine, places, grant)
@@ -187,6 +184,9 @@ class ContainerDriver:
         )
         try:
             await self._give(run, assignment, image, places, grant)
+            if not job.step:
+                await self._hold_volumes(assignment, held=not places.is_root)
+                run.lacked_root = partial(self._hold_volumes, assignment, held=False)
             await self._ends.opened()
             await self._attach(run, buffer)
             self._cover(assignment)
@@ -202,6 +202,24 @@ class ContainerDriver:
             await self._discard(container_id)
             raise cause from failure
         return run
+
+    async def _places(self, job: Job, image: Image, facts: features.EngineFeatures) -> tuple[Places, Grant]:
+        """Return the user and the directories of a new container, and what the node grants it."""
+        assignment = job.assignment
+        places = uncovered(await self._engine.places(image), image, assignment.spec)
+        # Docker Compose keeps what the image of a service declares as volumes, so people rely on that.
+        step = steps_of(assignment.spec)[job.step - 1] if job.step else Step()
+        declared = (
+            image.volumes if assignment.spec.together and not step.image and step.mounts is UNSET else ()
+        )
+        grant = await self._providers.grant(job._replace(declared=declared))
+        grant = grant.plus(await self._scratch.grant(job))
+        held = not step.image and any(place.held for place in grant.places)
+        places = with_root(assignment.spec, image, places, allowed=self._allows_root(facts), held=held)
+        for place in grant.places:
+            if place.begin is not None:
+                await place.begin(image.identity, places.owner)
+        return places, grant
 
     async def _create(self, assignment: Assignment, body: dict[str, Any]) -> tuple[str, tuple[str, ...]]:
         """Create a container, in the network of its application if it has one."""
@@ -240,20 +258,25 @@ class ContainerDriver:
     ) -> None:
         """Let the user of a created container write where it may, and put files into its volumes."""
         name, owner = run.container_id, places.owner
-        if not places.is_root:  # root needs no help
+        # Root needs no help; with Podman only users do that share volumes with steps.
+        if not places.is_root and (assignment.spec.before or not self._engine.podman):
             granted = {place.target for place in grant.places}
             own = {path: False for path in volumes_with_files(image, assignment.spec) if path not in granted}
             written = own | volumes.owned_by_engine(grant.places)
             await volumes.set_owner(self._engine, name, image.identity, written, owner)
+        scratch = [place.target for place in grant.places if place.is_scratch]
+        await volumes.open_to_all(self._engine, name, image.identity, scratch)
         if self._engine.podman and not places.is_root:
             # Podman gives a new volume to the owner of the image's directory.
-            old = (place for place in grant.places if place.held or place.shared or place.source[0] == "/")
+            old = (
+                place
+                for place in grant.places
+                if place.held or place.shared or place.is_scratch or place.source[0] == "/"
+            )
             grant = grant._replace(places=tuple(old))
         await give_folders(self._engine, name, request.own_folders(assignment.spec, places, grant), owner)
         if self._filling is not None:
             await self._filling.place(name, image, assignment)
-        await self._hold_volumes(assignment, held=not places.is_root)
-        run.lacked_root = partial(self._hold_volumes, assignment, held=False)
 
     def _measure(self, container_id: str, assignment: Assignment) -> None:
         if not request.is_read_only(assignment.spec):
@@ -265,7 +288,9 @@ class ContainerDriver:
     async def _hold_volumes(self, assignment: Assignment, *, held: bool) -> None:
         """Record whether the volumes of a container belong to the user that it has without root."""
         if self.volumes is not None and self.volumes.has_any(assignment.assignment_id):
-            await asyncio.to_thread(self.volumes.hold, assignment.assignment_id, held=held)
+            await asyncio.to_thread(
+                self.volumes.hold, assignment.assignment_id, assignment.spec.name, held=held
+            )
 
     def _program(
         self, assignment: Assignment, image: Image | None, facts: features.EngineFeatures, *, lacks_root: bool
@@ -344,6 +369,8 @@ class ContainerDriver:
             for container in await self._engine.containers(assignment.assignment_id):
                 if container.epoch == str(assignment.epoch):
                     await self._engine.remove(container.container_id)
+            if assignment.spec.before and assignment.spec.scratch:
+                await self._scratch.remove(lambda other: other == assignment.assignment_id)
             if assignment.spec.files and self._filling is not None:
                 await self._filling.tidy()
             if assignment.spec.together:
@@ -357,13 +384,19 @@ class ContainerDriver:
             await self._connected()
             present = await self._engine.containers()
             wanted = {
-                (assignment.assignment_id, str(assignment.epoch), identity.spec_hash(assignment.spec))
+                (
+                    assignment.assignment_id,
+                    str(assignment.epoch),
+                    identity.spec_hash(spec_of_step(assignment.spec, step)),
+                )
                 for assignment in keep()
+                for step in range(len(steps_of(assignment.spec)) + 1)
             }
             for container in present:
                 is_wanted = (container.assignment_id, container.epoch, container.spec_hash) in wanted
                 if not is_wanted and container.container_id not in self._ends.runs:
                     await self._engine.remove(container.container_id)
+            await self._scratch.remove(lambda other: all(kept.assignment_id != other for kept in keep()))
             if apps := await self._networks.known():
                 await self._networks.tidy(apps - {assignment.spec.app for assignment in keep()})
         except SwarmletError as failure:

@@ -93,14 +93,8 @@ def why_unstarted(words: str, program: Program) -> SwarmletError | None:
     missing = "no such file" in lower or "not found" in lower
     unknown = "exec format error" in lower
     # Without a shell in the image, some C libraries report a foreign program as missing.
-    if (missing or unknown) and not _may_run(program):
-        return error(
-            "SWL-514",
-            image=program.image,
-            made_for=program.made_for,
-            node=program.node,
-            processor=program.processor,
-        )
+    if (missing or unknown) and not may_run(program):
+        return other_processor(program)
     if missing:
         return error("SWL-501", command=program.command, node=program.node)
     if unknown:
@@ -121,7 +115,18 @@ def why_unseen(words: str, places: Iterable[HostPath], node: str) -> SwarmletErr
     return None
 
 
-def _may_run(program: Program) -> bool:
+def other_processor(program: Program) -> SwarmletError:
+    """Return the error for an image that the node's processor cannot run."""
+    return error(
+        "SWL-514",
+        image=program.image,
+        made_for=program.made_for,
+        node=program.node,
+        processor=program.processor,
+    )
+
+
+def may_run(program: Program) -> bool:
     """Return whether the processor may run the image; some processors also run programs of older ones."""
     elder = {"amd64": "386", "arm64": "arm"}.get(program.processor)
     return program.made_for in {"", program.processor, elder} or not program.processor

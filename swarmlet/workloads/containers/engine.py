@@ -15,13 +15,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 from typing import Any, TypeVar
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 from weakref import WeakValueDictionary
 
 import msgspec
 
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.engines import usual_sockets
+from swarmlet.model.oci import untagged
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.containers.answers import GoneError, UnderWayError, answered
 from swarmlet.workloads.containers.asking import request_json
@@ -31,7 +32,13 @@ from swarmlet.workloads.containers.image_look import look_into, program_of
 from swarmlet.workloads.containers.image_places import Image, Places, read_image, unseen
 from swarmlet.workloads.containers.package import CALL_S, fetch, mapped, open_client, pull_request
 from swarmlet.workloads.containers.pulling import watch_pull
-from swarmlet.workloads.containers.request import limits, memory_used, read_address
+from swarmlet.workloads.containers.request import (
+    has_network_of_device,
+    limits,
+    memory_used,
+    read_address,
+    read_forwarded,
+)
 from swarmlet.workloads.containers.stream import check_listening, open_stream
 from swarmlet.workloads.driver_protocol import Node, NotYetError
 
@@ -53,6 +60,11 @@ _T = TypeVar("_T")
 _Client = Any
 _Work = Callable[[_Client], _T]
 
+_NOT_FORWARDED = (
+    "its engine runs without root, and leads only to ports that were published when the container began:"
+    " publish this one, then restart the workload"
+)
+
 
 class Engine:
     """One container engine, behind one unix socket."""
@@ -72,6 +84,8 @@ class Engine:
         self._starts = asyncio.Semaphore(_STARTS)
         self._pull_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._threads: ThreadPoolExecutor | None = None
+        #: The bytes that have arrived of each image that is being pulled, and those that are known.
+        self.progress: dict[str, tuple[int, int]] = {}
 
     @property
     def has_answered(self) -> bool:
@@ -114,10 +128,10 @@ class Engine:
             entries = await self.ask(f"/containers/json?all=1&filters={filters}")
         return [read_found(entry) for entry in entries]
 
-    async def image(self, name: str) -> Image | None:
-        """Return a local image, or ``None`` when the engine does not have it."""
+    async def image(self, name: str, called: str = "") -> Image | None:
+        """Return a local image, or ``None`` when the engine lacks it; ``called`` is the name behind an id."""
         try:
-            return read_image(await self.ask(f"/images/{quote(name, safe='/:')}/json"), name)
+            return read_image(await self.ask(f"/images/{quote(name, safe='/:')}/json"), called or name)
         except GoneError:
             return None
 
@@ -150,13 +164,39 @@ class Engine:
         """
         lock = self._pull_locks.setdefault(name, asyncio.Lock())
         async with lock, self._pulls:
-            if await self.image(name) is not None:
-                return
-            target, headers = await self.reach(lambda client: pull_request(client, name))
-            headers |= {} if login is None else {"X-Registry-Auth": login}
-            await watch_pull(partial(self.stream, target, "POST", headers=headers), name)
             if await self.image(name) is None:
-                raise error("SWL-503", detail=f"it ended before {name} was here")
+                await self._pull(name, login)
+
+    async def pull_anew(self, name: str, login: str | None, *, keeps_tag: bool) -> Image:
+        """Pull and return the image that a registry has under ``name`` now; fails as :meth:`pull`.
+
+        With ``keeps_tag`` an image that has this name here keeps it: containers that start again by the name
+        get what they had.
+        """
+        lock = self._pull_locks.setdefault(name, asyncio.Lock())
+        async with lock, self._pulls:
+            before = await self.image(name) if keeps_tag and "@" not in name else None
+            try:
+                return await self._pull(name, login)
+            finally:
+                if before is not None:
+                    await asyncio.shield(self.tag(before.identity, name))
+
+    async def _pull(self, name: str, login: str | None) -> Image:
+        target, headers = await self.reach(lambda client: pull_request(client, name))
+        headers |= {} if login is None else {"X-Registry-Auth": login}
+        await watch_pull(partial(self.stream, target, "POST", headers=headers), name, self.progress)
+        image = await self.image(name)
+        if image is None:
+            raise error("SWL-503", detail=f"it ended before {name} was here")
+        return image
+
+    async def tag(self, image: str, name: str) -> None:
+        """Give a local image a further name, unless it is gone."""
+        repository = untagged(name)
+        query = urlencode({"repo": repository, "tag": name[len(repository) + 1 :] or "latest"})
+        with contextlib.suppress(GoneError):
+            await self.ask(f"/images/{quote(image, safe='/:')}/tag?{query}", "POST")
 
     async def create(self, body: dict[str, Any], name: str) -> tuple[str, tuple[str, ...]]:
         """Create a container; return its id, and the engine's warnings.
@@ -189,10 +229,23 @@ class Engine:
         inspected = await self._maybe(lambda client: client.inspect_container(container_id))
         return None if inspected is None else dict(inspected["State"])
 
-    async def address(self, container_id: str) -> str | None:
-        """Return the address of a running container, ``None`` when it has no network or is gone."""
+    async def address(self, container_id: str, port: int, *, udp: bool) -> tuple[str, int] | None:
+        """Return where this machine reaches a port of a container; ``None`` without a network, or if gone.
+
+        Raises:
+            SwarmletError: ``SWL-507``: a rootless engine does not forward that port.
+        """
+        facts = await self.connect()
         inspected = await self._maybe(lambda client: client.inspect_container(container_id))
-        return None if inspected is None else read_address(inspected)
+        if inspected is None:
+            return None
+        host = read_address(inspected)
+        if facts.reached or has_network_of_device(inspected):
+            return None if host is None else (host, port)
+        forwarded = read_forwarded(inspected, port, udp=udp)
+        if forwarded is None and host is not None:
+            raise error("SWL-507", detail=_NOT_FORWARDED)
+        return forwarded
 
     async def command(
         self, container_id: str, command: Sequence[str], *, stdin: bool = False, tty: bool = False

@@ -84,6 +84,8 @@ def out_of_reach(spec: WorkloadSpec, facts: EngineFeatures) -> str | None:
     """Return why a container's health can never be checked here, ``None`` when it can."""
     if facts.reached or spec.health is None or spec.health.command:
         return None
+    if facts.bridge and not spec.health.tcp:  # its forwarder would accept any mere connection
+        return None
     return "its health is asked at a port, and this engine's containers cannot be reached; ask by a command"
 
 

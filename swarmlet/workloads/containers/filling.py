@@ -23,14 +23,13 @@ from swarmlet.model.spec import File
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.file_archive import archive_of, order
+from swarmlet.workloads.containers.identity import LABEL_BASE, LABEL_FILES
 from swarmlet.workloads.containers.image_places import Image, Places
 from swarmlet.workloads.containers.pulling import words
 from swarmlet.workloads.containers.stream import EngineStreamError, Feed
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.persistence.contents import Contents
 
-#: The label of an image with files; its value is the uid of the node.
-LABEL_FILES: Final = "stratoswarm.files"
 _REPOSITORY: Final = "swarmlet-files"
 #: Seconds that the engine may take for one step, on a slow card.
 _LONG_S: Final = 1800
@@ -60,7 +59,8 @@ class Filling:
             return image
         # The image has no directories for what lies in volumes: Podman would give their owner to the volume.
         volumes = tuple(path for path in map(_from_root, _paths(spec)) if _holds_files(path, spec))
-        content = (self._node_uid, image.identity, spec.command, sorted(spec.files, key=order), volumes)
+        command = spec.command or (spec.container.entrypoint if spec.container else ())
+        content = (self._node_uid, image.identity, command, sorted(spec.files, key=order), volumes)
         tag = hashlib.sha256(msgspec.msgpack.encode(content)).hexdigest()[:32]
         if holder:
             self._held[holder] = f"{_REPOSITORY}:{tag}"
@@ -72,9 +72,7 @@ class Filling:
             existing = await self._engine.image(f"{_REPOSITORY}:{tag}")
             if existing is None:
                 try:
-                    await self._make(
-                        image, spec.command, await archive_of(files, partial(_outside, volumes)), tag
-                    )
+                    await self._make(image, command, await archive_of(files, partial(_outside, volumes)), tag)
                 except EngineStreamError as failure:
                     code = "SWL-507" if failure.status else "SWL-503"
                     raise error(code, detail=words(str(failure))) from failure
@@ -125,7 +123,7 @@ class Filling:
     async def _make(self, image: Image, command: tuple[str, ...], feed: Feed | None, tag: str) -> None:
         body = {
             "Image": image.identity,
-            "Labels": {LABEL_FILES: self._node_uid},
+            "Labels": {LABEL_FILES: self._node_uid, LABEL_BASE: image.identity},
             "HostConfig": {"NetworkMode": "none"},
             # An engine needs a command when the image has none.
             **({"Cmd": command} if command else {}),

@@ -28,6 +28,10 @@ LABEL_NODE = "stratoswarm.node"
 
 #: ``root`` on containers whose image expects to begin as root, which the node does not allow.
 LABEL_LACKS = "stratoswarm.lacks"
+#: The label of an image with files; its value is the uid of the node.
+LABEL_FILES = "stratoswarm.files"
+#: The id of the image to which these files were added. Podman names no parent of an image.
+LABEL_BASE = "stratoswarm.base"
 
 #: The application of a container, its names there, and the id of the container whose network it has.
 LABEL_APP = "stratoswarm.app"
@@ -52,6 +56,7 @@ class Found(NamedTuple):
     state: str
     leased: bool = False
     labels: Mapping[str, str] = MappingProxyType({})
+    image_id: str = ""
 
 
 #: The fields that ``c0fc4cf`` hashed, in its order. They must not change: an agent finds
@@ -135,6 +140,7 @@ def read_found(listed: Mapping[str, Any]) -> Found:
         state=str(listed.get("State", "")),
         leased=found_labels.get(LABEL_ON_PARTITION) == "stop",
         labels=found_labels,
+        image_id=str(listed.get("ImageID", "")),
     )
 
 

@@ -11,10 +11,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from swarmlet.model.features import begins_as_root
+from swarmlet.model.oci import digests_of
 from swarmlet.model.spec import ContainerOptions, Isolation, is_root
 from swarmlet.model.workload import WorkloadSpec
+from swarmlet.workloads.containers.identity import LABEL_BASE, LABEL_FILES
 
-#: The user of a container whose image names no user, or root, and has no volume of another user.
+#: The user of a container that may not begin as root, if its image has no volume of another user.
 NOBODY = 65534
 #: Directories that are read of an image. ``/run`` is always in memory, so its directories have to be created
 #: again.
@@ -41,11 +43,16 @@ class Image(NamedTuple):
     volumes: tuple[str, ...] = ()
     directory: str = ""
     wants_init: bool = True
+    digests: tuple[str, ...] = ()
+    #: The id of the image that this one adds a workload's files to.
+    filled_from: str = ""
 
 
 def read_image(inspected: Mapping[str, Any], name: str) -> Image:
     """Return an image from the engine's inspection of ``name``."""
     config = inspected.get("Config") or {}
+    labels = config.get("Labels") or {}
+    parent = inspected.get("Parent") if LABEL_FILES in labels else None  # 83b5fb21 wrote no base
     return Image(
         user=str(config.get("User") or ""),
         stop_signal=str(config.get("StopSignal") or "SIGTERM"),
@@ -54,6 +61,8 @@ def read_image(inspected: Mapping[str, Any], name: str) -> Image:
         volumes=tuple(config.get("Volumes") or ()),
         directory=str(config.get("WorkingDir") or ""),
         wants_init=not _is_init(config.get("Entrypoint") or ()),
+        digests=digests_of(inspected.get("RepoDigests") or (), name),
+        filled_from=str(labels.get(LABEL_BASE) or parent or ""),
     )
 
 
@@ -105,7 +114,7 @@ class Places(NamedTuple):
         memory: The directories in memory beside ``/tmp`` and ``/run``, if the root file system is read-only.
         run: Those of them that stay in memory if the root file system can be written to: ``/run`` and below.
         given: The directories that the user gets there, because the image leaves them to root.
-        wants_root: Whether the image expects to begin as root: it names no user, and none has its volumes.
+        wants_root: Whether the image expects to begin as root: it names no user, or root.
     """
 
     user: str = f"{NOBODY}:{NOBODY}"
@@ -196,8 +205,7 @@ def places(
     open_to_all = [] if shared is not None and shared.mode & 0o002 else ["/tmp"]  # noqa: S108 - of the image
     open_to_all += ["/run"] if has_run_files else []
     given += [Folder(path, _SHARED_MODE) for path in open_to_all]
-    wants_root = root and uid == NOBODY
-    return Places(owner if root else image_user, owner, memory, run, tuple(given), wants_root)
+    return Places(owner if root else image_user, owner, memory, run, tuple(given), wants_root=root)
 
 
 def _is_below(path: str, folder: str) -> bool:

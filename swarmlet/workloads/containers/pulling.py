@@ -41,12 +41,13 @@ _PLACE = re.compile(r"\S*/\S*")
 Open = Callable[..., AbstractAsyncContextManager[asyncio.StreamReader]]
 
 
-async def watch_pull(stream: Open, name: str) -> None:
+async def watch_pull(stream: Open, name: str, progress: dict[str, tuple[int, int]] | None = None) -> None:
     """Return once the engine has pulled ``name``. Cancelling closes the stream, which ends the pull.
 
     Args:
         stream: Opens the engine's answer.
         name: The image, for errors.
+        progress: Has under ``name``, during the pull, the bytes that have arrived and those that are known.
 
     Raises:
         SwarmletError: ``SWL-502`` with the engine's message, ``SWL-503`` when it went away.
@@ -54,12 +55,17 @@ async def watch_pull(stream: Open, name: str) -> None:
     """
     loop = asyncio.get_running_loop()
     last_lines: dict[str, bytes] = {}
+    sizes: dict[str, tuple[int, int]] = {}
+    progress = {} if progress is None else progress
     try:
         async with asyncio.timeout(SILENCE_S) as patience, stream(head_s=SILENCE_S * 2) as lines:
             while line := await lines.readline():
-                layer, trouble = _read(line)
-                if trouble:
-                    raise _failure(name, trouble)
+                step = _read(line)
+                if step.get("error"):
+                    raise _failure(name, str(step["error"]))
+                layer = str(step.get("id", ""))
+                sizes[layer] = _arrived(step, sizes.get(layer, (0, 0)))
+                progress[name] = sum(done for done, _ in sizes.values()), sum(of for _, of in sizes.values())
                 # Newer engines repeat their progress even when there is none.
                 if last_lines.get(layer) != line:
                     last_lines[layer] = line
@@ -73,6 +79,8 @@ async def watch_pull(stream: Open, name: str) -> None:
         if failure.status:
             raise _failure(name, str(failure)) from failure
         raise error("SWL-503", detail=words(str(failure))) from failure
+    finally:
+        progress.pop(name, None)
 
 
 def _failure(name: str, message: str) -> Exception:
@@ -86,13 +94,22 @@ def may_pass(message: str) -> bool:
     return _TOO_OFTEN.search(plain) is not None or _FINAL.search(plain) is None
 
 
-def _read(line: bytes) -> tuple[str, str]:
-    """Return the layer of a line of progress, and its error."""
+def _read(line: bytes) -> dict[str, Any]:
+    """Return a line of progress; nothing for one that cannot be read."""
     try:
-        step: Any = msgspec.json.decode(line)
+        return msgspec.json.decode(line, type=dict[str, Any])
     except (msgspec.DecodeError, UnicodeDecodeError):
-        return "", ""
-    return (str(step.get("id", "")), str(step.get("error") or "")) if isinstance(step, dict) else ("", "")
+        return {}
+
+
+def _arrived(step: dict[str, Any], before: tuple[int, int]) -> tuple[int, int]:
+    """Return the bytes of a layer that have arrived after a line about it, and all its bytes."""
+    match step:
+        case {"status": "Downloading", "progressDetail": {"current": int(done), "total": int(total)}}:
+            return done, total
+        case {"status": "Download complete"}:
+            return before[1], before[1]
+    return before
 
 
 def words(text: str) -> str:

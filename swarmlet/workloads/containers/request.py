@@ -5,7 +5,8 @@ here copies it. So no privilege, bind, device, capability or host namespace ever
 
 Network: a container gets the engine's default bridge, its own network namespace without published ports, when
 the engine has that bridge, else none. A workload without any network would be of little use (sensor data must
-leave), and the host's network is what isolation is for.
+leave), and the host's network is what isolation is for. The node cannot reach the containers of a rootless
+engine, so such an engine forwards free ports of 127.0.0.1 to those ports that the node connects to.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from swarmlet.model.spec import (
     Network,
     Port,
 )
-from swarmlet.model.workload import Resources, WorkloadSpec
+from swarmlet.model.workload import Assignment, Resources, WorkloadSpec
 from swarmlet.workloads.containers.features import EngineFeatures
 from swarmlet.workloads.containers.identity import LABEL_LACKS, LABEL_NETWORK_OF, labels
 from swarmlet.workloads.containers.image_places import Folder, Places
@@ -47,7 +48,7 @@ LEAST_CPU = 10_000_000
 #: kernel refuses to start such a program without this capability in the bounding set. Only root gets it: no
 #: process gains privileges.
 _FILE_CAPABILITY = "NET_BIND_SERVICE"
-
+_LOOPBACK = "127.0.0.1"
 
 _NOTHING = Grant()
 
@@ -91,7 +92,9 @@ def create_body(
     """
     spec = job.assignment.spec
     options = spec.container or ContainerOptions()
-    env = {**offered(job.assignment, spec.port), **spec.env, **grant.env, **variables(job.assignment, node)}
+    env = {**offered(job.assignment, spec.port), **spec.env, **grant.secret_env, **grant.env}
+    env |= variables(job.assignment, node)
+    bindings = _bindings(job.assignment, facts)
     return {
         "Image": image_of(spec),
         "Cmd": list(spec.command) or None,
@@ -109,12 +112,12 @@ def create_body(
         "AttachStderr": False,
         "HostConfig": _host_config(job, facts, places, grant)
         | _options(options)
-        | _bindings(spec)
+        | ({"PortBindings": bindings} if bindings else {})
         | _given(grant)
         | ({} if spec.network is Network.DEFAULT else {"NetworkMode": spec.network.value}),
         **_start(options),
         **({"StopSignal": spec.stop_signal} if spec.stop_signal else {}),
-        **({"ExposedPorts": {_target(port): {} for port in spec.ports}} if spec.ports else {}),
+        **({"ExposedPorts": {target: {} for target in bindings}} if bindings else {}),
     }
 
 
@@ -147,12 +150,17 @@ def _options(options: ContainerOptions) -> dict[str, Any]:
     return config
 
 
-def _bindings(spec: WorkloadSpec) -> dict[str, Any]:
-    """Return the ports that the engine has to open on the device."""
+def _bindings(assignment: Assignment, facts: EngineFeatures) -> dict[str, list[dict[str, str]]]:
+    """Return the ports that the engine has to open on the device; it chooses those without a number."""
+    spec = assignment.spec
     opened: dict[str, list[dict[str, str]]] = {}
     for port in spec.ports:
         opened.setdefault(_target(port), []).append({"HostPort": str(port.host)})
-    return {"PortBindings": opened} if opened else {}
+    if facts.bridge and not facts.reached and spec.network is Network.DEFAULT:
+        own = (Port(number) for number in (spec.port, spec.health and spec.health.port) if number)
+        for port in (*(assignment.published or ()), *own):
+            opened.setdefault(_target(port), [{"HostIp": _LOOPBACK, "HostPort": ""}])
+    return opened
 
 
 def _target(port: Port) -> str:
@@ -168,6 +176,7 @@ def _given(grant: Grant) -> dict[str, Any]:
             "Source": place.source,
             "Target": place.target,
             "ReadOnly": not place.writable,
+            **({"VolumeOptions": {"NoCopy": True}} if place.is_scratch else {}),
         }
         for place in grant.places
     ]
@@ -294,10 +303,23 @@ def read_measure(stats: Mapping[str, Any]) -> Measure | None:
     return Measure(int(processor["total_usage"]) / 1e9, memory_used(stats), int(processes))
 
 
+def read_forwarded(inspected: Mapping[str, Any], port: int, *, udp: bool) -> tuple[str, int] | None:
+    """Return the address of the device that the engine forwards to a container's port, if there is one."""
+    ports = (inspected.get("NetworkSettings") or {}).get("Ports") or {}
+    bindings = ports.get(f"{port}/{'udp' if udp else 'tcp'}") or ()
+    numbers = (str(binding.get("HostPort")) for binding in bindings)
+    return next(((_LOOPBACK, int(number)) for number in numbers if number.isdecimal()), None)
+
+
+def has_network_of_device(inspected: Mapping[str, Any]) -> bool:
+    """Return whether a container uses the device's own network, by its inspection."""
+    return (inspected.get("HostConfig") or {}).get("NetworkMode") == "host"
+
+
 def read_address(inspected: Mapping[str, Any]) -> str | None:
     """Return the address of a container, from its inspection; ``None`` when it has no network."""
-    if (inspected.get("HostConfig") or {}).get("NetworkMode") == "host":
-        return "127.0.0.1"
+    if has_network_of_device(inspected):
+        return _LOOPBACK
     settings = inspected.get("NetworkSettings") or {}
     networks = (settings.get("Networks") or {}).values()
     addresses = (network.get("IPAddress") for network in (settings, *networks) if network)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.parts import Size
 from swarmlet.workloads.containers import ends
+from swarmlet.workloads.containers.answers import GoneError
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.request import read_measure
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
@@ -30,6 +32,8 @@ GRACE_S = 10.0
 LAST_BYTES = 4096
 #: Seconds after which a program ran well: a later failure does not show that it lacks rights.
 NEW_S = 60.0
+#: Seconds between two tries to resume a container while its engine is away.
+_RESUME_S = 1.0
 
 
 class ContainerRun:
@@ -60,10 +64,11 @@ class ContainerRun:
         self.is_started = False
         #: Called when the program fails soon after its start for lack of root's rights.
         self.lacked_root: Callable[[], Awaitable[None]] | None = None
+        self.paused_until = 0.0
         self._began_s = asyncio.get_running_loop().time()
         self._engine = engine
         self._inside: Inside | None = None
-        self._address: str | None = None
+        self._addresses: dict[tuple[int, bool], tuple[str, int]] = {}
         self._stop_signal = stop_signal
         self._buffer = buffer
         self._began = buffer.end
@@ -85,11 +90,13 @@ class ContainerRun:
             await self.lacked_root()
         return outcome._replace(hint=ends.hint(output, self._program))
 
-    async def address(self) -> str | None:
-        """Return the container's address on the engine's network; it is read once, as it never changes."""
-        if self._address is None:
-            self._address = await self._engine.address(self.container_id)
-        return self._address
+    async def address(self, port: int, *, udp: bool = False) -> tuple[str, int] | None:
+        """Return where this node reaches a port of the container; it is read once, as it never changes."""
+        known = self._addresses.get((port, udp))
+        address = known or await self._engine.address(self.container_id, port, udp=udp)
+        if address is not None:
+            self._addresses[port, udp] = address
+        return address
 
     async def try_inside(self, command: tuple[str, ...], buffer: LogBuffer) -> Exit:
         """Run a command within the container; return how it ended."""
@@ -141,8 +148,34 @@ class ContainerRun:
         why = program and why_unfit(program, head, missing=missing)
         return error("SWL-510", node=self._program.node, detail=why) if why else failure
 
+    async def pause(self) -> None:
+        """Freeze the container."""
+        self.paused_until = math.inf
+        try:
+            await self._engine.ask(f"/containers/{self.container_id}/pause", "POST")
+        except (SwarmletError, GoneError) as failure:
+            why = failure.fields.get("detail") if isinstance(failure, SwarmletError) else failure
+            detail = f"{self._program.node} cannot pause a container ({why}); stop it for the backup"
+            raise error("SWL-576", detail=detail) from failure
+
+    async def resume(self) -> None:
+        """Thaw the container; if its engine is away, as soon as that is back."""
+        while not self.ended.done():
+            try:
+                await self._engine.ask(f"/containers/{self.container_id}/unpause", "POST")
+            except GoneError:
+                pass
+            except SwarmletError as failure:  # mostly: it is not paused
+                if failure.code == "SWL-503":
+                    await asyncio.sleep(_RESUME_S)
+                    continue
+            break
+        self.paused_until = asyncio.get_running_loop().time()
+
     async def terminate(self) -> None:
         """Send the signal that the image names, SIGTERM by default."""
+        if self.paused_until == math.inf:
+            await self.resume()
         await self._signal(self._stop_signal)
 
     async def end(self) -> None:

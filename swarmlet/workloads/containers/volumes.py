@@ -48,6 +48,8 @@ class EngineVolumes:
         self._engine = engine
         self._node = node
         self._contents = contents
+        #: Podman refuses one of two requests that create the same volume at the same moment.
+        self._making = asyncio.Lock()
 
     def name_of(self, key: Key) -> str:
         """Return the engine's name of a new volume."""
@@ -57,13 +59,20 @@ class EngineVolumes:
 
     async def has(self, name: str) -> bool:
         """Return whether a volume exists."""
-        return await _ask(self._engine, "GET", f"/volumes/{quote(name)}") is not None
+        return await ask_engine(self._engine, "GET", f"/volumes/{quote(name)}") is not None
+
+    async def inherit(self, keys: Collection[Key], node_uids: Collection[str]) -> Mapping[Key, str]:
+        """Return the names of volumes that removed nodes left in the engine; end their containers."""
+        from swarmlet.workloads.containers import earlier_volumes  # noqa: PLC0415 - after a new setup only
+
+        return await earlier_volumes.inherit(self._engine, keys, node_uids)
 
     async def make(self, key: Key, known_name: str) -> str:
         """Create a volume unless it exists as ``known_name``; return the engine's name of it."""
         label, name = ".".join(map(str, key)), known_name or self.name_of(key)
         labels = {LABEL_CLUSTER: self._node.cluster_id, LABEL_NODE: self._node.node_uid, LABEL_VOLUME: label}
-        await _ask(self._engine, "POST", "/volumes/create", {"Name": name, "Labels": labels})
+        async with self._making:
+            await ask_engine(self._engine, "POST", "/volumes/create", {"Name": name, "Labels": labels})
         return name
 
     async def renew(self, key: Key, name: str) -> None:
@@ -92,9 +101,9 @@ class EngineVolumes:
             "HostConfig": {"NetworkMode": "none", "Mounts": [mount]},
         }
         await self._discard_helper(name)
-        await _ask(self._engine, "POST", f"/containers/create?name={_helper(name)}", body)
+        await ask_engine(self._engine, "POST", f"/containers/create?name={_helper(name)}", body)
         try:
-            await _ask(
+            await ask_engine(
                 self._engine, "PUT", f"/containers/{_helper(name)}/archive?path={_INSIDE}", feed=archive
             )
         finally:
@@ -102,13 +111,13 @@ class EngineVolumes:
 
     async def _discard_helper(self, name: str) -> None:
         """Remove the container that fills a volume, also that of an agent that was killed."""
-        await _ask(self._engine, "DELETE", f"/containers/{_helper(name)}?force=true&v=true")
+        await ask_engine(self._engine, "DELETE", f"/containers/{_helper(name)}?force=true&v=true")
 
     async def remove(self, name: str) -> None:
         """Remove a volume; it may be gone. Its last container may still be ending."""
         for looks in reversed(range(REMOVAL_LOOKS)):
             try:
-                await _ask(self._engine, "DELETE", f"/volumes/{quote(name)}")
+                await ask_engine(self._engine, "DELETE", f"/volumes/{quote(name)}")
             except SwarmletError as failure:
                 if not looks or "in use" not in str(failure):
                     raise
@@ -123,11 +132,11 @@ class EngineVolumes:
         """
         by_name: dict[str, int] = {}
         for name in names:
-            place = (await _ask(self._engine, "GET", f"/volumes/{quote(name)}") or {}).get("Mountpoint")
+            place = (await ask_engine(self._engine, "GET", f"/volumes/{quote(name)}") or {}).get("Mountpoint")
             if place and os.access(place, os.R_OK | os.X_OK):
                 by_name[name] = await asyncio.to_thread(used_below, Path(place))
         if len(by_name) < len(names):
-            usage = await _ask(self._engine, "GET", "/system/df?type=volume") or {}
+            usage = await ask_engine(self._engine, "GET", "/system/df?type=volume") or {}
             for volume in usage.get("Volumes") or ():
                 size = (volume.get("UsageData") or {}).get("Size", -1)
                 if volume.get("Name") in names and size >= 0:
@@ -145,7 +154,7 @@ async def set_owner(
     """Make the user of a created container the owner of its volumes.
 
     An engine copies the image's directory at that path into a new volume, with its owner; without such a
-    directory root owns the volume. Podman makes the container's user the owner by itself.
+    directory root owns the volume. Podman makes the user of the first container the owner by itself.
 
     Args:
         engine: The engine of the container.
@@ -156,7 +165,7 @@ async def set_owner(
         owner: The user of the container, as ``UID:GID``.
     """
     uid, _, gid = owner.partition(":")
-    if engine.podman or not uid.isdecimal():
+    if not uid.isdecimal():
         return
     ids = int(uid), int(gid) if gid.isdecimal() else 0
     closed = [
@@ -164,19 +173,41 @@ async def set_owner(
         for path, shared in volumes.items()
         if (folder := await _opened(engine, container_id, path, ids, shared=shared)) is not None
     ]
+    await _change_folders(engine, container_id, image, closed)
+
+
+async def open_to_all(engine: Engine, container_id: str, image: str, paths: Collection[str]) -> None:
+    """Let every user write to the volumes at these paths of a created container; see :func:`set_owner`."""
+    folders = [tarfile.TarInfo(path.strip("/")) for path in paths]
+    for folder in folders:
+        folder.type, folder.mode = tarfile.DIRTYPE, 0o777
+    await _change_folders(engine, container_id, image, folders)
+
+
+async def _change_folders(
+    engine: Engine, container_id: str, image: str, closed: Collection[tarfile.TarInfo]
+) -> None:
     if not closed:
+        return
+    if engine.podman:
+        # A new volume becomes like the directory that it covers; a used one is reached by its own path only.
+        target = f"/containers/{container_id}/archive?path=/"
+        await ask_engine(engine, "PUT", target, feed=_folders(closed))
+        for folder in closed:
+            path, folder.name = folder.name, "."
+            await ask_engine(engine, "PUT", target + quote(path), feed=_folders([folder]))
         return
     body = {
         "Image": image,
         "Entrypoint": ["-"],
         "HostConfig": {"NetworkMode": "none", "VolumesFrom": [container_id]},
     }
-    helper_id = (await _ask(engine, "POST", "/containers/create", body))["Id"]
+    helper_id = (await ask_engine(engine, "POST", "/containers/create", body))["Id"]
     try:
         archive = _folders(closed)
-        await _ask(engine, "PUT", f"/containers/{helper_id}/archive?path=/", feed=archive)
+        await ask_engine(engine, "PUT", f"/containers/{helper_id}/archive?path=/", feed=archive)
     finally:
-        await _ask(engine, "DELETE", f"/containers/{helper_id}?force=true")
+        await ask_engine(engine, "DELETE", f"/containers/{helper_id}?force=true")
 
 
 async def _opened(
@@ -197,6 +228,9 @@ async def _opened(
     folder.type, folder.mode, (folder.uid, folder.gid) = tarfile.DIRTYPE, 0o755, ids
     if first is None:
         return folder
+    if engine.podman and not shared:  # its archives name the container's user as the owner of everything
+        folder.mode = first.mode
+        return folder
     if first.uid == ids[0] or (first.gid == ids[1] and first.mode & 0o020) or first.mode & 0o002:
         return None
     if shared and first.uid:
@@ -206,9 +240,8 @@ async def _opened(
 
 def owned_by_engine(places: Collection[HostPath]) -> dict[str, bool]:
     """Return the engine's volumes among granted places that a container may write to, as above."""
-    return {
-        place.target: place.shared for place in places if place.writable and not place.source.startswith("/")
-    }
+    volumes = (place for place in places if not place.source.startswith("/") and not place.is_scratch)
+    return {place.target: place.shared for place in volumes if place.writable}
 
 
 def _folders(folders: Collection[tarfile.TarInfo]) -> Feed:
@@ -224,7 +257,7 @@ def _folders(folders: Collection[tarfile.TarInfo]) -> Feed:
     return Feed(len(packed.getvalue()), parts)
 
 
-async def _ask(
+async def ask_engine(
     engine: Engine, method: str, target: str, body: object = None, feed: Feed | None = None
 ) -> Any:
     """Send a request to an engine; return its answer, ``None`` when the object does not exist."""

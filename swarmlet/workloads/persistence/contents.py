@@ -22,6 +22,7 @@ from swarmlet.link.stream_targets import ContentTarget
 from swarmlet.link.streaming import ContentNone, ContentWant, SecretSent, SecretWant
 from swarmlet.model.digest import Growing
 from swarmlet.model.spec import File
+from swarmlet.workloads.persistence import unfinished_copies
 from swarmlet.workloads.persistence.room import Room, fit, sweep
 from swarmlet.workloads.persistence.sealed import Sealed
 
@@ -145,6 +146,7 @@ class Contents:
         while True:
             await asyncio.sleep(_SWEEP_S)
             await asyncio.to_thread(sweep, self._directory, self._in_use())
+            await asyncio.to_thread(unfinished_copies.sweep, str(self._directory.parent))
 
     def _in_use(self) -> set[str]:
         """Return the digests of all files that must stay."""

@@ -19,6 +19,7 @@ import msgspec
 
 from swarmlet import _native
 from swarmlet.errors import SwarmletError, error, from_native
+from swarmlet.model.steps import all_env
 from swarmlet.workloads.persistence.reserve import Reserve
 from swarmlet.workloads.replica import Key, Replica
 
@@ -56,7 +57,7 @@ _decoder: msgspec.msgpack.Decoder[JournalState] = msgspec.msgpack.Decoder(Journa
 
 
 def _is_private(state: JournalState) -> bool:
-    return any(replica.assignment.spec.env for replica in state.replicas)
+    return any(all_env(replica.assignment.spec) for replica in state.replicas)
 
 
 class Journal:
@@ -105,7 +106,7 @@ class Journal:
             state = _decoder.decode(plain)
             if state.version != VERSION:
                 raise msgspec.ValidationError(f"version {state.version} is not known here")
-        except (msgspec.MsgspecError, _native.NativeError) as failure:
+        except (msgspec.MsgspecError, UnicodeDecodeError, _native.NativeError) as failure:
             self._set_aside()
             return JournalState(), error("SWL-309", detail=str(failure.args[-1]))
         except SwarmletError as failure:

@@ -251,7 +251,7 @@ def _unpack(data: bytes) -> list[OutputPart] | None:
     """Return the output and remarks in the result of :func:`_pack`; ``None`` for data in another format."""
     try:
         packed = _decoder.decode(data)
-    except msgspec.MsgspecError:
+    except (msgspec.MsgspecError, UnicodeDecodeError):
         return None
     parts = [OutputPart(offset, REMARK, at_ms, text.encode()) for offset, at_ms, text in packed.notes]
     offset = packed.start

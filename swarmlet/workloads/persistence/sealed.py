@@ -9,6 +9,7 @@ import asyncio
 import contextlib
 import errno
 import os
+import threading
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
@@ -33,6 +34,10 @@ class Sealed:
         self._key: _native.SealingKey | None = None
         self._is_used: bool | None = None
         self._wanted: dict[Secret, asyncio.Future[bytes]] = {}
+        #: Held by a thread that uses the directory: replicas start and end at the same time.
+        self._lock = threading.Lock()
+        #: The files that were needed at the last tidying, or were asked for since.
+        self._spared: set[str] = set()
         #: Returns the secrets of each assignment that has not ended.
         self.needed: Callable[[], Mapping[str, tuple[Secret, ...]]] = dict
 
@@ -43,10 +48,11 @@ class Sealed:
             SwarmletError: ``SWL-544`` the coordinator does not send the secret now; ``SWL-301`` the disk
                 fails.
         """
+        self._spared.add(self._path(secret).name)
         try:
             await asyncio.to_thread(self.key)
             with contextlib.suppress(FileNotFoundError):  # secrets without a version are never stored
-                return await asyncio.to_thread(self._path(secret).read_bytes)
+                return await asyncio.to_thread(self._read, secret)
             arrival = self._wanted.setdefault(secret, asyncio.get_running_loop().create_future())
             self._changed()
             async with asyncio.timeout(PATIENCE_S):
@@ -90,6 +96,10 @@ class Sealed:
         Raises:
             SwarmletError: The key cannot be read or written.
         """
+        with self._lock:
+            return self._load_key()
+
+    def _load_key(self) -> _native.SealingKey:
         if self._key is None:
             path = self._directory / _KEY
             try:
@@ -123,25 +133,31 @@ class Sealed:
         by_assignment = self.needed()
         needed = {secret for secrets in by_assignment.values() for secret in secrets}
         self._wanted = {secret: arrival for secret, arrival in self._wanted.items() if secret in needed}
-        needed_names = {_KEY, *(self._path(secret).name for secret in needed)}
+        self._spared = {self._path(secret).name for secret in needed}
 
         def remove() -> None:
-            for path in self._directory.iterdir():
-                if path.stem not in needed_names:
-                    path.unlink(missing_ok=True)
+            with self._lock:
+                for path in self._directory.iterdir():
+                    if path.stem != _KEY and path.stem not in self._spared:
+                        path.unlink(missing_ok=True)
 
         with contextlib.suppress(OSError):
             await asyncio.to_thread(remove)
         return frozenset(by_assignment)
 
+    def _read(self, secret: Secret) -> bytes:
+        with self._lock:
+            return self._path(secret).read_bytes()
+
     def _keep(self, secret: Secret, sealed: bytes) -> None:
         path = self._path(secret)
         new = path.with_suffix(".new")
-        with new.open("wb") as file:
-            file.write(sealed)
-            file.flush()
-            os.fsync(file.fileno())
-        new.replace(path)
+        with self._lock:
+            with new.open("wb") as file:
+                file.write(sealed)
+                file.flush()
+                os.fsync(file.fileno())
+            new.replace(path)
 
     def _path(self, secret: Secret) -> Path:
         return self._directory / sha256_hex(secret.about(""))[:32]

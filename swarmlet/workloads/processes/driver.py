@@ -144,10 +144,10 @@ class ProcessDriver:
         try:
             grant = await self._providers.grant(job._replace(uid=self._uids.get(name)))
             await self._furnish(name, directory, grant)
-            env |= grant.env
+            env = {**env, **grant.secret_env, **grant.env, **variables(assignment, self._node)}
             extra_paths = [place.source for place in grant.places if not place.writable]
             extra_paths += () if packages is None else (packages,)
-            bounds = {**self._bounds(job), **_device_bounds(grant)}
+            bounds = {**self._bounds(job), **_device_bounds(grant), "hidden": grant.secret_env.keys()}
             begin = partial(self._begin, name, command, env, directory, extra_paths, **bounds)
             if assignment.spec.on_partition is OnPartition.STOP and self._guard is not None:
                 self._guard.cover()
@@ -207,9 +207,12 @@ class ProcessDriver:
         env: dict[str, str],
         directory: str,
         extra_paths: Sequence[str],
+        hidden: Collection[str],
         **bounds: Any,
     ) -> tuple[_native.Process, Hint | None, _Spawn]:
         """Start a command that may read its usual files and those in ``extra_paths``.
+
+        No explanation shows the values of the variables in ``hidden``.
 
         Returns:
             The process, a function that explains its failure, and one that starts another command beside it.
@@ -238,7 +241,7 @@ class ProcessDriver:
             return process, None, spawn_beside
 
         def explain() -> str:
-            other_env = {name: value for name, value in env.items() if name != "PATH"}
+            other_env = {name: value for name, value in env.items() if name != "PATH" and name not in hidden}
             places = process.places
             return (
                 why_misread(placed(command, directory), env["PATH"]).replace(f"{directory}/", "./")
@@ -303,7 +306,7 @@ class ProcessDriver:
     def _environment(self, assignment: Assignment, directory: str, port: int) -> dict[str, str]:
         env = {"PATH": PATH, "HOME": directory, "TMPDIR": f"{directory}/{TEMPORARY}"}
         env |= offered(assignment, port)
-        return {**env, **assignment.spec.env, **variables(assignment, self._node)}
+        return env | assignment.spec.env
 
 
 def _device_bounds(grant: Grant) -> dict[str, Any]:

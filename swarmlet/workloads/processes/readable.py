@@ -13,6 +13,7 @@ import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import islice
 
+from swarmlet.config import installation
 from swarmlet.workloads import programs
 from swarmlet.workloads.processes import neighbours
 
@@ -87,6 +88,8 @@ class Readable:
         # Directories that the owner lends, and this agent's own program, may belong to the agent's user.
         further = (*self._lent_paths, *programs.files_of([sys.executable], ""), *_linked(self._open))
         self._open = _outermost((*self._open, *self._not_open_yet(further)))
+        if installation.is_update():  # its interpreter is in the data directory
+            self._open = _outermost((*self._open, sys.base_prefix))
 
     def _not_open_yet(self, places: Iterable[str]) -> Iterator[str]:
         """Yield the parts of ``places`` that may be opened and are not open yet."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -16,6 +17,8 @@ from swarmlet.workloads.output_rate import Pace
 
 SIGTERM = 15
 SIGKILL = 9
+SIGCONT = 18
+SIGSTOP = 19
 #: Bytes read of a pipe at once.
 _READ_BYTES = 64 * 1024
 #: Most bytes to read from the pipes of an ended process; the buffer holds no more.
@@ -115,6 +118,7 @@ class ProcessRun:
         """
         self.note = note
         self.port = port
+        self.paused_until = 0.0
         self._beside = beside
         self._hint = hint
         self._limited = limited
@@ -134,9 +138,9 @@ class ProcessRun:
         """Return how the process ended, once its output was read."""
         return await asyncio.shield(self.ended)
 
-    async def address(self) -> str:
-        """Return the loopback address, at which this machine reaches its processes."""
-        return "127.0.0.1"
+    async def address(self, port: int, *, udp: bool = False) -> tuple[str, int]:  # noqa: ARG002 - all alike
+        """Return the port at the loopback address, at which this machine reaches its processes."""
+        return "127.0.0.1", port
 
     async def try_inside(self, command: tuple[str, ...], buffer: LogBuffer) -> Exit:
         """Run a command as the same user, in the same control group and directories, under the same rules."""
@@ -160,9 +164,21 @@ class ProcessRun:
             raise RuntimeError("it was started without a way to be joined")
         return await exec_session.begin(partial(self._beside, list(command), by_itself=True), terminal)
 
+    async def pause(self) -> None:
+        """Stop the whole session of the process."""
+        self.paused_until = math.inf
+        self.process.signal(SIGSTOP)
+
+    async def resume(self) -> None:
+        """Continue the session of the process, if it was stopped."""
+        if self.paused_until == math.inf:
+            self.process.signal(SIGCONT)
+            self.paused_until = self._loop.time()
+
     async def terminate(self) -> None:
         """Send SIGTERM to the whole session of the process."""
         self.process.signal(SIGTERM)
+        await self.resume()
 
     async def kill(self) -> None:
         """Send SIGKILL to the whole session of the process."""

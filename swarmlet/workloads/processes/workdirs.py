@@ -94,7 +94,7 @@ class WorkDirs:
             if is_new or directory.stat().st_uid != uid:
                 os.chown(directory, uid, uid, follow_symlinks=False)
             if not self._is_passable:
-                self._let_through()
+                let_through(self._root.parent, self._root)
                 self._is_passable = True
         if is_new or not (temporary.is_symlink() or temporary.exists()):
             temporary.mkdir(mode=0o700)
@@ -190,18 +190,17 @@ class WorkDirs:
         except OSError:
             return None
 
-    def _let_through(self) -> None:
-        """Let workloads pass the data directory to their own directories, without reading it.
 
-        The same applies to a coordinator's directory around it: all files in it are for its owner alone.
-        """
-        data = self._root.parent
-        # The umask limits the mode that was asked for above, and an agent that was not root may have created
-        # it.
-        for directory in filter(None, (self._root, data, coordinator_above(str(data)))):
-            mode = directory.stat().st_mode & 0o7777
-            if not mode & 0o001:
-                directory.chmod(mode | 0o011)
+def let_through(data_dir: str | Path, *inside: Path) -> None:
+    """Let workloads pass the data directory and the directories ``inside``, without reading them.
+
+    The same applies to a coordinator's directory around it: all files in it are for its owner alone.
+    """
+    # The umask limits the modes that were asked for, and an agent that was not root may have created them.
+    for directory in filter(None, (*inside, Path(data_dir), coordinator_above(str(data_dir)))):
+        mode = directory.stat().st_mode & 0o7777
+        if not mode & 0o001:
+            directory.chmod(mode | 0o011)
 
 
 def choose_uid(assignment_id: str, is_taken: Callable[[int], bool]) -> int:

@@ -23,6 +23,7 @@ HERE = " --data-dir /srv/c"
             "or  stratoswarm stop lamp;  stratoswarm ps",
             f"or  stratoswarm stop{HERE} lamp;  stratoswarm ps{HERE}",
         ),
+        ("run  stratoswarm down  on its coordinators", "run  stratoswarm down  on its coordinators"),
         ("next: stratoswarm nodes ls", f"next: stratoswarm nodes ls{HERE}"),
         ("stratoswarm cluster token revoke ab12", f"stratoswarm cluster token revoke{HERE} ab12"),
         ("stratoswarm cluster restore FILE", f"stratoswarm cluster restore{HERE} FILE"),

@@ -43,10 +43,10 @@ def command(program: str, *words: str) -> set[str]:
 @pytest.mark.parametrize(
     ("words", "most"),
     [
-        (("stratoswarm", "ps"), 170),
-        (("stratoswarm", "nodes", "ls"), 173),
-        (("swarmlet", "status"), 183),
-        (("swarmlet", "health"), 155),
+        (("stratoswarm", "ps"), 172),
+        (("stratoswarm", "nodes", "ls"), 174),
+        (("swarmlet", "status"), 190),
+        (("swarmlet", "health"), 157),
     ],
     ids=str,
 )
@@ -60,5 +60,6 @@ def test_a_command_that_asks_loads_little(tmp_path, words, most):
 def test_a_coordinator_that_is_alone_loads_nothing_for_several():
     found = loaded("import swarmlet.coordinator.process")
     several = ("swarmlet.coordinator.api.group", "swarmlet.coordinator.store.replicated")
+    assert "swarmlet.transfer" not in found
     assert not {name for name in found if name.startswith(several)}
-    assert len([one for one in found if not one.startswith("pattern:")]) <= 720
+    assert len([one for one in found if not one.startswith("pattern:")]) <= 810

@@ -39,7 +39,11 @@ def test_an_unknown_command_names_its_near_miss(parser: Parser) -> None:
 
 @pytest.mark.parametrize(
     ("word", "meant"),
-    [("drain", "nodes drain"), ("restore", "cluster restore"), ("backup", "cluster backup")],
+    [
+        ("drain", "nodes drain"),
+        ("restore", "cluster restore  or  stratoswarm volume restore"),
+        ("backup", "cluster backup  or  stratoswarm volume backup"),
+    ],
 )
 def test_a_command_without_its_group_names_the_group(word: str, meant: str) -> None:
     with pytest.raises(SwarmletError) as caught:

@@ -57,6 +57,8 @@ ACCEPTED = [
         (ListedFolder("films", "/srv/films"), ListedFolder("papers", "/home/ana/papers", read_only=True)),
     ),
     ("allow_exec", "yes", True),
+    ("updates", "false", False),
+    ("update_keys", "A" * 64 + ", " + "b" * 64, ("a" * 64, "b" * 64)),
     ("metered", "yes", "yes"),
     ("docker_host", "unix:///run/podman/podman.sock", "/run/podman/podman.sock"),
     ("docker_host", "Auto", "auto"),

@@ -71,11 +71,12 @@ async def cluster(
     *,
     clock: SystemClock = CLOCK,
     accept_clock: bool = False,
+    agents_dir: Path | None = None,
 ) -> AsyncIterator[Cluster]:
     await found(directory)
     stop = asyncio.Event()
     link = Link(lambda _event: None)
-    config = CoordinatorConfig(directory, options, terms, accept_clock=accept_clock)
+    config = CoordinatorConfig(directory, options, terms, accept_clock=accept_clock, agents_dir=agents_dir)
     running = asyncio.create_task(serve(config, clock, stop))
     try:
         async with asyncio.timeout(WAIT_S):

@@ -15,17 +15,8 @@ from swarmlet.manifests.compose_variables import Missing
 from swarmlet.manifests.deploy_file import parse_workloads
 from swarmlet.manifests.document import Fault, Value, read
 from swarmlet.manifests.variables import NotSetError, filled, variables_in
-from swarmlet.model.spec import (
-    CALLED,
-    MOST_PIDS,
-    Condition,
-    ContainerOptions,
-    Mode,
-    Network,
-    OnFailure,
-    Order,
-    Together,
-)
+from swarmlet.model.spec import CALLED, MOST_PIDS, Condition, ContainerOptions, Mode, Network, Together
+from swarmlet.model.update_policy import OnFailure, Order
 from swarmlet.model.workload import RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest
 from tests.unit.manifests.test_compose_files import Texts

@@ -24,6 +24,9 @@ class Machine:
     def kind(self, path: str) -> PathKind:
         return HERE.get(path, PathKind.MISSING)
 
+    def has_data(self, app: str, volume: str) -> bool:
+        return False
+
     def trouble(self, path: str) -> str:
         return "it is too large" if path == "./large" else ""
 

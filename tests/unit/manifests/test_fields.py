@@ -174,3 +174,12 @@ def test_the_manual_names_every_field_and_none_that_there_is_not() -> None:
 def written(kind: type[msgspec.Struct]) -> set[str]:
     """Return the names of fields as a file has them."""
     return {re.sub(r"_(s|mb)\Z", "", one.encode_name) for one in msgspec.structs.fields(kind)}
+
+
+def test_too_many_workloads_are_one_fault_before_any_of_them_is_read() -> None:
+    def file(count: int, fields: str) -> str:
+        return "workloads:\n" + "".join(f"  w{number}: {fields}\n" for number in range(count))
+
+    assert len(asked(file(200, "{image: a}")).workloads) == 200
+    (fault,) = told(file(201, "{unknown: 1}"))
+    assert "workloads: it has 201, and one file may have 200" in fault

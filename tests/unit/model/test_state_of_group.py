@@ -21,6 +21,8 @@ def one(name: str, part: Part, *, answers: bool = True) -> CoordinatorView:
         (0, [one("a", LEADS)], "if it fails, work goes on and nothing new is decided"),
         (0, [one("a", LEADS), one("pi", WAITS)], "if it fails, work goes on and nothing new is decided"),
         (0, [one("a", LEADS), one("b", Part.FOLLOWS)], "with a third one"),
+        (0, [one("a", LEADS), one("b", Part.FOLLOWS), one("c", Part.FOLLOWS)], "without a vote yet: b, c"),
+        (0, [one("a", VOTES), one("b", VOTES), one("c", VOTES)], "if they reach each other"),
         (1, [one("a", LEADS), one("b", VOTES), one("pi", ONLY_VOTES)], "goes on deciding when any one fails"),
         (2, [one(name, VOTES) for name in "bcde"] + [one("a", LEADS)], "when any 2 fail together"),
         (

@@ -28,7 +28,7 @@ class Engineless(FakeRun):
             raise error("SWL-503", detail="there is no socket")
         return await super().try_inside(command, buffer)
 
-    async def address(self) -> str | None:
+    async def address(self, port: int, *, udp: bool = False) -> tuple[str, int] | None:
         raise error("SWL-503", detail="there is no socket")
 
 
@@ -86,7 +86,7 @@ def test_a_check_that_only_tells_reports_each_change_once_and_never_ends() -> No
 
 def test_a_replica_without_a_port_or_a_network_says_so() -> None:
     class Alone(FakeRun):
-        async def address(self) -> str | None:
+        async def address(self, port: int, *, udp: bool = False) -> tuple[str, int] | None:
             return None
 
     async def act() -> None:

@@ -8,7 +8,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from swarmlet.model.spec import Overlap, Schedule
+from swarmlet.model.spec import Overlap, Schedule, Step
 from swarmlet.model.workload import (
     TERMINAL,
     AssignmentState,
@@ -25,6 +25,7 @@ from swarmlet.workloads.runner import _TIMER_EVENTS
 from tests.unit.workloads.samples import NOW, replica
 
 EXITS = st.sampled_from([Exit(code=0), Exit(code=7), Exit(signal=9), Exit(signal=15)])
+STEPS = (Step("a", ("a",)), Step("b", ("b",)))
 
 
 class Life(RuleBasedStateMachine):
@@ -34,7 +35,14 @@ class Life(RuleBasedStateMachine):
         restart=st.sampled_from(list(RestartPolicy)),
         partition=st.sampled_from(list(OnPartition)),
         image=st.sampled_from([None, "image"]),
-        task=st.sampled_from([{}, {"retries": 2, "deadline_s": 20.0}]),
+        task=st.sampled_from(
+            [
+                {},
+                {"retries": 2, "deadline_s": 20.0},
+                {"before": STEPS},
+                {"before": STEPS[:1], "retries": 1, "deadline_s": 20.0},
+            ]
+        ),
         schedule=st.sampled_from([None, Schedule("* * * * *"), Schedule("* * * * *", overlap=Overlap.WAIT)]),
     )
     def begin(
@@ -42,7 +50,7 @@ class Life(RuleBasedStateMachine):
         restart: RestartPolicy,
         partition: OnPartition,
         image: str | None,
-        task: dict[str, float],
+        task: dict[str, object],
         schedule: Schedule | None,
     ) -> None:
         restart = RestartPolicy.NEVER if schedule else restart
@@ -99,7 +107,8 @@ class Life(RuleBasedStateMachine):
     def count(self) -> None:
         """Each run of a schedule begins once, and once more for each try that it has."""
         spec = self.one.assignment.spec
-        if spec.schedule is not None:
+        assert self.disk.step == self.one.step or not spec.before, "a step began before it was on disk"
+        if spec.schedule is not None and self.one.step == int(bool(spec.before)):
             assert self.disk.rota == self.one.rota
             self.begun[self.one.rota.due] += 1
             assert self.begun[self.one.rota.due] <= 1 + spec.retries
@@ -149,7 +158,7 @@ class Life(RuleBasedStateMachine):
             assert len(self.runs) == 1, "two runs of one replica"
             self.feed(ev.Started(attempt))
         else:
-            self.begun[self.one.rota.due] -= 1  # nothing of it ran
+            self.begun[self.one.rota.due] -= 1  # the program did not run
             self.feed(ev.Failed(attempt, "no", passing=True))
 
     @precondition(lambda self: self.adopting)

@@ -9,8 +9,9 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.host import zones
 from swarmlet.model.cron import next_run
+from swarmlet.model.runs import MOST_RUNS, Ran, last_runs
 from swarmlet.model.spec import Overlap, Schedule
-from swarmlet.model.workload import MOST_RUNS, Assignment, OnPartition, Ran, last_runs
+from swarmlet.model.workload import Assignment, OnPartition
 from swarmlet.model.workload import AssignmentState as State
 from swarmlet.workloads import events as ev
 from swarmlet.workloads import reconcile as rc

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import contextlib
 import json
 import os
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 from uuid import uuid4
@@ -194,3 +196,63 @@ async def test_a_workload_without_secrets_costs_nothing(cluster: Cluster) -> Non
     assert not (await cluster.provider.grant(cluster.job(secrets=()))).places
     await cluster.provider.take_back("w.0.1")
     assert list(cluster.directory.iterdir()) == []
+
+
+async def test_a_variable_has_the_exact_value_and_leaves_no_file(cluster: Cluster) -> None:
+    cluster.value = "käse=1\n".encode()
+    grant = await cluster.provider.grant(cluster.job(secret_env={"KEY": ONE.name}))
+    assert (grant.secret_env, grant.env, grant.places) == ({"KEY": "käse=1\n"}, {}, ())
+    assert [path for home in cluster.homes() for path in home.iterdir()] == []
+
+
+@pytest.mark.parametrize(
+    ("value", "why"),
+    [(b"canary\0", "NUL byte"), (b"canary\xff", "no text in UTF-8"), (b"canary" * 8000, "larger than 1 MiB")],
+    ids=["nul", "binary", "long"],
+)
+async def test_a_value_that_cannot_be_a_variable_is_refused_and_not_shown(
+    cluster: Cluster, value: bytes, why: str
+) -> None:
+    cluster.value = value
+    with pytest.raises(
+        SwarmletError, match=f"SWL-542.*password.*{why}, so it cannot be the variable K"
+    ) as refusal:
+        await cluster.provider.grant(cluster.job(secret_env={f"K{number}": ONE.name for number in range(30)}))
+    assert "canary" not in str(refusal.value)
+
+
+async def test_replicas_that_start_together_store_their_secret_in_turn(cluster: Cluster, monkeypatch) -> None:
+    both = threading.Barrier(2)
+
+    def fsync(_descriptor: int) -> None:
+        with contextlib.suppress(threading.BrokenBarrierError):
+            both.wait(0.2)
+
+    monkeypatch.setattr(sealed.os, "fsync", fsync)
+    cluster.answers = False
+    starts = asyncio.gather(cluster.sealed.get(ONE), cluster.sealed.get(ONE))
+    await asyncio.sleep(0.1)
+    cluster.answers = True
+    cluster.changed()
+    first, second = await starts
+    assert first == second
+
+
+async def test_an_end_removes_nothing_of_a_replica_that_begins_meanwhile(
+    cluster: Cluster, monkeypatch
+) -> None:
+    await cluster.provider.grant(cluster.job())
+    to_thread, grants = asyncio.to_thread, []
+
+    async def late(function, *arguments):
+        if function.__name__ == "remove":  # the end has decided that no secret is needed
+            cluster.needed = {"w.0.2": (ONE,)}
+            grants.append(await cluster.provider.grant(cluster.job("w.0.2")))
+        return await to_thread(function, *arguments)
+
+    cluster.needed = {}
+    with monkeypatch.context() as patch:
+        patch.setattr(asyncio, "to_thread", late)
+        await cluster.provider.take_back("w.0.1")
+    assert Path(grants[0].env["SWARM_SECRETS"], "password").read_bytes() == VALUE
+    assert len(list((cluster.directory / "secrets").iterdir())) == 2

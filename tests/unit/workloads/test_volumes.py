@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -11,7 +12,7 @@ from swarmlet.clock import SystemClock
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.spec import File, Mode, Volume
 from swarmlet.model.workload import Kind, Resources
-from swarmlet.workloads.driver_protocol import Job
+from swarmlet.workloads.driver_protocol import Job, NotYetError
 from swarmlet.workloads.volumes import Volumes
 from tests.unit.workloads.samples import assignment
 
@@ -23,6 +24,12 @@ class Engine:
 
     def __init__(self) -> None:
         self.there: set[str] = set()
+
+    async def has(self, name: str) -> bool:
+        return name in self.there
+
+    async def inherit(self, keys, _node_uids):
+        return {key: name for key in keys if (name := "-".join(map(str, key))) in self.there}
 
     async def make(self, key, called: str) -> str:
         name = called or "-".join(map(str, key))
@@ -132,10 +139,10 @@ async def test_a_volume_stays_with_the_user_that_had_it_before_containers_began_
         return place.held
 
     assert not await held(here), "a new one belongs to nobody yet"
-    here.hold("w.0.1", held=True)
+    here.hold("w.0.1", job().assignment.spec.name, held=True)
     assert await held(here)
     assert await held(Volumes(tmp_path, SystemClock())), "the next agent knows it"
-    here.hold("w.0.1", held=False)
+    here.hold("w.0.1", job().assignment.spec.name, held=False)
     assert not await held(Volumes(tmp_path, SystemClock()))
     (tmp_path / "w.0.data" / "about").write_text('{"used_ms":5}')  # as an agent before this wrote it
     assert await held(Volumes(tmp_path, SystemClock()))
@@ -232,3 +239,47 @@ async def test_a_volume_that_was_there_before_keeps_what_is_in_it(tmp_path) -> N
     lost = Volumes(tmp_path / "other", SystemClock(), lambda: engine)  # only the engine knows of the volume
     await started(lost, sharing("writer"))
     assert not engine.begun
+
+
+@pytest.mark.parametrize("deleted", ["volumes", "volumes/cluster/w.0.data", "volumes/cluster/w.0.data/data"])
+@pytest.mark.parametrize("restarts", [True, False])
+async def test_a_deleted_volume_is_not_made_anew_until_it_is_removed(tmp_path, deleted, restarts) -> None:
+    root = tmp_path / "volumes" / "cluster"
+    here = Volumes(root, SystemClock())
+    await here.grant(job())
+    await here.take_back("w.0.1")
+    shutil.rmtree(tmp_path / deleted)
+    here = Volumes(root, SystemClock()) if restarts else here
+    with pytest.raises(NotYetError, match="SWL-589: the volume w/data"):
+        await here.grant(job())
+    assert ([one.lost for one in here.kept()], here.stored(("w", 0, "data"))) == ([True], None)
+    await here.remove(("w", 0, "data"))
+    assert not Volumes(root, SystemClock()).kept()
+    assert (await here.grant(job())).places
+
+
+async def test_volumes_on_a_disk_that_is_mounted_late_are_there_again(tmp_path) -> None:
+    root = tmp_path / "volumes" / "cluster"
+    await Volumes(root, SystemClock()).grant(job())
+    shutil.rmtree(tmp_path / "volumes-known")  # as an agent of 0.1.0 left them
+    assert Volumes(root, SystemClock()).kept()
+    root.parent.rename(tmp_path / "disk")
+    here = Volumes(root, SystemClock())
+    assert [one.lost for one in here.kept()] == [True]
+    (tmp_path / "disk").rename(root.parent)
+    await here.check(engine=False)
+    assert [one.lost for one in here.kept()] == [False]
+
+
+async def test_a_volume_that_the_engine_has_pruned_is_lost(tmp_path) -> None:
+    engine = Engine()
+    here = Volumes(tmp_path / "volumes" / "cluster", SystemClock(), lambda: engine)
+    container = job(kind=Kind.CONTAINER, image="db:1")
+    await here.grant(container)
+    await here.measure()
+    engine.there.clear()
+    await here.measure()
+    assert [(one.lost, one.size) for one in here.kept()] == [(True, 1000)]
+    with pytest.raises(NotYetError):
+        await here.grant(container)
+    assert not engine.there

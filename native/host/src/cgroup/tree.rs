@@ -33,6 +33,7 @@ pub(super) fn open_unified(parent: &Path, below: &Path, asked: &[Resource]) -> O
         return None;
     }
     let mut directory = parent.to_owned();
+    let mut is_new = false;
     for part in below.components() {
         for resource in &wanted {
             let _ = put(
@@ -47,7 +48,7 @@ pub(super) fn open_unified(parent: &Path, below: &Path, asked: &[Resource]) -> O
                 remove_below(&directory, parent);
                 return None;
             }
-            _ => {}
+            made => is_new = made.is_ok(),
         }
     }
     if !takes_processes(&directory) {
@@ -57,8 +58,16 @@ pub(super) fn open_unified(parent: &Path, below: &Path, asked: &[Resource]) -> O
         }
         return None;
     }
-    empty(&directory);
-    Some(directory)
+    (is_new || renew(&directory)).then_some(directory)
+}
+
+/// Replaces a group that an earlier run left by a new one, and kills its processes; returns whether the group exists.
+///
+/// Once `cgroup.kill` was written, some kernels kill every process that is started right in that group
+/// (`CLONE_INTO_CGROUP`), as 6.1 of Debian 12 does. So a group for new processes must be one that was never killed.
+fn renew(directory: &Path) -> bool {
+    empty(directory);
+    fs::remove_dir(directory).is_err() || fs::create_dir(directory).is_ok()
 }
 
 /// Returns whether a group can hold processes: it cannot if a group above it holds processes and limits their threads.

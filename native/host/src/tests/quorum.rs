@@ -109,6 +109,22 @@ fn entries_come_back_after_a_close_without_their_tickets() {
 }
 
 #[test]
+fn the_last_member_leads_when_its_database_has_lost_the_removal_of_the_others() {
+    let scratch = Scratch::new("quorum-last");
+    let directory = founded(&scratch);
+    let open_with = |members| Quorum::open(&directory, FOUNDED, members, false).unwrap();
+    let quorum = open_with(Members::from(([MEMBER], [6])));
+    keep(&quorum, &[b"before"]);
+    assert!(quorum.change(1, &[MEMBER], &[], b"removed"));
+    told(&quorum, 1);
+    keep(&quorum, &[b"after"]);
+    quorum.close();
+
+    let quorum = open_with(Members::from(([MEMBER, 6], [])));
+    assert_eq!(quorum.role().leader, MEMBER);
+}
+
+#[test]
 fn what_the_database_shows_is_not_told_again() {
     let scratch = Scratch::new("quorum-applied");
     let directory = founded(&scratch);

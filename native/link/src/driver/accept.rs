@@ -2,10 +2,12 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::os::fd::AsFd;
 use std::sync::Arc;
 
 use mio::{Interest, Token};
 use rustls::Connection;
+use swarmlet_core::client_hello::{self, Client};
 
 use super::{Driver, LISTENERS, MAX_LISTENERS};
 use crate::conn::{Conn, Phase, Side};
@@ -109,6 +111,7 @@ impl Driver {
         let now = self.now;
         let handshake_ends = now + listener.limits.handshake_ms;
         let life_ends = now + listener.limits.unproven_ms;
+        let unsorted = listener.limits.https;
         super::outbound::tune(&socket);
         let inserted = self.insert(|slot| {
             let tls = Connection::Server(tls);
@@ -116,11 +119,35 @@ impl Driver {
             conn.phase = Phase::Handshaking;
             conn.phase_ends = handshake_ends;
             conn.life_ends = Some(life_ends);
+            conn.unsorted = unsorted;
             conn
         });
         if inserted.is_err() {
             self.leave(index, address.ip(), id);
         }
+    }
+
+    /// Looks at the first bytes without taking them, and gives the socket of an HTTPS client to Python. Returns whether
+    /// the handshake of nodes may begin.
+    pub(super) fn sort(&mut self, conn: &mut Conn) -> bool {
+        let mut bytes = [0; client_hello::MOST_BYTES];
+        let client = match conn.socket.peek(&mut bytes) {
+            Ok(count) => client_hello::sort(bytes.get(..count).unwrap_or_default(), tls::ALPN),
+            Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => Client::Unknown,
+            Err(_) => Client::Other,
+        };
+        match client {
+            // The poll reports more bytes, and the time limit of the handshake is running.
+            Client::Unknown => {}
+            Client::Other => conn.unsorted = false,
+            Client::Https => {
+                if let Ok(socket) = conn.socket.as_fd().try_clone_to_owned() {
+                    self.shared.events.hand_over(socket);
+                }
+                self.remove(conn);
+            }
+        }
+        !conn.unsorted
     }
 
     /// Frees the place of a connection that proved itself or ended, and accepts the next one.

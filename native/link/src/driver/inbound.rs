@@ -25,6 +25,9 @@ impl Driver {
             self.remove(conn);
             return Ok(());
         }
+        if conn.phase == Phase::Handshaking && conn.unsorted && !self.sort(conn) {
+            return Ok(());
+        }
         match conn.phase {
             Phase::Connecting | Phase::Handshaking | Phase::Open => {
                 self.write(conn)?;

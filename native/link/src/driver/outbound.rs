@@ -277,6 +277,7 @@ impl Driver {
         }
         // Closing the socket takes it out of the poll too.
         let _: io::Result<()> = self.poll.registry().deregister(&mut conn.socket);
+        self.shared.outboxes().remove(&conn.id);
         self.shared.stats.connections.down();
         if conn.is_unproven() {
             self.proven_or_gone(conn);

@@ -137,12 +137,6 @@ class Ballots:
         """Return the numbers of the connected nodes."""
         return frozenset(self._lines)
 
-    async def close(self) -> None:
-        """Close all connections; runs in that thread."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
-
     # ---- the thread
 
     def _queue(self, number: int, words: Iterator[Word]) -> None:
@@ -171,7 +165,7 @@ class Ballots:
             number = await self._identify(line, first)
             if number:
                 await self._exchange(number, line)
-        except (OSError, TimeoutError, msgspec.MsgspecError) as failure:
+        except (OSError, TimeoutError, msgspec.MsgspecError, UnicodeDecodeError) as failure:
             logger.debug("a node that votes is gone", extra={"why": str(failure)})
         finally:
             writer.close()

@@ -149,6 +149,11 @@ class Files:
             raise error("SWL-722")
         return await in_time(self._start(self._ensure_all(digests, source)))
 
+    async def fetch(self, digests: Collection[str], sources: Collection[CoordinatorRecord]) -> None:
+        """Fetch the missing ones of these files, as far as a source has them; raises as :meth:`fill`."""
+        for digest in digests:
+            await self._ensure(digest, sources)
+
     async def _ensure_all(self, digests: Collection[str], source: CoordinatorRecord) -> None:
         for digest in digests:
             if not await self._ensure(digest, [source]):

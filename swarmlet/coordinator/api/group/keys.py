@@ -57,13 +57,16 @@ class Keyrings:
 
     async def catch_up(self) -> bool:
         """Fetch the newest keys before this coordinator serves; return false if another one leads."""
+        is_logged = False
         while self._leadership.role.serves:
             try:
                 await self._compare()
             except SwarmletError as failure:
-                logger.warning(
-                    "the other coordinators' keys have not arrived yet", extra={"why": failure.what}
-                )
+                if not is_logged:
+                    logger.warning(
+                        "the other coordinators' keys have not arrived yet", extra={"why": failure.what}
+                    )
+                is_logged = True
                 await asyncio.sleep(_PAUSE_S)
             else:
                 # Another leader has counted epochs: the current time is greater than any epoch of its mesh.

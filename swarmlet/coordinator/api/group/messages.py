@@ -10,14 +10,18 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Final
 
+import msgspec
 from aiohttp import WSMsgType, web
 
 from swarmlet.coordinator.api import answers
 from swarmlet.coordinator.api.accepting import opener
 from swarmlet.coordinator.api.gate import Visitor
-from swarmlet.coordinator.api.group.peers import HEARTBEAT_S, LONGEST, PATH
+from swarmlet.coordinator.api.group.peers import HEARTBEAT_S, LONGEST, PATH, WAITING
 from swarmlet.coordinator.api.roles import Access, Role
+from swarmlet.coordinator.group.fitness import Report
+from swarmlet.coordinator.host.tasks import wait_for_first
 from swarmlet.errors import SwarmletError
+from swarmlet.link.outbox import Outbox
 
 #: The header by which coordinators recognise each other.
 HEADER: Final = "Swarmlet-Group"
@@ -45,17 +49,18 @@ class Ear:
     Args:
         key: The shared key by which coordinators recognise each other.
         receive: Handles each message without waiting.
+        report: Returns the state of this coordinator.
     """
 
-    def __init__(self, key: str, receive: Callable[[bytes], None]) -> None:
+    def __init__(self, key: str, receive: Callable[[bytes], None], report: Callable[[], Report]) -> None:
+        self._report = report
         self._key = key
         self._receive = receive
         self._loop = asyncio.get_running_loop()
-        self._lines: dict[int, web.WebSocketResponse] = {}
+        self._lines: dict[int, Outbox[bytes]] = {}
         #: The version of each member that has connected.
         self.versions: dict[int, str] = {}
         self._open: dict[web.Application, set[asyncio.Transport]] = {}
-        self._answers: asyncio.Queue[tuple[web.WebSocketResponse, bytes]] = asyncio.Queue()
 
     def knows(self, request: web.Request) -> bool:
         """Return whether another coordinator sent a request."""
@@ -92,24 +97,22 @@ class Ear:
         visitor, user = opener(request), request.headers.get(USER, "")
         if not (self.knows(request) and isinstance(visitor, Visitor) and user.isascii() and user.isdigit()):
             return web.Response(status=403)
+        if not self._report().decides:
+            return web.Response(status=503)
         visitor.speaks_for = Access(f"uid:{user}", f"user {user}", Role.ADMIN, exec=True, is_local=True)
         visitor.proven()
         return web.Response(status=204)
 
     def send(self, number: int, message: bytes) -> bool:
         """Answer a member on the connection that it has opened; return false without one. For any thread."""
-        line = self._lines.get(number)
-        if line is None or line.closed:
-            return False
-        self._loop.call_soon_threadsafe(self._answers.put_nowait, (line, message))
-        return True
+        outbox = self._lines.get(number)
+        if outbox is not None:
+            self._loop.call_soon_threadsafe(outbox.put, message)
+        return outbox is not None
 
-    async def answer(self) -> None:
-        """Send queued answers until stopped."""
-        while True:
-            line, message = await self._answers.get()
-            with contextlib.suppress(ConnectionError, RuntimeError):
-                await line.send_bytes(message)
+    def connected(self) -> frozenset[int]:
+        """Return the members that have opened a connection."""
+        return frozenset(self._lines)
 
     async def _receive_messages(self, request: web.Request) -> web.StreamResponse:
         member, visitor = request.headers.get(MEMBER, ""), opener(request)
@@ -123,17 +126,29 @@ class Ear:
             visitor.proven()
         line = web.WebSocketResponse(heartbeat=HEARTBEAT_S, max_msg_size=LONGEST, compress=False)
         await line.prepare(request)
-        self._lines[int(member)] = line
+        outbox = self._lines[int(member)] = Outbox[bytes](WAITING)
         self.versions[int(member)] = request.headers.get(VERSION, "")
         own = self._open.setdefault(request.app, set())
         if request.transport is not None:
             own.add(request.transport)
         try:
-            async for message in line:
-                if message.type is WSMsgType.BINARY:
-                    self._receive(message.data)
+            with contextlib.suppress(ConnectionError, RuntimeError):
+                await wait_for_first(self._read(line), _send_queued(outbox, line))
         finally:
             own.difference_update({request.transport})
-            if self._lines.get(int(member)) is line:
+            if self._lines.get(int(member)) is outbox:
                 del self._lines[int(member)]
         return line
+
+    async def _read(self, line: web.WebSocketResponse) -> None:
+        async for message in line:
+            if message.type is WSMsgType.BINARY:
+                self._receive(message.data)
+            elif message.type is WSMsgType.TEXT:
+                await line.send_str(msgspec.json.encode(self._report()).decode())
+
+
+async def _send_queued(outbox: Outbox[bytes], line: web.WebSocketResponse) -> None:
+    """Send the answers for one member, so that a member that reads none holds up no other."""
+    async for message in outbox.messages():
+        await line.send_bytes(message)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iterable
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -81,8 +82,7 @@ class OtherCoordinators:
                     raise _refusal(coordinator, await answer.read())
                 yield answer
         except (aiohttp.ClientError, OSError) as failure:
-            detail = str(failure) or "no answer in time"
-            raise error("SWL-726", name=coordinator.name, detail=detail) from failure
+            raise error("SWL-726", name=coordinator.name, detail=_detail(coordinator, failure)) from failure
 
     async def get(self, coordinator: CoordinatorRecord, path: str) -> bytes:
         """Return the answer of a coordinator; raises as :meth:`request`."""
@@ -156,8 +156,18 @@ class OtherCoordinators:
             task.exception()  # else asyncio logs it as never retrieved
 
 
+def _detail(coordinator: CoordinatorRecord, failure: Exception) -> str:
+    """Return why a request failed; aiohttp's own text for a failed connection shows its TLS object."""
+    if not isinstance(failure, aiohttp.ClientConnectorError):
+        return str(failure) or "no answer in time"
+    cause = failure.__cause__
+    if isinstance(cause, ConnectionError) and cause.errno:
+        return f"{coordinator.api}: {os.strerror(cause.errno).lower()}"
+    return f"{coordinator.api}: {str(cause or '') or 'no connection'}"
+
+
 def _refusal(coordinator: CoordinatorRecord, body: bytes) -> SwarmletError:
-    with contextlib.suppress(msgspec.MsgspecError):
+    with contextlib.suppress(msgspec.MsgspecError, UnicodeDecodeError):
         refusal = msgspec.json.decode(body, type=ErrorView).error
         if refusal.code in CATALOGUE:
             return error(refusal.code, **refusal.fields)

@@ -17,6 +17,7 @@ from swarmlet.coordinator.api import answers
 from swarmlet.coordinator.api.group.messages import AS, HEADER, USER
 from swarmlet.coordinator.api.roles import Role, role_of
 from swarmlet.coordinator.api.sockets import Connection, attended, listening
+from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link.dialling import dial
 from swarmlet.link.tls import Context
@@ -111,8 +112,7 @@ class Relaying:
             elif not begun.is_set():
                 raise error("SWL-722")
         finally:
-            for task in (joined, deposed):
-                task.cancel()
+            await cancel_all((joined, deposed))
             await asyncio.gather(joined, deposed, return_exceptions=True)
 
     async def _join(
@@ -143,7 +143,10 @@ class Relaying:
         is_accepted = False
         try:
             remote.writer.write(request.encode())
-            is_accepted = _INTRODUCED in (await remote.reader.readuntil(b"\r\n\r\n")).split(b"\r\n", 1)[0]
+            with contextlib.suppress(OSError, asyncio.IncompleteReadError):
+                async with asyncio.timeout(_PATIENCE_S):
+                    answer = await remote.reader.readuntil(b"\r\n\r\n")
+                is_accepted = _INTRODUCED in answer.split(b"\r\n", 1)[0]
         finally:
             if not is_accepted:
                 remote.writer.close()

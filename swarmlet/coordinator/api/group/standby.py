@@ -5,18 +5,24 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from aiohttp import web
+from aiohttp.typedefs import Handler
 
 from swarmlet.coordinator.api import answers
 from swarmlet.errors import error
 from swarmlet.model.coordinators import CoordinatorRecord
+from swarmlet.model.places import KUBERNETES
 
 
 def standby(
-    add: Callable[[web.Application], None], leader: Callable[[], CoordinatorRecord | None]
+    add: Callable[[web.Application], None], leader: Callable[[], CoordinatorRecord | None], kubectl: Handler
 ) -> web.Application:
-    """Return an application that sends clients to the leader, except for the routes that ``add`` adds."""
+    """Return an application that sends clients to the leader, except for the routes that ``add`` adds.
+
+    ``kubectl`` answers the requests of kubectl, which cannot be sent elsewhere.
+    """
     app = web.Application()
     add(app)
+    app.router.add_route("*", KUBERNETES + "/{rest:.*}", kubectl)
 
     async def elsewhere(_request: web.Request) -> web.Response:
         record = leader()

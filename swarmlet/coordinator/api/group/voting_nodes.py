@@ -27,7 +27,7 @@ from swarmlet.link.voting import Begin, Forget
 from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.coordinators import CoordinatorRecord, CoordinatorView, Part, VoterRecord
 from swarmlet.model.features import VOTES
-from swarmlet.model.membership import PAST
+from swarmlet.model.membership import PAST, NodeState
 
 #: The first format of the database with the commands of this file.
 FORM: Final = 12
@@ -36,6 +36,8 @@ _PATIENCE_S: Final = 600.0
 #: Seconds between two messages about the entries of every coordinator, and of waiting until all have them.
 _FORGET_S: Final = 60.0
 _CAUGHT_UP_S: Final = 30.0
+#: Seconds of waiting for a chosen node to connect to a new leader; a client waits 30 s for its answer.
+_RETURN_S: Final = 20.0
 #: Entries that a node may lack and still get a vote: the node learns of new ones once a minute.
 _NEAR: Final = 10_000
 
@@ -145,6 +147,10 @@ class VotingNodes:
         for number, voter in self.records.items():
             node = cluster.nodes.get(voter.node_uid)
             is_gone = node is None or node.state in PAST
+            if is_gone and voter.asked and await self._pass_on(voter):
+                return
+            # The device that got a vote from its predecessor may turn out to have an older agent.
+            is_gone |= number not in votes and VOTES not in cluster.features.get(voter.node_uid, (VOTES,))
             is_spare = not voter.asked and number not in votes and (is_one_chosen or not needed)
             if is_gone or is_spare:
                 await self.take_vote(number)
@@ -155,6 +161,20 @@ class VotingNodes:
             if node_uid is not None:
                 await self.give_vote(node_uid, asked=False)
                 logger.info("a node votes with the coordinators", extra={"node": cluster.called(node_uid)})
+
+    async def _pass_on(self, voter: VoterRecord) -> bool:
+        """Give the vote of a removed node to the device that replaced it; return whether one can have it."""
+        node = await self._store.read(queries.node, voter.node_uid)
+        heir_uid = None if node is None else node.replaced_by
+        if heir_uid is None or any(other.node_uid == heir_uid for other in self.records.values()):
+            return False
+        try:
+            self._refuse_neighbour(heir_uid)
+        except SwarmletError as failure:
+            logger.warning("a vote is not passed on", extra={"why": failure.what})
+            return False
+        await self.give_vote(heir_uid, asked=True, instead_of=voter.number)
+        return True
 
     async def give_vote(self, node_uid: str, *, asked: bool, instead_of: int | None = None) -> None:
         """Let a node keep the log, and vote once it has the log.
@@ -273,22 +293,34 @@ def hosts_of(coordinator: CoordinatorRecord) -> frozenset[str]:
     return frozenset(parse_address(at).host for at in (coordinator.api, *coordinator.endpoints))
 
 
-def chosen(cluster: ClusterState, name: str) -> str:
-    """Return the node that an administrator chose to vote.
+async def chosen(cluster: ClusterState, name: str, clock: Clock) -> str:
+    """Return the node that an administrator chose to vote; wait some seconds if it is expected to connect.
 
     Raises:
         SwarmletError: ``SWL-605``: there is none of that name; ``SWL-735``: its agent cannot vote.
     """
-    matching = (
-        uid for uid, node in cluster.nodes.items() if name in {node.name, uid} and node.state not in PAST
-    )
-    uid = next(matching, None)
-    if uid is None:
-        raise error("SWL-605", name=name)
+    end_s = clock.boot() + _RETURN_S
+    while _is_expected(cluster, uid := _uid_of(cluster, name)) and clock.boot() < end_s:  # noqa: ASYNC110 - nobody tells
+        await asyncio.sleep(0.05)
     features = cluster.features.get(uid)
     if features is None or VOTES not in features:
         absence = "it has not connected since this coordinator decides"
         raise error(
             "SWL-735", name=name, detail=absence if features is None else "its agent is of an older version"
         )
+    return uid
+
+
+def _is_expected(cluster: ClusterState, uid: str) -> bool:
+    """Return whether a node that is not down has yet to connect to this leader."""
+    return uid not in cluster.features and cluster.nodes[uid].state is not NodeState.DOWN
+
+
+def _uid_of(cluster: ClusterState, name: str) -> str:
+    matching = (
+        uid for uid, node in cluster.nodes.items() if name in {node.name, uid} and node.state not in PAST
+    )
+    uid = next(matching, None)
+    if uid is None:
+        raise error("SWL-605", name=name)
     return uid

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import random
 import struct
+from types import SimpleNamespace
 
 import pytest
 
@@ -35,6 +36,9 @@ def seen(number, sequence=1):
 class Half:
     """The node's half, without disk: fits ``member.World`` and ``conversation.Duties``."""
 
+    restore = None
+    credentials = SimpleNamespace(memory=SimpleNamespace(node_uid="pi"))
+
     def __init__(self, coordinator, connection_status):
         self.link = Link(self._on_link)
         self.leaf = coordinator.authority.node()
@@ -55,6 +59,9 @@ class Half:
     def tls_identity(self):
         tls = self._coordinator.authority.client_tls(self.leaf)
         return TlsIdentity(tls, self._coordinator.authority.cluster_id, self.leaf.not_after_ms)
+
+    async def copied(self):
+        return None
 
     def names(self):
         return self.order

@@ -57,6 +57,11 @@ def test_a_stable_session_is_followed_by_a_short_wait():
     assert backoff.after(STABLE_S, 500.0) <= FIRST_S
 
 
+def test_handovers_in_a_row_do_not_make_the_waits_longer():
+    backoff = Backoff(random.Random(5))
+    assert max(backoff.after(0.5, 3.0 * number, dismissed=True) for number in range(20)) <= FIRST_S
+
+
 def test_a_session_that_flaps_does_not_reset_the_count():
     backoff = Backoff(random.Random(3))
     for _ in range(5):

@@ -97,7 +97,7 @@ def test_a_missing_file_of_variables_is_told_once_with_what_makes_it(
         folder,
         compose__yaml="""
 services:
-  web: {image: "web:${TAG}", environment: {A: "$WORD"}}
+  web: {image: "web:1${TAG}", environment: {A: "$WORD"}}
   db: {image: db, environment: {A: "$WORD"}}
 """,
     )
@@ -113,6 +113,15 @@ services:
     (folder / ".env.example").rename(folder / ".env")
     asked()
     assert capsys.readouterr().err.count("are not set: TAG, WORD") == 1
+
+
+@pytest.mark.parametrize("keys", ['image: "web:${NAME}"', 'image: web, volumes: ["${NAME}:/data"]'])
+def test_a_variable_that_an_image_or_a_volume_needs_is_asked_for(folder: Path, keys: str) -> None:
+    write(folder, compose__yaml=f"services: {{web: {{{keys}}}}}")
+    assert "there is no .env beside the file, which would set NAME" in refused()
+    assert "found 1 wrong" in refused()
+    write(folder, __env="OTHER=1\n")
+    assert "needs NAME, which is not set" in refused()
 
 
 def test_a_file_of_variables_that_cannot_be_read_is_told(folder: Path) -> None:
@@ -194,20 +203,6 @@ def test_a_mistake_is_no_reason_to_leave_something_out(folder: Path) -> None:
     assert "--without" not in refused()
     write(folder, compose__yaml="services: {web: {image: web, restart: mabye, privileged: true}}")
     assert "correct the rest, then  stratoswarm deploy --without privileged  leaves out" in refused()
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\n",
-        "apiVersion: v1\nkind: Pod\n---\napiVersion: v1\nkind: Service\n",
-        '{"apiVersion": "v1", "kind": "List", "items": []}',
-    ],
-)
-def test_a_manifest_of_kubernetes_is_refused_with_one_sentence(folder: Path, text: str) -> None:
-    write(folder, pod__yaml=text)
-    assert "found 1 wrong" in refused("pod.yaml")
-    assert "pod.yaml:1: this is a manifest of Kubernetes" in refused("pod.yaml")
 
 
 def test_a_file_of_ours_stands_alone(folder: Path) -> None:

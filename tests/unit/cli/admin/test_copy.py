@@ -1,4 +1,4 @@
-"""What comes out of a replica lands where it was asked for, also with a Python that does not see to that."""
+"""What comes out of a replica lands where it was asked for, whatever the replica sends."""
 
 from __future__ import annotations
 
@@ -8,14 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.cli.admin import fetching
+from swarmlet.cli.admin import sending
+from swarmlet.cli.admin.fetching import Remarks, fetch
 from swarmlet.errors import SwarmletError, error
-
-
-@pytest.fixture(params=[True, False], ids=["CPython 3.11.4", "before"])
-def python(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    if not request.param:
-        monkeypatch.delattr(tarfile, "data_filter", raising=False)
 
 
 def entry(name: str, kind: bytes = tarfile.REGTYPE, leads_to: str = "", mode: int = 0o644) -> tarfile.TarInfo:
@@ -24,60 +19,77 @@ def entry(name: str, kind: bytes = tarfile.REGTYPE, leads_to: str = "", mode: in
     return one
 
 
-@pytest.mark.usefixtures("python")
-@pytest.mark.parametrize(
-    "one",
-    [
-        entry("../up"),
-        entry("a/../../up"),
-        entry("link", tarfile.SYMTYPE, "../up"),
-        entry("link", tarfile.SYMTYPE, "/etc/passwd"),
-        entry("device", tarfile.CHRTYPE),
-    ],
-    ids=lambda one: f"{one.name} {one.linkname}",
-)
-def test_what_leads_elsewhere_is_refused(one: tarfile.TarInfo, tmp_path: Path) -> None:
-    with pytest.raises(tarfile.TarError):
-        fetching.harmless(one, str(tmp_path))
-
-
-@pytest.mark.usefixtures("python")
-def test_files_folders_and_links_among_them_are_taken(tmp_path: Path) -> None:
-    packed = io.BytesIO()
-    with tarfile.open(fileobj=packed, mode="w") as archive:
-        archive.addfile(entry("a", tarfile.DIRTYPE, mode=0o755))
-        archive.addfile(entry("a/set", mode=0o6755))
-        archive.addfile(entry("a/link", tarfile.SYMTYPE, "set"))
-    packed.seek(0)
-    with tarfile.open(fileobj=packed) as archive:
-        for one in archive:
-            archive.extract(fetching.harmless(one, str(tmp_path)), tmp_path)
-    assert (tmp_path / "a/set").stat().st_mode & 0o7777 == 0o755
-    assert (tmp_path / "a/link").readlink() == Path("set")
-
-
 class Archive(io.BytesIO):
-    """What comes out of a replica, and may be cut off."""
+    """What comes out of a replica."""
 
     name, path = "web", "app"
 
     def finish(self) -> None:
+        pass
+
+
+class CutOff(Archive):
+    def finish(self) -> None:
         raise error("SWL-526", workload=self.name, detail="the connection to its node ended")
 
 
-def packed(one: tarfile.TarInfo, data: bytes = b"") -> bytes:
+def packed(*entries: tarfile.TarInfo, data: bytes = b"new") -> bytes:
     made = io.BytesIO()
     with tarfile.open(fileobj=made, mode="w") as archive:
-        one.size = len(data)
-        archive.addfile(one, io.BytesIO(data))
+        for one in entries:
+            one.size = len(data) if one.isreg() else 0
+            archive.addfile(one, io.BytesIO(data))
     return made.getvalue()
+
+
+def fetched(copy: Path, *entries: tarfile.TarInfo) -> Remarks:
+    remarks = Remarks([], [])
+    fetch(copy, Archive(packed(entry("app", tarfile.DIRTYPE), *entries)), remarks)
+    return remarks
+
+
+@pytest.mark.parametrize(
+    "entries",
+    [
+        [entry("../mine")],
+        [entry("app/a/../../../mine")],
+        [entry("app/up", tarfile.SYMTYPE, ".."), entry("app/up/mine")],
+        [entry("app/up", tarfile.SYMTYPE, ".."), entry("app/up/mine", tarfile.SYMTYPE, "other")],
+        [entry("app/second", tarfile.LNKTYPE, "../mine")],
+        [entry("app/device", tarfile.CHRTYPE)],
+    ],
+    ids=lambda entries: " ".join(one.name for one in entries),
+)
+def test_what_leads_elsewhere_is_named_and_the_rest_comes(
+    entries: list[tarfile.TarInfo], tmp_path: Path
+) -> None:
+    (tmp_path / "mine").write_text("old")
+    assert len(fetched(tmp_path / "copy", *entries, entry("app/rest")).left_out) == 1
+    assert sorted(one.name for one in tmp_path.iterdir()) == ["copy", "mine"]
+    assert [(tmp_path / name).read_text() for name in ("mine", "copy/rest")] == ["old", "new"]
+
+
+def test_a_link_of_an_earlier_copy_is_named_and_never_written_through(tmp_path: Path) -> None:
+    (tmp_path / "mine").write_text("old")
+    copy = tmp_path / "copy"
+    assert fetched(copy, entry("app/a", tarfile.SYMTYPE, "../mine")) == (
+        [],
+        [f"{copy}/a is a link to ../mine"],
+    )
+    assert fetched(copy, entry("app/a")).left_out == [f"{copy}/a: it leads out of the copy"]
+    assert (tmp_path / "mine").read_text() == "old"
+
+
+def test_a_file_loses_setuid(tmp_path: Path) -> None:
+    fetched(tmp_path, entry("app/set", mode=0o6700))
+    assert (tmp_path / "set").stat().st_mode & 0o7777 == 0o700
 
 
 def test_a_file_that_was_cut_off_leaves_what_was_there(tmp_path: Path) -> None:
     (tmp_path / "words").write_text("old")
-    half = packed(entry("app"), b"x" * 100_000)[:50_000]
+    half = packed(entry("app"), data=b"x" * 100_000)[:50_000]
     with pytest.raises(SwarmletError, match="the connection to its node ended"):
-        fetching.fetch(tmp_path / "words", Archive(half))
+        fetch(tmp_path / "words", CutOff(half), Remarks([], []))
     assert [(one.name, one.read_text()) for one in tmp_path.iterdir()] == [("words", "old")]
 
 
@@ -89,13 +101,30 @@ def test_an_interrupted_file_leaves_nothing_under_its_name(tmp_path: Path) -> No
             return super().read(size)
 
     with pytest.raises(KeyboardInterrupt):
-        fetching.fetch(tmp_path / "words", Interrupted(packed(entry("app"), b"x" * 100_000)))
+        fetch(tmp_path / "words", Interrupted(packed(entry("app"), data=b"x" * 100_000)), Remarks([], []))
     assert not list(tmp_path.iterdir())
 
 
-def test_a_link_that_leads_elsewhere_is_named_with_what_copies_its_end(tmp_path: Path) -> None:
-    link = packed(entry("app/clock", tarfile.SYMTYPE, "/etc/localtime"))
+def test_the_copy_itself_is_never_a_link(tmp_path: Path) -> None:
+    link = packed(entry("app", tarfile.SYMTYPE, "/etc/localtime"))
     with pytest.raises(SwarmletError) as refused:
-        fetching.fetch(tmp_path, Archive(link))
-    assert "its link app/clock leads to /etc/localtime" in refused.value.what
+        fetch(tmp_path / "app", Archive(link), Remarks([], []))
+    assert "it is a link to /etc/localtime" in refused.value.what
     assert refused.value.next == "copy that by itself:  stratoswarm cp web:/etc/localtime ."
+    assert not list(tmp_path.iterdir())
+
+
+def test_a_file_that_shrinks_or_goes_while_it_is_sent_is_named_and_the_rest_comes(tmp_path: Path) -> None:
+    for name in "abc":
+        (tmp_path / name).write_text(name * 1000)
+    left_out: list[str] = []
+    pieces = sending.archive([(str(tmp_path), "")], left_out)
+    header = next(pieces)
+    (tmp_path / "a").write_text("")
+    (tmp_path / "b").unlink()
+    with tarfile.open(fileobj=io.BytesIO(header + b"".join(pieces))) as archive:
+        assert archive.getnames() == ["a", "c"]
+    assert left_out == [
+        f"{tmp_path}/a: it became shorter while it was read, and its copy ends in zeros",
+        f"{tmp_path}/b: no such file or directory",
+    ]

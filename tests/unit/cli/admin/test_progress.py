@@ -7,9 +7,10 @@ from typing import Any
 import msgspec
 import pytest
 
+from swarmlet.cli.admin.awaiting import late
 from swarmlet.cli.admin.progress import End, change_status, failure
 from swarmlet.model.deployment_view import Change, ChangeView
-from swarmlet.model.rollout import Phase, UpdateView
+from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Mode
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadState, WorkloadView
 from swarmlet.model.workload import AssignmentState, Kind, WorkloadSpec
@@ -128,3 +129,29 @@ def test_what_is_to_end_is_followed_until_it_did() -> None:
     assert change_status(gone, web(state=WorkloadState.STOPPED, assignments=())).end is End.THROUGH
     stopped = change_status(change(), web(state=WorkloadState.STOPPED, assignments=()))
     assert (stopped.end, stopped.said) == (End.FAILED, "was stopped by somebody")
+
+
+@pytest.mark.parametrize(
+    ("obstacle", "updated", "end"),
+    [
+        (Obstacle.NO_FIT, 0, End.WAITS),
+        (Obstacle.TROUBLE, 1, End.WAITS),
+        (Obstacle.AWAY, 0, End.WAITS),
+        (Obstacle.AWAY, 1, End.THROUGH),
+        (Obstacle.IMAGE, 0, None),
+    ],
+)
+def test_nobody_waits_for_an_update_that_cannot_go_on_and_no_advice_ends_what_runs(
+    obstacle, updated, end
+) -> None:
+    item = web(
+        version=2, update=UpdateView(Phase.ROLLING, 2, updated, 2, 0, obstacle=obstacle, why="pi: full")
+    )
+    expected = change(Change.UPDATE, 2)
+    now = change_status(expected, item)
+    assert (now.end, "pi: full" in now.said) == (end, True)
+    assert late(5, item).next.endswith("stratoswarm update revert web")
+    if end is End.WAITS:
+        told = failure(expected, item, now)
+        assert told is not None
+        assert (told.exit_code, "stop" in told.next) == (6, False)

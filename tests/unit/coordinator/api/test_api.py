@@ -26,6 +26,10 @@ from swarmlet.coordinator.members.dispatcher import wanted
 from swarmlet.coordinator.members.relay import BrokenStreamError, Stream
 from swarmlet.coordinator.publishing import Publishing
 from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.transfers.schedule import Transfers
+from swarmlet.coordinator.transfers.steps import Steps
+from swarmlet.coordinator.updating.node_updates import NodeUpdates, UpdateParts
+from swarmlet.coordinator.updating.own_program import OwnProgram
 from swarmlet.errors import StateError, error
 from swarmlet.link.messages import MeshMeasured
 from swarmlet.model.health import Reading
@@ -102,6 +106,10 @@ async def cluster() -> ClusterView:
 
 def services_of(parts, nodes: Nodes, mesh: QuietMesh) -> Services:
     pairing = PairingService(Pairings(CLUSTER_ID, on=True), lambda: KEY, mint, parts.clock, parts.tasks)
+    content = Content(parts.directory / "content")
+    steps = Steps(
+        parts.cluster, nodes, parts.state_writer, parts.store, content, parts.clock, parts.planning.wake
+    )
     return Services(
         clock=parts.clock,
         store=parts.store,
@@ -117,7 +125,21 @@ def services_of(parts, nodes: Nodes, mesh: QuietMesh) -> Services:
         keep_keys=lambda _: None,
         publishing=Publishing(parts.cluster, nodes.open_stream, "127.0.0.1", parts.tasks),
         stopping=asyncio.Event(),
-        content=Content(parts.directory / "content"),
+        content=content,
+        transfers=Transfers(steps, parts.tasks),
+        program=OwnProgram(parts.directory),
+        node_updates=NodeUpdates(
+            UpdateParts(
+                parts.cluster,
+                nodes,
+                parts.state_writer,
+                parts.store,
+                content,
+                parts.clock,
+                parts.tasks,
+                lambda *_: None,
+            )
+        ),
     )
 
 
@@ -198,6 +220,7 @@ NEEDED = {
     ("DELETE", "/v1/nodes/{ref}"): Role.ADMIN,
     ("POST", "/v1/nodes/{ref}/allow"): Role.ADMIN,
     ("POST", "/v1/nodes/{ref}/readmit"): Role.ADMIN,
+    ("POST", "/v1/nodes/{ref}/rename"): Role.ADMIN,
     ("PATCH", "/v1/nodes/{ref}/labels"): Role.OPERATOR,
     ("POST", "/v1/nodes/{ref}/availability"): Role.OPERATOR,
     ("GET", "/v1/workloads"): Role.VIEWER,
@@ -208,6 +231,12 @@ NEEDED = {
     ("GET", "/v1/workloads/{ref}/port"): Role.OPERATOR,
     ("POST", "/v1/interpreters"): Role.OPERATOR,
     ("GET", "/v1/coordinators"): Role.VIEWER,
+    ("GET", "/v1/agents/update"): Role.VIEWER,
+    ("POST", "/v1/agents/update"): Role.ADMIN,
+    ("POST", "/v1/agents/update/stop"): Role.ADMIN,
+    ("POST", "/v1/agents/update/retry"): Role.ADMIN,
+    ("GET", "/v1/coordinators/programs"): Role.VIEWER,
+    ("POST", "/v1/coordinators/{name}/update"): Role.ADMIN,
     ("GET", "/v1/coordinators/copy"): Role.ADMIN,
     ("POST", "/v1/coordinators/group"): Role.ADMIN,
     ("POST", "/v1/coordinators/lead"): Role.ADMIN,
@@ -228,6 +257,15 @@ NEEDED = {
     ("GET", "/v1/volumes"): Role.VIEWER,
     ("GET", "/v1/folders"): Role.VIEWER,
     ("DELETE", "/v1/nodes/{ref}/volumes/{workload}/{replica}/{name}"): Role.OPERATOR,
+    ("GET", "/v1/transfers"): Role.VIEWER,
+    ("POST", "/v1/moves"): Role.OPERATOR,
+    ("GET", "/v1/backups/{ref}"): Role.ADMIN,
+    ("POST", "/v1/backups/{ref}"): Role.ADMIN,
+    ("POST", "/v1/backups/{ref}/export"): Role.ADMIN,
+    ("POST", "/v1/backups/{ref}/done"): Role.ADMIN,
+    ("POST", "/v1/backups/{ref}/fetch"): Role.ADMIN,
+    ("POST", "/v1/restores"): Role.ADMIN,
+    ("POST", "/v1/nodes/{ref}/transfers/{name}"): Role.ADMIN,
     ("GET", "/v1/secrets"): Role.ADMIN,
     ("PUT", "/v1/secrets/{name}"): Role.ADMIN,
     ("DELETE", "/v1/secrets/{name}"): Role.ADMIN,
@@ -235,6 +273,7 @@ NEEDED = {
     ("POST", "/v1/workloads"): Role.OPERATOR,
     ("POST", "/v1/workloads/{ref}/stop"): Role.OPERATOR,
     ("POST", "/v1/deployments"): Role.OPERATOR,
+    ("POST", "/v1/deployments/images"): Role.OPERATOR,
     ("POST", "/v1/workloads/{ref}/scale"): Role.OPERATOR,
     ("POST", "/v1/workloads/{ref}/restart"): Role.OPERATOR,
     ("POST", "/v1/workloads/{ref}/update"): Role.OPERATOR,
@@ -283,7 +322,8 @@ async def test_nothing_is_served_that_has_no_row(tmp_path) -> None:
         services = services_of(parts, Nodes(), QuietMesh())
         app = server.application(services)
         served = {(route.method, route.resource.canonical) for route in app.router.routes()}
-        assert served == set(NEEDED)
+        # What lies below /k8s has rows in kube/routes.py.
+        assert served == {*NEEDED, ("*", "/k8s/{rest}")}
 
 
 def test_only_root_and_the_coordinators_user_are_anybody() -> None:

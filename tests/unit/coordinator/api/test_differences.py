@@ -9,7 +9,8 @@ from swarmlet.coordinator.api.differences import Difference, differences
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.rollout import Phase, Rollout
-from swarmlet.model.spec import LogsPolicy, Mode, Port, UpdatePolicy, Volume
+from swarmlet.model.spec import LogsPolicy, Mode, Port, Volume
+from swarmlet.model.update_policy import UpdatePolicy
 from swarmlet.model.workload import AssignmentState, RestartPolicy
 from tests.fakes.records import CLUSTER, assignment, node, spec, workload
 

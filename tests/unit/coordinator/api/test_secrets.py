@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import sqlite3
 
 import pytest
 
@@ -120,3 +121,24 @@ async def test_a_dry_run_tells_a_changed_secret_from_one_that_is_the_same(tmp_pa
         for new, change in ([], "unchanged"), (["shop.code"], "update"):
             _, planned = await client.ask("POST", "/v1/deployments", {**shop, "new_secrets": new})
             assert [item["change"] for item in planned["items"]] == [change]
+
+
+async def test_one_more_secret_costs_the_database_as_many_steps_as_the_first(tmp_path, monkeypatch) -> None:
+    steps, connect = [0], sqlite3.connect
+
+    def count() -> None:
+        steps[0] += 1
+
+    def counting(*words, **options) -> sqlite3.Connection:
+        connection = connect(*words, **options)
+        connection.set_progress_handler(count, 1)
+        return connection
+
+    monkeypatch.setattr(sqlite3, "connect", counting)
+    costs = []
+    async with api(tmp_path) as client:
+        for number in range(100):
+            before = steps[0]
+            await client.ask("PUT", f"/v1/secrets/secret-{number}", value())
+            costs.append(steps[0] - before)
+    assert 0 < min(costs[-10:]) <= min(costs[1:10]) * 1.1

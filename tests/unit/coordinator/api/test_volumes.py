@@ -89,3 +89,14 @@ async def test_a_volume_that_cannot_be_is_refused_with_the_reason(tmp_path, more
         status, answer = await client.ask("POST", "/v1/workloads", {**DB, **more})
         assert status == 400
         assert told in answer["error"]["what"]
+
+
+async def test_a_backup_waits_for_a_node_that_a_restarted_coordinator_has_not_heard_from(tmp_path) -> None:
+    async with api(tmp_path) as client:
+        await ready(client, "a")
+        await deploy(client, DB)
+        await placed(client, "db", 1)
+        await run_all(client, "db")
+        client.parts.cluster.features.clear()
+        _, answer = await client.ask("POST", "/v1/backups/db/export", {"source": "a"})
+        assert answer["error"]["code"] == "SWL-518", "after this error a backup goes on"

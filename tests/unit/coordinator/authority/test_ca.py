@@ -192,8 +192,8 @@ def test_there_is_one_call_that_signs_a_leaf() -> None:
     source = Path(ca.__file__).parents[1]
     calls = [path.name for path in source.rglob("*.py") for _ in re.findall(r"\.sign\(", path.read_text())]
     # Root, intermediate, leaf, and the model of leaves, by a key that nobody keeps. The port for other
-    # machines has an authority of its own, which no node believes.
-    assert sorted(calls) == ["api_authority.py"] * 2 + ["ca.py"] * 4
+    # machines has an authority of its own, which no node believes; the certificate of downloads signs itself.
+    assert sorted(calls) == ["api_authority.py"] * 3 + ["ca.py"] * 4
     text = Path(ca.__file__).read_text()
     assert text.count("self._key.sign(") == text.count("def issue(") == 1
 

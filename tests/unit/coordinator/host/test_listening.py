@@ -36,7 +36,7 @@ class Engine:
         self.count = 0
 
     def listen(self, address: str, _tls, **limits):
-        assert limits == Flood()._asdict()
+        assert limits == {**Flood()._asdict(), "https": True}
         host, _, port = address.rpartition(":")
         if int(port) in self.taken:
             raise NativeError("port-in-use", address)

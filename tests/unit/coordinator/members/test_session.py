@@ -34,8 +34,8 @@ LISTENS = {
     Phase.ANONYMOUS: {m.JoinRequest, m.PairRequest, m.PairCollect, m.Goodbye},
     Phase.PAIRING: {m.PairReveal, m.Goodbye},
     Phase.SPENT: {m.Goodbye},
-    Phase.EXPIRED: {m.RenewRequest, m.Goodbye},
-    Phase.CERTIFIED: {m.Hello, m.RenewRequest, m.Leave, m.Goodbye},
+    Phase.EXPIRED: {m.RenewRequest, m.Outranked, m.Goodbye},
+    Phase.CERTIFIED: {m.Hello, m.RenewRequest, m.Outranked, m.Leave, m.Goodbye},
     Phase.MEMBER: {
         m.Observed, m.Resync, m.RenewRequest, streaming.ContentWant, streaming.StreamOpened,
         streaming.SecretWant, streaming.StreamClose,

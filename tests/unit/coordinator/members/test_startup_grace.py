@@ -33,3 +33,12 @@ def test_a_new_node_gets_the_work_of_a_cluster_that_never_comes_back() -> None:
     home.record_return("new", 100)
     assert home.suspended(101, {"a", "b"}) is not None
     assert home.suspended(147, {"a", "b"}) is None
+
+
+def test_members_that_were_cut_off_from_the_last_leader_are_waited_for_but_not_one_of_many() -> None:
+    grace = StartupGrace((), 15.0, lapsed=("a", "b"))
+    grace.record_return("a", 100.0)
+    assert grace.suspended(101.0, ()) is not None
+    grace.record_return("b", 102.0)
+    assert grace.suspended(103.0, ()) is None
+    assert StartupGrace(("a", "b"), 15.0, lapsed=("c",)).suspended(0.0, ()) is None

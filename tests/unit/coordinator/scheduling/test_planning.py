@@ -10,7 +10,7 @@ from swarmlet.coordinator.store.commands import NodeTransition, RemoveNode, SetA
 from swarmlet.coordinator.store.work_commands import StopWorkload, SubmitWorkload
 from swarmlet.errors import error
 from swarmlet.model.membership import Availability, NodeState
-from swarmlet.model.spec import UpdatePolicy
+from swarmlet.model.update_policy import UpdatePolicy
 from swarmlet.model.workload import AssignmentState, OnPartition, Resources, RestartPolicy
 from tests.fakes.coordinator import inside
 from tests.fakes.records import spec

@@ -10,7 +10,7 @@ from swarmlet.coordinator.scheduling.rebalance import STEADY_MS, Move, crowded_o
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.membership import Availability, NodeState
-from swarmlet.model.spec import Order, UpdatePolicy
+from swarmlet.model.update_policy import Order, UpdatePolicy
 from swarmlet.model.workload import AssignmentState, Resources, RestartPolicy
 from tests.fakes.judging import apply
 from tests.fakes.records import CLUSTER, assignment, node, workload
@@ -133,7 +133,7 @@ def test_a_move_whose_new_copy_never_gets_well_ends_and_the_old_copy_stays() -> 
     assert (row.numbers, row.changing, made.latest("w")[2].stop) == ((0, 1), False, True)
     assert not made.latest("w")[moved.record.replica].stop
     assert row.rollout.stuck == (
-        "its new copy did not get well in 60 s; replica 2: its image is being pulled"
+        "its new copy did not get well in 60 s; replica 2 on a: its image is being pulled"
     )
     assert list(going_back(made, 3 * LATER)) == []
 

@@ -11,18 +11,20 @@ from swarmlet.coordinator.host import zones
 from swarmlet.coordinator.members.dispatcher import wanted
 from swarmlet.coordinator.scheduling.planner import Plan, plan
 from swarmlet.coordinator.scheduling.replica_steps import GRACE_S, PlanContext
-from swarmlet.coordinator.scheduling.rollout import Next, Now, advance
+from swarmlet.coordinator.scheduling.rollout import Next, advance
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.workload_status import workload_status
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.rollout import Phase, Rollout
-from swarmlet.model.spec import Mode, Order, Overlap, Schedule, UpdatePolicy
+from swarmlet.model.spec import Mode, Overlap, Schedule
+from swarmlet.model.update_policy import Order, UpdatePolicy
 from swarmlet.model.views import WorkloadState
 from swarmlet.model.workload import AssignmentState as State
 from swarmlet.model.workload import Kind, OnPartition, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest, UpdateRequest
+from tests.fakes.judging import planner_view
 from tests.fakes.records import CLUSTER, assignment, node, workload
 
 BERLIN = Schedule("30 4 * * *", "Europe/Berlin")
@@ -116,7 +118,7 @@ def exchange(state: State, at_ms: int, **given) -> Next:
         backup(update=UpdatePolicy(deadline_s=60)), version=2, rollout=Rollout(phase=Phase.ROLLING, good=1)
     )
     record = assignment(state=state, **given)
-    return advance(row, Now({0: record}, {"uid-n": node()}, lambda _: row.spec, at_ms))
+    return advance(row, planner_view(row, record, at_ms))
 
 
 def test_an_update_waits_for_the_run_that_goes_on() -> None:

@@ -10,7 +10,8 @@ from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.workload_status import workload_status
 from swarmlet.model.rollout import Phase, begun
-from swarmlet.model.spec import Mode, UpdatePolicy, Volume
+from swarmlet.model.spec import Mode, Volume
+from swarmlet.model.update_policy import UpdatePolicy
 from swarmlet.model.views import WorkloadState
 from swarmlet.model.workload import AssignmentState, RestartPolicy
 from tests.fakes.judging import apply

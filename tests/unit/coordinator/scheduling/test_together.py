@@ -22,7 +22,8 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model import features
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.spec import Order, Together, UpdatePolicy, Volume
+from swarmlet.model.spec import Together, Volume
+from swarmlet.model.update_policy import Order, UpdatePolicy
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import AssignmentState, Kind, Resources, RestartPolicy
 from tests.fakes.judging import apply
@@ -138,19 +139,20 @@ def test_an_application_waits_for_the_node_with_its_data() -> None:
 
 @pytest.mark.parametrize(
     ("megabytes", "state", "chosen"),
-    [(100, NodeState.READY, "a"), (3000, NodeState.READY, "b"), (100, NodeState.DOWN, "b")],
+    [(100, NodeState.READY, "a"), (3000, NodeState.READY, None), (100, NodeState.DOWN, None)],
 )
-def test_an_application_goes_back_to_what_its_images_declared_but_never_waits_for_it(
-    megabytes: int, state: NodeState, chosen: str
+def test_an_application_goes_back_to_what_its_images_declared_and_waits_for_it(
+    megabytes: int, state: NodeState, chosen: str | None
 ) -> None:
     kept = replace(profile("a", memory_gb=2, engine="docker"), volumes=(Kept("db", 0, "var-db", used_ms=5),))
     rows = [service("web"), service("db", **asking(megabytes))]
     made = cluster([node("a", profile=kept, capabilities=("docker",), state=state), host("b", 64)], rows)
     seat = seat_for(made, NodePool(made.groups, made.nodes, made.loads), "blog", [row.spec for row in rows])
     assert seat is not None
-    assert seat.node == made.nodes[f"uid-{chosen}"]
+    assert seat.node == made.nodes.get(f"uid-{chosen}")
     decide(made)
-    assert set(places(made).values()) == {f"uid-{chosen}"}
+    assert set(places(made).values()) <= {"uid-a"}
+    assert bool(made.workloads["db"].pending_reason) == (chosen is None)
 
 
 def test_two_copies_of_a_service_share_what_its_image_declares_only_if_its_file_says_so() -> None:

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from swarmlet.coordinator.api.differences import differences
 from swarmlet.coordinator.api.present_work import update_view
 from swarmlet.coordinator.host import zones
+from swarmlet.coordinator.scheduling.copies import Now
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
-from swarmlet.coordinator.scheduling.rollout import Now
 from swarmlet.coordinator.scheduling.update_window import advance, begin, wait_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
@@ -20,9 +20,11 @@ from swarmlet.model.deployment_view import Change
 from swarmlet.model.features import VOLUMES
 from swarmlet.model.records import VersionRecord
 from swarmlet.model.rollout import Phase, Rollout, waiting_rollout
-from swarmlet.model.spec import Mode, UpdatePolicy, Volume, Window
+from swarmlet.model.spec import Mode, Volume
+from swarmlet.model.update_policy import UpdatePolicy, Window
 from swarmlet.model.workload import AssignmentState, Kind, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest, UpdateRequest
+from tests.fakes.judging import planner_view
 from tests.fakes.records import CLUSTER, assignment, node, spec, workload
 from tests.unit.model.test_cron import moment
 
@@ -42,7 +44,7 @@ def till(rollout: Rollout, version: int = 1, **policy):
 
 def now(at_ms: int, **given) -> Now:
     record = assignment("till", created_ms=at_ms - 10**9, **given)
-    return Now({0: record}, {"uid-n": node()}, lambda _: spec("till"), at_ms)
+    return planner_view(workload("till"), record, at_ms)
 
 
 def test_a_version_that_heeds_its_window_is_held_and_says_until_when() -> None:

@@ -11,7 +11,8 @@ from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.rollout import begun
-from swarmlet.model.spec import Mode, UpdatePolicy
+from swarmlet.model.spec import Mode
+from swarmlet.model.update_policy import UpdatePolicy
 from swarmlet.model.workload import AssignmentState, RestartPolicy
 from tests.fakes.judging import apply
 from tests.fakes.records import CLUSTER, assignment, node, workload

@@ -12,7 +12,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.model.spec import MOST_PIDS, ContainerOptions, HealthCheck, Isolation, Network, Ulimit
+from swarmlet.model.spec import (
+    MOST_PIDS,
+    ContainerOptions,
+    HealthCheck,
+    Isolation,
+    Network,
+    Port,
+    Transport,
+    Ulimit,
+)
 from swarmlet.model.workload import Kind, OnPartition, Resources, RestartPolicy, WorkloadSpec
 from swarmlet.workloads.containers import features, identity, request
 from swarmlet.workloads.containers.end_watcher import _container_of
@@ -248,9 +257,26 @@ def test_health_is_asked_at_a_port_only_where_containers_can_be_reached() -> Non
         facts = features.read_facts(info)
         for check, fits in (
             (HealthCheck(tcp=True), reached), (HealthCheck(command=("true",)), True), (None, True),
+            (HealthCheck(http="/"), bool(info)),
         ):  # fmt: skip
             spec = assignment(image="img", port=80, health=check).spec
             assert (features.out_of_reach(spec, facts) is None) is fits
+
+
+def test_only_an_engine_whose_containers_are_not_reached_forwards_their_ports_and_only_from_loopback() -> (
+    None
+):
+    def opened(facts: features.EngineFeatures, **more: Any) -> Any:
+        check, ports = HealthCheck(http="/", port=81), (Port(82, host=8082),)
+        published = (Port(53, protocol=Transport.UDP), Port(80), Port(82))
+        plain = assignment(image="img", port=80, health=check, ports=ports, **more)
+        job = Job(msgspec.structs.replace(plain, published=published), Resources())
+        return request.create_body(job, NODE, facts, unseen(""))["HostConfig"]["PortBindings"]
+
+    asked, rootless = {"82/tcp": [{"HostPort": "8082"}]}, FACTS._replace(reached=False)
+    free = [{"HostIp": "127.0.0.1", "HostPort": ""}]
+    assert opened(rootless) == asked | {"53/udp": free, "80/tcp": free, "81/tcp": free}
+    assert opened(FACTS) == opened(rootless, network=Network.HOST) == asked
 
 
 def test_specs_are_told_apart_and_order_does_not_matter() -> None:

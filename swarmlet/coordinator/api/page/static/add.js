@@ -7,15 +7,19 @@ import { Command, Copy, Failure, OnlyHere, State, useChange } from "./parts.js";
 const LIVES = [["hour", 3600], ["day", 86400], ["week1", 604800]];
 // Which form suits which device, as `stratoswarm cluster create-join-token --output` names them.
 const FORMS = [["docker", "withDocker"], ["systemd", "withoutDocker"], ["cloud-init", "firstBoot"]];
+// These need a coordinator that hands out agents.
+const LINES = [["curl", "withCurl"], ["wget", "withWget"]];
 
 export function Add() {
-  const [form, setForm] = useState("docker");
+  const [chosen, setForm] = useState(null);
   const [life, setLife] = useState(3600);
   const [uses, setUses] = useState(1);
   const [containers, setContainers] = useState(true);
   const [made, setMade] = useState(null);
   const [change, failure] = useChange();
-  const { endpoints = [] } = [...(useTopic("cluster").rows?.values() || [])][0] || {};
+  const { endpoints = [], downloads } = [...(useTopic("cluster").rows?.values() || [])][0] || {};
+  const forms = downloads?.length ? [...LINES, ...FORMS] : FORMS;
+  const [form] = forms.find(([name]) => name === chosen) || forms[0];
   const waiting = [...(useTopic("pairings").rows?.values() || [])].filter((one) => one.state === "pending").length;
   const make = async (event) => {
     event.preventDefault();
@@ -27,8 +31,9 @@ export function Add() {
     ${waiting > 0 && html`<p class="panel"><a href="#/waiting">${waiting === 1 ? say("waitingOne") : say("waitingNow", { n: waiting })}</a></p>`}
     <form class="panel steps" onSubmit=${make}>
       <fieldset><legend>${say("whichDevice")}</legend>
-        ${FORMS.map(([name, key]) => html`<label><input type="radio" name="form" checked=${form === name}
+        ${forms.map(([name, key]) => html`<label><input type="radio" name="form" checked=${form === name}
           onChange=${() => setForm(name)} /> ${say(key)}</label>`)}</fieldset>
+      ${downloads?.length === 0 && html`<p class="quiet">${say("noAgents")}</p>`}
       <label>${say("howMany")} <input type="number" min="1" max="1000000" required value=${uses}
         onInput=${(event) => setUses(Number(event.target.value))} /></label>
       <label>${say("howLong")} <select value=${life} onChange=${(event) => setLife(Number(event.target.value))}>
@@ -49,7 +54,7 @@ function Invitation({ made, form, endpoints }) {
   const came = before.current ? [...(nodes?.values() || [])].filter((one) => !before.current.has(one.node_uid)) : [];
   return html`<section><h2>${say("pasteThere")}</h2>
       <${OnlyHere} addresses=${endpoints} />
-      <${Text} text=${made.forms[form]} />
+      <${Text} text=${made.forms[form] ?? made.forms.docker} />
       <p>${say("orInstalled")}</p><${Command} text="swarmlet join --token ${made.token}" />
       <details><summary>${say("asCode")}</summary><p class="quiet">${say("codeIsToken")}</p>
         <img class="code" src=${made.qr} alt=${say("asCode")} /></details>

@@ -2,7 +2,7 @@
 import { Component, html, useMemo, useState } from "./vendor/preact.js";
 import { say } from "./words.js";
 import { useTopic } from "./wire.js";
-import { Advice, ago, Bar, cell, degrees, Failure, inOrder, Loading, look, mood, percent, size, State, Table, useClock, useMay, useSome } from "./parts.js";
+import { Advice, ago, Bar, cell, degrees, Failure, inOrder, Loading, look, mood, percent, size, State, Table, useClock, useMay, useSome, versionOf } from "./parts.js";
 
 const SHOWN_PROBLEMS = 20;
 const SHOWN_LINES = 100;
@@ -102,7 +102,7 @@ function Devices({ nodes }) {
   </section>`;
 }
 
-const says = (node) => `${node.name} ${node.node_class} ${node.arch} ${node.version} ${mood(node)} ${node.seen}
+const says = (node) => `${node.name} ${node.node_class} ${node.arch} ${versionOf(node)} ${mood(node)} ${node.seen}
   ${Object.entries(node.labels).map((pair) => pair.join("=")).join(" ")}`.toLowerCase();
 
 function group(node, by) {
@@ -178,6 +178,6 @@ class Line extends Component {
     return html`<tr><th scope="row"><a href="#/nodes/${node.node_uid}">${node.name}</a></th>
       ${cell("status", html`<${State} of=${mood(node)} />`)}${cell("cpu", percent(node.cpu_permille))}
       ${cell("memory", `${size(node.memory_used)} / ${size(node.memory_total)}`)}${cell("temperature", degrees(node.temperature_c))}
-      ${cell("disk", size(node.disk_free))}${cell("work", node.workloads)}${cell("version", node.version)}</tr>`;
+      ${cell("disk", size(node.disk_free))}${cell("work", node.workloads)}${cell("version", versionOf(node))}</tr>`;
   }
 }

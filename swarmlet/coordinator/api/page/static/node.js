@@ -2,7 +2,7 @@
 import { html, useState } from "./vendor/preact.js";
 import { say } from "./words.js";
 import { useTopic } from "./wire.js";
-import { Advice, ago, Command, degrees, Facts, Failure, Loading, mood, percent, size, State, Sure, useAnswer, useChange, useClock, useMay } from "./parts.js";
+import { Advice, ago, Command, degrees, Facts, Failure, Loading, mood, percent, size, State, Sure, useAnswer, useChange, useClock, useMay, versionOf } from "./parts.js";
 import { Graph } from "./graph.js";
 
 // Each with what its axis reaches at least: below that, marks at different heights would read alike.
@@ -39,7 +39,7 @@ export function Node({ path: [ref] }) {
     [say("class"), html`${node.node_class} <span class="quiet">${node.class_reason}</span>`],
     [say("hardware"), [hardware.device_type, hardware.cpu_model, hardware.architecture].filter(Boolean).join(", ")],
     [say("cores"), hardware.cpu_cores], [say("memory"), size(node.memory_total)],
-    [say("engine"), node.profile.container_engine], [say("address"), node.seen], [say("version"), node.version],
+    [say("engine"), node.profile.container_engine], [say("address"), node.seen], [say("version"), versionOf(node)],
     [say("labels"), Object.entries(node.labels).map((pair) => pair.join("=")).join(", ")],
     [say("limits"), Object.entries(node.limits).map((pair) => pair.join(" ")).join(", ")],
     [say("mayGet"), node.capabilities.join(", ")],

@@ -43,6 +43,9 @@ export function Copy({ text, of = text }) {
   return html`<button type="button" onClick=${copy} aria-label="${say(done)}: ${of}">${say(done)}</button>`;
 }
 
+/** The version of a node's agent, with the one that it lacks. */
+export const versionOf = (node) => (node.behind ? `${node.version} (${say("behind")} ${node.behind})` : node.version);
+
 /** A command to be typed, with a button that copies it. */
 export const Command = ({ text }) => html`<span class="command"><code>${text}</code> <${Copy} text=${text} /></span>`;
 

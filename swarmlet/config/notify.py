@@ -1,4 +1,4 @@
-"""Reports the agent's state to systemd (sd_notify(3)); without systemd every call does nothing.
+"""Reports a program's state to systemd (sd_notify(3)); without systemd every call does nothing.
 
 READY means that local reconciling runs, not that the node has joined: a device without network has started
 well. WATCHDOG means that the event loop and the native thread, which has every socket, both run: systemd
@@ -15,7 +15,11 @@ import os
 import socket
 from collections.abc import Callable
 
+from swarmlet.config.load import foreign_variable
+
 _log = logging.getLogger("swarmlet.agent.notify")
+
+_RELAXED_USEC = 300_000_000
 
 
 class Notifier:
@@ -25,10 +29,15 @@ class Notifier:
         """Use the values of ``NOTIFY_SOCKET``, ``WATCHDOG_USEC`` and ``WATCHDOG_PID``."""
         self._address = address if address and address[0] in "/@" else None
         is_own = watchdog_pid in {None, "", str(os.getpid())}
-        usec = int(watchdog_usec) if watchdog_usec and watchdog_usec.isdigit() and is_own else 0
+        usec = self._usec = int(watchdog_usec) if watchdog_usec and watchdog_usec.isdigit() and is_own else 0
         #: Seconds between two calls of :meth:`alive`, half of what systemd allows; ``None`` without a
         #: watchdog.
         self.interval_s: float | None = usec / 2_000_000 if usec and self._address else None
+
+    @classmethod
+    def of_this_process(cls) -> Notifier:
+        """Return the notifier that the variables of this process describe."""
+        return cls(*map(foreign_variable, ("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID")))
 
     def ready(self, status: str) -> None:
         """Report that the start is complete."""
@@ -42,9 +51,31 @@ class Notifier:
         """Reset the watchdog."""
         self._send("WATCHDOG=1")
 
+    def relax_watchdog(self) -> None:
+        """Give the watchdog more time: the programs that start for an update do not reset it at first."""
+        if self.interval_s is not None:
+            self._send(f"WATCHDOG_USEC={max(self._usec, _RELAXED_USEC)}")
+
+    def restore_watchdog(self) -> None:
+        """Give the watchdog the time of the unit again."""
+        if self.interval_s is not None:
+            self._send(f"WATCHDOG_USEC={self._usec}")
+
     def stopping(self) -> None:
         """Report that the agent ends. From then on the service manager waits for ``TimeoutStopSec`` only."""
         self._send("STOPPING=1")
+
+    def hand_to(self, pid: int) -> bool:
+        """Make a child the main process of the service, if this process is that; return whether it is."""
+        try:
+            with open(f"/proc/{os.getppid()}/comm", encoding="utf-8", errors="replace") as name:  # noqa: PTH123
+                is_main = self._address is not None and name.read() == "systemd\n"
+        except OSError:
+            return False
+        if is_main:
+            self.restore_watchdog()
+            self._send(f"MAINPID={pid}")
+        return is_main
 
     def _send(self, text: str) -> None:
         if self._address is None:

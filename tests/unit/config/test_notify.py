@@ -10,7 +10,7 @@ import socket
 import pytest
 
 from swarmlet import _native
-from swarmlet.agent.local.notify import Notifier, Watchdog
+from swarmlet.config.notify import Notifier, Watchdog
 
 
 @contextlib.contextmanager
@@ -98,3 +98,16 @@ def test_nobody_is_fed_who_does_not_ask(tmp_path):
     asked = []
     asyncio.run(Watchdog(Notifier(str(tmp_path / "x"), None, None), lambda: asked.append(1) or 0).run())
     assert asked == []
+
+
+def test_the_watchdog_waits_longer_for_an_update_and_then_as_the_unit_says(tmp_path) -> None:
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(str(tmp_path / "notify"))
+        Notifier(str(tmp_path / "notify"), None, None).relax_watchdog()  # a unit without one gets none
+        notifier = Notifier(str(tmp_path / "notify"), "30000000", None)
+        notifier.relax_watchdog()
+        notifier.restore_watchdog()
+        assert [manager.recv(100), manager.recv(100)] == [
+            b"WATCHDOG_USEC=300000000",
+            b"WATCHDOG_USEC=30000000",
+        ]

@@ -1,0 +1,141 @@
+"""``stratoswarm deploy --adopt``: takes an application over from Docker Compose, with its data.
+
+The data goes ahead while the project runs. The project is then stopped, and the rest follows. Nothing of the
+project is changed or removed, so it can always be started again.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+
+from msgspec.structs import replace
+
+from swarmlet.cli.admin import apps, awaiting, transfers
+from swarmlet.cli.admin.client import Admin, part
+from swarmlet.cli.admin.compose_engine import ComposeEngine
+from swarmlet.cli.admin.local_engine import engine_socket
+from swarmlet.cli.admin.polling import wait_until
+from swarmlet.cli.render import Renderer
+from swarmlet.errors import Exit, SwarmletError, usage_error
+from swarmlet.manifests.compose_containers import PROJECT, Container, adopted, containers_of
+from swarmlet.model.backups import RestoreRequest
+from swarmlet.model.deployment_view import ChangeView
+from swarmlet.model.names import few
+from swarmlet.model.pulls import Finding
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.views import WorkloadList, WorkloadView
+from swarmlet.transfer.messages import Tree
+
+
+class Adoption:
+    """The move of one project into the cluster."""
+
+    def __init__(self, admin: Admin, render: Renderer, request: DeployRequest, *, replaces: bool) -> None:
+        """Find the project of ``request`` and the nodes for its data; change nothing.
+
+        Raises:
+            SwarmletError: There is no such project, or the cluster would refuse it.
+        """
+        self._admin, self._render, self._app = admin, render, request.app
+        self._engine = ComposeEngine(engine_socket(os.environ.get("DOCKER_HOST")))
+        every = self._engine.containers()
+        self._containers = containers_of(request.app, every)
+        if not self._containers:
+            raise _no_project(request.app, every)
+        specs = [workload.spec(workload.name, request.app) for workload in request.workloads]
+        self._volumes = adopted(specs, self._containers)
+        trees = tuple(volume.tree for volume in self._volumes)
+        self._request = RestoreRequest(deployment=request, trees=trees, replace=replaces)
+        self._plan = transfers.plan_restore(
+            admin, self._request, "--replace  puts that of Compose in its place"
+        )
+        for volume in self._volumes:
+            _, workload, _, name = volume.tree.split("/")
+            where = f"{volume.path} of {volume.container.service}"
+            render.say(f"{where} becomes the volume {workload}/{name} on {self._plan.nodes[volume.tree]}")
+        if others := sorted({one.service for one in self._running} - {spec.name for spec in specs}):
+            render.warn(
+                f"{few(others, 5)} of the project will be stopped too, and is not in what is deployed"
+            )
+
+    @property
+    def _running(self) -> list[Container]:
+        return [container for container in self._containers if container.is_up]
+
+    def run(self, request: DeployRequest, follow: Callable[[Iterable[ChangeView]], Exit]) -> Exit:
+        """Deploy ``request`` with the project's data; go back to Compose unless ``follow`` ends well."""
+        restore = replace(self._request, deployment=replace(request, found=tuple(self._images(request))))
+        if self._running:
+            self._render.say(f"the data of {self._app} is copied while Compose runs it")
+            self._send(ahead=True)
+        try:
+            self._render.say(f"Compose's {self._app} is stopped; what changed follows")
+            for container in reversed(self._running):
+                self._engine.stop(container)
+            self._send(ahead=False)
+            code = follow(transfers.finish_restore(self._admin, self._render, restore, self._plan).changes)
+        except (SwarmletError, KeyboardInterrupt):
+            self._go_back()
+            raise
+        if code is not Exit.DONE:
+            self._go_back()
+            return code
+        for container in self._containers:
+            self._engine.keep_stopped(container)
+        self._render.say(
+            f"{self._app} runs in the cluster now. Compose's containers stay stopped, with their data;"
+            "  docker compose down  removes them"
+        )
+        return code
+
+    def _images(self, request: DeployRequest) -> Iterable[Finding]:
+        """Yield the images that wrote the data: their tags may mean newer ones by now."""
+        containers = {container.service: container for container in self._containers}
+        for workload in request.workloads:
+            container, image = containers.get(workload.name), workload.image or ""
+            if container is not None and (digest := self._engine.digest(container, image)):
+                yield Finding(workload.name, image, digest, is_new=True)
+
+    def _send(self, *, ahead: bool) -> None:
+        sources = [
+            transfers.Source(Tree(volume.tree, in_engine=True), 0, partial(self._engine.items, volume))
+            for volume in self._volumes
+        ]
+        with self._engine.reading(in_use=ahead):
+            transfers.send_volumes(self._admin, self._render, self._plan, sources, ahead=ahead)
+
+    def _go_back(self) -> None:
+        """Stop what the cluster runs of the application, which has its ports, and start the project again."""
+        try:
+            self._stop_ours()
+        except SwarmletError as failure:
+            self._render.warn(f"{failure.what}; next: stratoswarm stop --app {self._app}")
+        for container in self._running:
+            self._engine.start(container)
+        self._render.say(f"Compose runs {self._app} again, with its data as it was")
+        self._render.say(
+            "to try again, deploy with  --adopt --replace : a plain deploy would miss what Compose writes"
+        )
+
+    def _stop_ours(self) -> None:
+        def ours() -> list[WorkloadView]:
+            workloads = self._admin.get(WorkloadList, "/v1/workloads").items
+            return [item for item in workloads if item.spec.app == self._app and not awaiting.is_over(item)]
+
+        stopping = apps.members([self._app], self._admin) if ours() else []
+        for item in stopping:
+            self._admin.change(WorkloadView, "POST", f"/v1/workloads/{part(item.workload_id)}/stop")
+        limit_s = awaiting.PLACE_S + max((item.spec.stop_grace_s for item in stopping), default=0)
+        wait_until(
+            ours, lambda left: not left, timeout_s=limit_s, late=lambda left: awaiting.late(limit_s, left[0])
+        )
+
+
+def _no_project(app: str, containers: Sequence[Container]) -> SwarmletError:
+    others = sorted({container.labels[PROJECT] for container in containers})
+    hint = "docker compose up -d  makes its containers, which say where its data is"
+    if others:
+        hint = f"if it is one of {few(others, 5)}, set  COMPOSE_PROJECT_NAME  to that. Else  {hint}"
+    return usage_error(f"Docker Compose has no containers of a project {app} on this machine", hint)

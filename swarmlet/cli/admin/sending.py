@@ -1,0 +1,86 @@
+"""Packs files and folders of this machine for ``stratoswarm cp``, and goes on after what it cannot read."""
+
+from __future__ import annotations
+
+import os
+import stat
+import tarfile
+from collections.abc import Generator, Iterable, Iterator
+from typing import BinaryIO, Final
+
+from swarmlet.cli.admin.packing import special
+
+_READ_BYTES: Final = 256 * 1024
+
+
+def archive(sources: Iterable[tuple[str, str]], left_out: list[str]) -> Iterator[bytes]:
+    """Yield a tar archive in pieces. It names no owners: copies belong to the user who makes them.
+
+    Args:
+        sources: Paths, each with its name in the archive; a folder with an empty name gives only its content.
+            A source that is a link is followed, links in a folder are not.
+        left_out: Gets a line for each file that is not in the archive, or not whole.
+    """
+    last: list[tarfile.TarInfo] = []
+    pending = [(path, name, True) for path, name in sources][::-1]
+    while pending:
+        path, name, follow = pending.pop()
+        try:
+            inside = yield from _entry(path, name, last, follow=follow)
+        except OSError as failure:
+            left_out.append(f"{path}: {(failure.strerror or str(failure)).lower()}")
+        else:
+            folder, prefix = path.rstrip("/"), f"{name}/" if name else ""
+            pending += [(f"{folder}/{entry}", prefix + entry, False) for entry in reversed(inside)]
+    # Agents of earlier releases end at the first pipe, or link that leads out of the folder.
+    last.sort(key=lambda one: (one.isfifo() or one.linkname.startswith("/"), ".." in one.linkname))
+    yield from map(_header, last)
+    yield bytes(2 * tarfile.BLOCKSIZE)
+
+
+def _entry(
+    path: str, name: str, last: list[tarfile.TarInfo], *, follow: bool
+) -> Generator[bytes, None, list[str]]:
+    """Yield one file or folder, or add a link or a pipe to ``last``; return the names in a folder."""
+    status, one = os.stat(path, follow_symlinks=follow), tarfile.TarInfo(name)  # noqa: PTH116 - Path drops "/"
+    mode = status.st_mode
+    one.mode, one.mtime = mode & 0o755, max(int(status.st_mtime), 0)
+    if stat.S_ISDIR(mode):
+        one.type, one.mode = tarfile.DIRTYPE, one.mode | 0o700
+        if name:
+            yield _header(one)
+        return sorted(os.listdir(path))  # noqa: PTH208 - as above
+    if stat.S_ISREG(mode):
+        with open(path, "rb") as file:  # noqa: PTH123 - as above
+            yield from _file(file, one)
+    elif stat.S_ISLNK(mode):
+        one.type, one.linkname = tarfile.SYMTYPE, os.readlink(path)  # noqa: PTH115 - as above
+        last.append(one)
+    elif stat.S_ISFIFO(mode):
+        one.type = tarfile.FIFOTYPE
+        last.append(one)
+    else:
+        raise OSError(f"it is {special(mode)}")
+    return []
+
+
+def _file(file: BinaryIO, one: tarfile.TarInfo) -> Iterator[bytes]:
+    """Yield a file with its header; if it ends early, zeros keep the archive readable."""
+    left = one.size = os.fstat(file.fileno()).st_size
+    yield _header(one)
+    why = "it became shorter while it was read"
+    try:
+        while left and (data := file.read(min(left, _READ_BYTES))):
+            left -= len(data)
+            yield data
+    except OSError as failure:
+        why = failure.strerror or str(failure)
+    for done in range(0, left, _READ_BYTES):
+        yield bytes(min(left - done, _READ_BYTES))
+    yield bytes(-one.size % tarfile.BLOCKSIZE)
+    if left:
+        raise OSError(f"{why}, and its copy ends in zeros")
+
+
+def _header(one: tarfile.TarInfo) -> bytes:
+    return one.tobuf(tarfile.GNU_FORMAT)

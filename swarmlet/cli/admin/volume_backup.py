@@ -1,0 +1,123 @@
+"""``stratoswarm volume backup``: writes an application with its volumes into one file."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shlex
+from functools import partial
+from pathlib import Path
+
+from swarmlet.cli.admin.client import Admin, part
+from swarmlet.cli.admin.transfers import Progress, converse, follow
+from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.render import Renderer
+from swarmlet.cli.words import whole
+from swarmlet.errors import Exit, usage_error
+from swarmlet.model.backups import BackedUpRequest, BackupPlan, BackupRequest, ExportRequest, TransferList
+from swarmlet.model.names import few
+from swarmlet.model.sizes import amount
+from swarmlet.transfer import archive
+from swarmlet.transfer.channel import Channel
+from swarmlet.transfer.receiving import receive
+from swarmlet.transfer.staging import Staging, staging, unwritable
+
+_COMPRESSED = frozenset({".gz", ".tgz", ".bz2", ".xz", ".zst", ".zip"})
+
+
+def add_backup(parser: Parser) -> None:
+    """Add the options of ``volume backup``."""
+    add_common(parser)
+    parser.add_argument("app", metavar="APP", help="the application, or a workload that belongs to none")
+    parser.add_argument(
+        "target",
+        nargs="?",
+        metavar="FILE",
+        help="a new file, or a folder (this one) for a file named after the application and the time",
+    )
+    parser.add_argument(
+        "--folder", metavar="NAME", help="write it into this folder that a node lends instead"
+    )
+    parser.add_argument("--node", default="", metavar="NODE", help="that node, where several lend the folder")
+    parser.add_argument(
+        "--keep",
+        type=whole,
+        metavar="N",
+        help="delete all but the application's last N backups in the folder",
+    )
+    parser.set_defaults(run=backup)
+
+
+def backup(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+    """Back up an application, which is paused for a moment."""
+    _refuse_contradictions(args)
+    route = f"/v1/backups/{part(args.app)}"
+    if args.folder:
+        request = BackupRequest(folder=args.folder, node=args.node, keep=args.keep or 0)
+        (job,) = admin.change(TransferList, "POST", route, request).items
+        render.out(follow(admin, render, job).stage)
+        place = f"--folder {args.folder}{args.node and ' --node '}{args.node}"
+        name = job.name.rpartition(" ")[2]
+        render.say(f"to bring it back:  stratoswarm volume restore {name} {place}")
+        return Exit.DONE
+    plan = admin.get(BackupPlan, route)
+    path = _path_of(args, plan)
+    with staging(archive.staging_path(str(path.parent), plan.name)) as staged:
+        try:
+            for source in plan.sources:
+                work = partial(receive_into, staged, Progress(f"from {source}", render))
+                converse(admin, render, f"{route}/export", ExportRequest(source=source), work)
+        except KeyboardInterrupt:
+            render.say(f"the same command goes on with what is in {staged.path}")
+            raise
+        size = archive.write_archive(staged, plan.sources, str(path), plan.name, plan.now_ms)
+        deleted = archive.prune(str(path.parent), plan.name, args.keep, path.name) if args.keep else []
+    render.out(str(path))
+    render.say(f"backed up {plan.name} ({amount(size)}); the file holds its passwords too")
+    if deleted:
+        render.say(f"deleted {few(deleted, 3)}")
+    admin.change(TransferList, "POST", f"{route}/done", BackedUpRequest(made_ms=plan.now_ms))
+    return Exit.DONE
+
+
+def receive_into(staged: Staging, progress: Progress, channel: Channel) -> None:
+    """Store what a sender sends on this machine."""
+    try:
+        receive(channel, staged, on_progress=progress)
+    except OSError as failure:
+        raise unwritable(str(Path(staged.path).parent), failure) from failure
+
+
+def _refuse_contradictions(args: argparse.Namespace) -> None:
+    if args.keep is not None and args.keep < 1:
+        raise usage_error("--keep 0 would delete the new backup too", "--keep 7")
+    if args.folder and args.target:
+        raise usage_error(f"{args.target} is on this machine, and --folder on a node", "name one of them")
+    if args.folder and "/" in args.folder:
+        hint = f"stratoswarm volume backup {args.app} {args.folder}  writes to this machine"
+        raise usage_error("--folder takes the name under which a node lends a folder, and no path", hint)
+    if args.node and not args.folder:
+        raise usage_error("--node names the node that lends a folder", "add  --folder NAME")
+
+
+def _path_of(args: argparse.Namespace, plan: BackupPlan) -> Path:
+    """Return the path of the new file.
+
+    Raises:
+        SwarmletError: ``SWL-400``: there is such a file, or no folder for it.
+    """
+    target = args.target or "."
+    is_folder = Path(target).is_dir() or target.endswith("/")
+    path = Path(target, archive.file_name(plan.name, plan.now_ms)) if is_folder else Path(target)
+    if target == "-" or os.path.lexists(path):
+        detail = "a backup is no stream: it needs a file" if target == "-" else f"{path} is there already"
+        raise usage_error(detail, "name a new file, or a folder")
+    if path.suffix.lower() in _COMPRESSED:
+        plain = path.with_name(f"{path.stem.removesuffix('.tar')}.tar")
+        hint = f"stratoswarm volume backup {args.app} {shlex.quote(str(plain))}  and compress that afterwards"
+        raise usage_error(f"a backup is a plain tar file, and {path.name} names a compressed one", hint)
+    if not path.parent.is_dir():
+        raise usage_error(f"there is no folder {path.parent}", f"mkdir -p {path.parent}")
+    if args.keep and not is_folder:
+        raise usage_error("--keep counts the backups in a folder", f"name the folder:  {path.parent}/")
+    return path

@@ -1,0 +1,263 @@
+"""``stratoswarm volume restore``: brings an application back from a backup, with its volumes."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import shlex
+import tempfile
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from swarmlet.cli.admin import transfers
+from swarmlet.cli.admin.bringing import Local, bring
+from swarmlet.cli.admin.client import Admin, part
+from swarmlet.cli.admin.deploy import follow_changes
+from swarmlet.cli.admin.volume_backup import receive_into
+from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.render import Renderer
+from swarmlet.cli.words import instant
+from swarmlet.errors import Exit, SwarmletError, error, usage_error
+from swarmlet.model.backups import (
+    APPLICATION,
+    CONTENT,
+    DEPLOYMENT,
+    IMAGES,
+    FetchRequest,
+    RestorePlan,
+    RestoreRequest,
+)
+from swarmlet.model.bringing import ImageList, ImageView
+from swarmlet.model.names import few, is_node_name, to_node_name
+from swarmlet.model.redeploying import renamed, unpublished
+from swarmlet.model.requests import DeployRequest, ImageRequest
+from swarmlet.model.sizes import amount
+from swarmlet.model.spec import File
+from swarmlet.transfer.archive import Archive, check_archive
+from swarmlet.transfer.fetching import write_backup
+from swarmlet.transfer.messages import Tree
+from swarmlet.transfer.staging import staging
+
+_OVER_DATA = "--replace  puts the backup in its place;  --as NAME  restores it beside that"
+_Value = TypeVar("_Value")
+
+
+def add_restore(parser: Parser) -> None:
+    """Add the options of ``volume restore``."""
+    add_common(parser)
+    parser.add_argument(
+        "file",
+        metavar="FILE",
+        help="a file that  volume backup  wrote; with --folder its name, or an application's for the last",
+    )
+    parser.add_argument("--folder", metavar="NAME", help="take it from this folder that a node lends")
+    parser.add_argument("--node", default="", metavar="NODE", help="that node, where several lend the folder")
+    parser.add_argument(
+        "--only",
+        action="append",
+        default=[],
+        metavar="VOLUME",
+        help="restore only this volume, as NAME or WORKLOAD/NAME, and keep the version that runs; repeatable",
+    )
+    parser.add_argument(
+        "--as", dest="name", metavar="NAME", help="restore the application under another name"
+    )
+    parser.add_argument(
+        "--to", default="", metavar="NODE", help="the node; by default where it is, or the best"
+    )
+    parser.add_argument(
+        "--replace", action="store_true", help="destroy the data that the application has now"
+    )
+    parser.add_argument("--dry-run", action="store_true", help="only check the file, and say what goes where")
+    parser.add_argument("--detach", "-d", action="store_true", help="do not wait until the application runs")
+    parser.set_defaults(run=restore)
+
+
+def restore(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+    """Check a backup, send its volumes to nodes, and deploy its application as it was."""
+    if args.name is not None and not is_node_name(args.name):
+        hint = f"--as {to_node_name(args.name) or 'shop-copy'}"
+        raise usage_error("--as takes a name of small letters, digits and hyphens", hint)
+    if args.node and not args.folder:
+        raise usage_error("--node names the node that lends a folder", f"--to {args.node}  restores on it")
+    with _fetched(args, admin, render) if args.folder else _opened(args.file) as (file, backup):
+        manifest = backup.manifest
+        trees = [tree.name for tree in manifest.trees if tree.name != APPLICATION]
+        chosen = _chosen(trees, args.only, manifest.name)
+        sources = [
+            transfers.Source(
+                Tree(tree.name, tree.in_engine, tree.held), tree.size, partial(backup.items, tree.name)
+            )
+            for tree in manifest.trees
+            if tree.name in chosen
+        ]
+        deployment = _read(backup, DEPLOYMENT, DeployRequest, file)
+        is_copy = args.name not in {None, manifest.name}
+        if is_copy and deployment.every:
+            render.say("the copy does not pull new images by itself")
+            deployment = replace(deployment, every="")
+        request = RestoreRequest(
+            deployment=renamed(deployment, args.name) if args.name else deployment,
+            trees=tuple(source.tree.name for source in sources),
+            node=args.to,
+            replace=args.replace,
+            only=bool(args.only),
+        )
+        render.say(f"{file} is whole: {manifest.name} as of {instant(manifest.made_ms)}")
+        request, plan = _planned(admin, render, request, partial(_advice, args, file, trees), is_copy=is_copy)
+        for source in sources:
+            _say_place(render, source, plan)
+        if args.dry_run:
+            return Exit.DONE
+        _bring_content(admin, backup)
+        transfers.send_volumes(admin, render, plan, sources)
+        for name, digest in _read(backup, IMAGES, dict[str, str], file).items():
+            if not args.only or not _has_image(admin, name):
+                admin.change(ImageView, "POST", "/v1/images", ImageRequest(name=name, digest=digest))
+    job = transfers.finish_restore(admin, render, request, plan)
+    render.out(f"{args.name or manifest.name} is restored")
+    return Exit.DONE if args.detach else follow_changes(job.changes, admin, render, None)
+
+
+@contextlib.contextmanager
+def _opened(path: str) -> Iterator[tuple[str, Archive]]:
+    try:
+        with Path(path).open("rb") as file:
+            yield path, check_archive(file, path)
+    except OSError as failure:
+        detail = f"the file {path} cannot be read: {(failure.strerror or str(failure)).lower()}"
+        hint = "name a file that  stratoswarm volume backup  wrote"
+        if isinstance(failure, FileNotFoundError | PermissionError):
+            hint += (
+                ";  one in a folder that a node lends comes by"
+                f"  stratoswarm volume restore {shlex.quote(Path(path).name)} --folder NAME"
+            )
+        raise usage_error(detail, hint) from None
+
+
+@contextlib.contextmanager
+def _fetched(args: argparse.Namespace, admin: Admin, render: Renderer) -> Iterator[tuple[str, Archive]]:
+    """Yield a backup of a lent folder with its name; it is a temporary file of this machine meanwhile."""
+    if "/" in args.folder:
+        hint = "the name is that in  SWARM_FOLDERS=NAME=/PATH  of the node"
+        raise usage_error("--folder takes the name under which a node lends a folder, and no path", hint)
+    path = f"/v1/backups/{part(Path(args.file).name or args.file)}/fetch"
+    request = FetchRequest(folder=args.folder, node=args.node)
+    with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryFile() as file:
+        try:
+            with staging(f"{folder}/backup") as staged:
+                progress = transfers.Progress(f"from {args.folder}", render)
+                transfers.converse(admin, render, path, request, partial(receive_into, staged, progress))
+                name = write_backup(staged, file)
+        except SwarmletError as failure:
+            if failure.code == "SWL-571":
+                failure.fields["path"] = f"{tempfile.gettempdir()} (TMPDIR)"
+            raise
+        file.seek(0)
+        yield name, check_archive(file, name)
+
+
+def _chosen(trees: Sequence[str], only: Sequence[str], application: str) -> set[str]:
+    """Return the trees that ``--only`` names, or all without it.
+
+    Raises:
+        SwarmletError: ``SWL-400``: a name fits no volume, or those of several workloads.
+    """
+    chosen = set() if only else set(trees)
+    for name in only:
+        found = [tree for tree in trees if name in _names(tree, application)]
+        matches = sorted({_short(tree) for tree in found})
+        if len(matches) != 1:
+            detail = f"the backup has {'several volumes' if matches else 'no volume'} named {name}"
+            known = matches or sorted({_short(tree) for tree in trees})
+            raise usage_error(detail, f"name one of {few(known, 20)}")
+        chosen.update(found)
+    return chosen
+
+
+def _names(tree: str, application: str) -> set[str]:
+    _, workload, place, name = tree.split("/")
+    return {name, _short(tree), f"{workload}/{place}/{name}", f"{application}/{workload}/{name}"}
+
+
+def _short(tree: str) -> str:
+    _, workload, _, name = tree.split("/")
+    return f"{workload}/{name}"
+
+
+def _advice(args: argparse.Namespace, file: str, trees: Sequence[str], fields: Mapping[str, str]) -> str:
+    """Return the commands that work when a restore is refused for data that is there."""
+    to = args.to or fields.get("to")
+    given = {"--folder": args.folder, "--node": args.node, "--as": args.name, "--to": to}
+    words = [word for flag, value in given.items() if value for word in (flag, value)]
+    command = shlex.join(["stratoswarm", "volume", "restore", file, *words])
+    if away := fields.get("away"):
+        return f"{away}; if its data is gone for good:  {command} --replace"
+    missing = fields.get("missing", "").split()
+    if not missing:
+        return _OVER_DATA
+    staying = {_short(tree) for tree in trees if tree not in missing}
+    names = (tree.partition("/")[2] if _short(tree) in staying else _short(tree) for tree in missing)
+    only = "".join(f" --only {name}" for name in dict.fromkeys(names))
+    return f"{command}{only}  restores only what is missing;  {_OVER_DATA}"
+
+
+def _has_image(admin: Admin, name: str) -> bool:
+    return any(image.name == name for image in admin.get(ImageList, "/v1/images").items)
+
+
+def _content(backup: Archive, path: str) -> Iterator[bytes]:
+    """Yield the content of a file that says how the application is deployed."""
+    for item in backup.items(APPLICATION) if APPLICATION in backup.offsets else ():
+        if item.entry.path == path.encode() and item.content is not None:
+            yield from item.content()
+            return
+
+
+def _read(backup: Archive, path: str, kind: type[_Value], file: str) -> _Value:
+    try:
+        return msgspec.json.decode(b"".join(_content(backup, path)), type=kind)
+    except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
+        raise error("SWL-573", path=file, detail=f"its {path} cannot be read ({failure})") from None
+
+
+def _planned(
+    admin: Admin,
+    render: Renderer,
+    request: RestoreRequest,
+    advice: Callable[[Mapping[str, str]], str],
+    *,
+    is_copy: bool,
+) -> tuple[RestoreRequest, RestorePlan]:
+    """Return the request with its plan; a copy goes without the ports if another workload has one."""
+    try:
+        return request, transfers.plan_restore(admin, request, advice)
+    except SwarmletError as refusal:
+        if refusal.code != "SWL-530" or not is_copy:
+            raise
+        render.warn(f"{refusal.what}, so the copy opens no port;  stratoswarm port-forward  reaches it")
+    request = replace(request, deployment=unpublished(request.deployment))
+    return request, transfers.plan_restore(admin, request, advice)
+
+
+def _say_place(render: Renderer, source: transfers.Source, plan: RestorePlan) -> None:
+    _, workload, place, name = source.tree.name.split("/")
+    if node := plan.nodes.get(source.tree.name):
+        render.say(f"{workload}/{name} ({amount(source.size)}) goes to {node}")
+    else:
+        render.warn(f"{workload}/{name} is left out: this cluster has no node {place.removeprefix('on-')}")
+
+
+def _bring_content(admin: Admin, backup: Archive) -> None:
+    """Upload the files and the parts of pushed images that the coordinator lacks."""
+    entries = [item.entry for item in backup.items(APPLICATION)]
+    for entry in entries:
+        folder, _, digest = entry.path.decode(errors="replace").partition("/")
+        if folder == CONTENT and digest:
+            read = partial(_content, backup, f"{CONTENT}/{digest}")
+            bring(admin, Local(File(path=digest, digest=digest, size=entry.size), digest, read))

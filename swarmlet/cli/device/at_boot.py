@@ -1,0 +1,208 @@
+"""``swarmlet join --at-boot``: joins in the foreground, then hands the node over to a service.
+
+The join is the ordinary one, with its messages, and is over before the service starts. So no file ever holds
+the token.
+"""
+
+from __future__ import annotations
+
+import argparse
+import atexit
+import contextlib
+import os
+import sys
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final, NoReturn
+
+import msgspec
+
+from swarmlet.boot import present, program
+from swarmlet.boot.changes import Changes
+from swarmlet.boot.manager import Manager
+from swarmlet.boot.present import Found
+from swarmlet.boot.service import AGENT, CLUSTER, Needs
+from swarmlet.cli import at_boot
+from swarmlet.cli.at_boot import Given, Installation
+from swarmlet.cli.main import guarded
+from swarmlet.cli.render import Renderer
+from swarmlet.cli.services import home
+from swarmlet.config.becoming import engine_socket
+from swarmlet.config.installation import command, is_one_file
+from swarmlet.config.load import NODE, Loaded, load
+from swarmlet.config.node_settings import Config
+from swarmlet.errors import Exit, SwarmletError, error, usage_error
+from swarmlet.hardware.engine import paths
+from swarmlet.report.local import Command, send_command
+from swarmlet.report.ports import bind_loopback
+from swarmlet.report.status import StatusView
+from swarmlet.tokens.claims import Claims
+
+if TYPE_CHECKING:
+    from swarmlet._native import Token
+
+#: Joins and ends; it shows the token to its argument.
+Join = Callable[[Callable[["Token"], None]], int]
+
+#: Seconds for the agent to start on a small device, and then to reach its cluster.
+_START_S: Final = 180.0
+_CONNECT_S: Final = 30.0
+_ANSWER_S: Final = 5.0
+_OF_CLUSTER: Final = "node of its own cluster"
+#: The data directory of the container forms, on the host.
+_OF_CONTAINER: Final = "/opt/swarmlet"
+
+
+def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
+    """Make the machine start this device's node at boot, and start it now; ``join`` makes a new one."""
+    if args.once:
+        raise usage_error("--once ends after the join, and --at-boot goes on", "leave one of them out")
+    found, typed = _node(args), at_boot.typed(NODE, args)
+    if found.uid != os.geteuid():
+        return at_boot.as_owner(NODE, found, typed, render)
+    directory = args.data_dir = found.directory
+    is_member = present.has_data(AGENT, directory)
+    with Changes() as changes:
+        changes.after_undo(lambda: _drop_unpacked(directory))
+        installation = Installation(NODE, directory, changes, render)
+        running = None if installation.was_running else present.holder(AGENT, directory)
+        earlier = Given({}) if running is None else _settings_of(running, directory)
+        given = _stored(installation.manager, is_member=is_member).then(earlier).then(typed)
+        loaded = load(NODE, {"data_dir": directory}, given.config_file, given.variables)
+        installation.begin(given)
+        args.config_file = given.config_file
+        allowed = None
+        if not is_member or (args.reset_identity and not running and not installation.was_running):
+            _check_ports(loaded)
+            present.take_back(directory)
+            code, allowed = _in_own_process(join)
+            if code:
+                changes.undo()
+                return code
+        is_new = not installation.manager.is_known
+        installation.install(_needs(loaded.config, given, allowed, is_new=is_new))
+        if running:
+            render.say(f"the service takes over from the agent that runs here (process {running})")
+            changes.after_undo(lambda: at_boot.run_again(NODE, directory, earlier, render))
+            at_boot.stop_process(running, lambda: present.holder(AGENT, directory) == running)
+        if code := installation.start(lambda: _is_up(directory), _START_S):
+            return code
+    _announce(_status(directory), render, is_member=is_member)
+    installation.report("swarmlet leave --uninstall")
+    return Exit.DONE
+
+
+def _drop_unpacked(directory: str) -> None:
+    """Have the unpacked copy of a one-file ``swarmlet`` removed at the end, unless something may need it."""
+    if not is_one_file() or len(command(AGENT)) > 1 or program.has_agent(home()):
+        return
+    nodes = [node for node in present.find(AGENT) if not present.cluster_of(node.directory)]
+    if not (nodes or present.has_data(AGENT, directory) or present.holder(AGENT, directory)):
+        atexit.register(program.remove_own_copy)  # until then modules are loaded from it
+
+
+def _node(args: argparse.Namespace) -> Found:
+    """Return the node that the command means, unless ``stratoswarm up`` or a container runs one."""
+    found = at_boot.what_is_there(NODE, args)
+    if cluster := present.cluster_of(found.directory):
+        raise at_boot.second(CLUSTER, [found._replace(directory=cluster)], _OF_CLUSTER)
+    if present.has_data(AGENT, found.directory) or args.data_dir or "SWARM_DATA_DIR" in os.environ:
+        return found
+    clusters = [one for one in present.find(CLUSTER) if present.has_data(AGENT, f"{one.directory}/node")]
+    if clusters:
+        raise at_boot.second(CLUSTER, clusters, _OF_CLUSTER)
+    if present.has_data(AGENT, _OF_CONTAINER):
+        hint = "keep that one, which Docker starts at boot; or first  docker exec swarmlet swarmlet leave"
+        raise error("SWL-332", thing="node", where=f"in a container with {_OF_CONTAINER}", hint=hint)
+    return found
+
+
+def _stored(manager: Manager, *, is_member: bool) -> Given:
+    """Return the settings of the service, without the address of a cluster that the device has left."""
+    stored = at_boot.stored(manager)
+    variables = {
+        name: text for name, text in stored.variables.items() if is_member or name != "SWARM_CLUSTER"
+    }
+    return stored._replace(variables=variables)
+
+
+def _settings_of(pid: int, directory: str) -> Given:
+    """Return the settings of a running agent. It hides its environment from its own user, so it is asked."""
+    try:
+        told = msgspec.convert(send_command(directory, Command("settings"), _ANSWER_S), dict[str, str])
+    except SwarmletError:  # it is still starting, or of an earlier release
+        return at_boot.of_process(NODE, pid)
+    config_file = told.pop("--config", None)
+    return Given(told, config_file)
+
+
+def _check_ports(loaded: Loaded[Config]) -> None:
+    """Refuse a chosen port that is taken before the token is used, as a join that goes on running does."""
+    for field in ("api_port", "metrics_port"):
+        port = getattr(loaded.config, field)
+        if port is not None and loaded.chosen(field):
+            bind_loopback(port, f"SWARM_{field.upper()}", insisted=True).close()
+
+
+def _in_own_process(join: Join) -> tuple[int, tuple[str, ...] | None]:
+    """Join in a child, which may give up root; return its exit code, and what its token allows."""
+    reading, writing = os.pipe()
+    child = os.fork()
+    if child == 0:
+        _join_and_exit(join, writing)
+    os.close(writing)
+    try:
+        with os.fdopen(reading, "rb") as pipe:
+            told = pipe.read()
+    finally:  # Ctrl-C reaches the child too
+        code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    return (code if code >= 0 else Exit.FAILED), (tuple(told.decode().split()) if told else None)
+
+
+def _join_and_exit(join: Join, pipe: int) -> NoReturn:
+    def tell(token: Token) -> None:
+        os.write(pipe, " ".join([*Claims.from_tuple(token.claims).allow, "\n"]).encode())
+
+    code: int = Exit.FAILED
+    try:
+        code = guarded(sys.argv, lambda: join(tell))
+    finally:
+        os._exit(code)
+
+
+def _needs(config: Config, given: Given, allowed: tuple[str, ...] | None, *, is_new: bool) -> Needs:
+    """Return what the service needs; without a token, a new one gets Docker if that is installed."""
+    needs = at_boot.needs_of(config, given, ())
+    if allowed is not None:
+        return needs._replace(containers="docker" in allowed)
+    return needs._replace(containers=engine_socket(paths(config.docker_host)) is not None if is_new else None)
+
+
+def _status(directory: str) -> StatusView | None:
+    with contextlib.suppress(SwarmletError):
+        return msgspec.convert(send_command(directory, Command("status"), _ANSWER_S), StatusView)
+    return None
+
+
+def _is_up(directory: str) -> bool:
+    """Return whether the agent is connected, or has tried that for so long that the user should know."""
+    status = _status(directory)
+    return status is not None and (
+        status.connected or (status.uptime_seconds > _CONNECT_S and bool(status.connection.why))
+    )
+
+
+def _announce(status: StatusView | None, render: Renderer, *, is_member: bool) -> None:
+    if status is None:
+        render.warn("the agent runs and does not answer yet; to look at it: swarmlet status")
+        return
+    who = f"{status.node} of the cluster {status.cluster}"
+    if is_member:
+        render.say(f"this device is {who} already; no token is needed or used")
+        for note in status.notes:
+            render.warn(note)
+    if not status.connected:
+        render.warn(f"the agent is not connected yet, and goes on trying: {status.connection.why}")
+    elif is_member:
+        render.say("it is connected and accepts work")
+    else:
+        render.say(f"[6/6] {'ready':<11} accepting work as {who}")

@@ -1,0 +1,117 @@
+"""What ordinary commands know of services: whether one runs a directory, and what to advise then."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shlex
+from typing import TYPE_CHECKING, Any, Final
+
+from swarmlet.boot.service import AGENT, KEPT, at_boot
+from swarmlet.cli.advice import place_of, placed
+from swarmlet.config import installation, service_settings
+from swarmlet.config.check import default_data_dir
+from swarmlet.config.load import Program, find_place, foreign_variable, in_container
+from swarmlet.config.show import taken_flags
+from swarmlet.errors import SwarmletError, error
+
+if TYPE_CHECKING:
+    from swarmlet.boot.manager import Manager
+
+# ruff: noqa: PLC0415 - only a command that has to do with a service loads the managers
+
+#: Variables that a service manager gives its programs: ours, systemd's, OpenRC's, supervisord's.
+_OF_MANAGERS: Final = (KEPT, "NOTIFY_SOCKET", "RC_SVCNAME", "SUPERVISOR_ENABLED")
+#: Failures of ``swarmlet`` whose advice changes with a service.
+_ADVISED: Final = frozenset({"SWL-303", "SWL-306", "SWL-307", "SWL-308"})
+
+
+def home() -> str | None:
+    """Return the home of this user; ``None`` for root, whose services are the system's."""
+    place = find_place(os.environ)
+    return None if place.is_root else place.home or "/"
+
+
+def sudo(uid: int = 0) -> str:
+    """Return the word, with its blank, that the person at this shell types before a command for ``uid``."""
+    if uid:
+        return ""
+    if os.geteuid() or foreign_variable("SUDO_USER"):
+        return "sudo "
+    return "doas " if foreign_variable("DOAS_USER") else ""
+
+
+def directory_of(manager: Manager) -> str:
+    """Return the data directory of a service."""
+    stored = service_settings.read(manager.program, manager.home)
+    name = "SWARM_DATA_DIR" if manager.program == AGENT else "STRATOSWARM_DATA_DIR"
+    return stored.get(name) or default_data_dir(manager.program, find_place({}))
+
+
+def service_of(program: str, directory: str) -> Manager | None:
+    """Return the manager of this user's service for a data directory, if there is such a service."""
+    from swarmlet.boot import managers
+
+    manager = managers.installed(program, home())
+    is_same = manager is not None and os.path.realpath(directory_of(manager)) == os.path.realpath(directory)
+    return manager if is_same else None
+
+
+def is_kept() -> bool:
+    """Return whether a service manager, ``stratoswarm up`` or a container's engine runs this process."""
+    if any(name in os.environ for name in _OF_MANAGERS):
+        return True
+    # Terminals of a desktop inherit this variable, so it counts only where it names our own output.
+    output = os.fstat(2)
+    return os.environ.get("JOURNAL_STREAM") == f"{output.st_dev}:{output.st_ino}" or (
+        in_container() and not os.path.isdir("/run/systemd/system")  # noqa: PTH112
+    )
+
+
+def last_line(program: Program[Any], args: argparse.Namespace, *options: str) -> str:
+    """Return the line that says when a program ends and how to keep it; nothing when something keeps it."""
+    if is_kept():
+        return ""
+    typed = taken_flags(args, program.keys)
+    settings = [
+        word
+        for key in program.keys
+        if key.flag and key.field not in {"data_dir", "auth_token_file"} and (text := typed[key.field])
+        for word in (key.flag, text)
+    ]
+    command = f"{at_boot(program.name)} {shlex.join([*options, *settings])}".rstrip()
+    if installation.is_one_file() and not _is_on_path(program.name):
+        words = placed(command, place_of(args), program.name).removeprefix(program.name)
+        command = shlex.join(installation.installed_command(program.name)) + words
+    thing = "agent" if program.name == AGENT else "cluster"
+    return f"this {thing} ends with the machine or your login; to start it at every boot:  {command}"
+
+
+def _is_on_path(name: str) -> bool:
+    return any(os.access(f"{directory}/{name}", os.X_OK) for directory in os.get_exec_path())
+
+
+def with_service(failure: SwarmletError) -> SwarmletError:
+    """Return a failure of ``swarmlet`` with the advice for a service, or for another user's node."""
+    if failure.code not in _ADVISED or "because" in failure.fields:  # no service starts a removed node
+        return failure
+    from swarmlet.boot import present
+
+    directory = failure.fields.get("path", "").removesuffix("/identity")
+    manager = None if failure.code == "SWL-307" else service_of(AGENT, directory)
+    first = ""
+    if manager is not None and failure.code == "SWL-306":
+        first = f"nothing, as {manager.name} keeps it running; for other settings add --at-boot"
+    elif manager is not None:
+        first = f"{at_boot(AGENT)}  starts its service;  {manager.log_command}  says why it ended"
+    elif failure.code == "SWL-307" and (others := present.find(AGENT)):
+        directory, uid = others[0]
+        ways = {0: "with sudo", os.geteuid(): f"with --data-dir {directory}"}
+        first = f"the same command {ways.get(uid, 'as its owner')}, for the node in {directory}"
+    return error(failure.code, **{**failure.fields, "first": f"{first};  or  "}) if first else failure
+
+
+def with_settings_of(manager: Manager | None) -> dict[str, str]:
+    """Return this process's environment, with the variables of a service where it has none."""
+    stored = {} if manager is None else service_settings.read(manager.program, manager.home)
+    return {**stored, **os.environ}

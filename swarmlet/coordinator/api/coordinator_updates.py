@@ -1,0 +1,64 @@
+"""Handlers that show the versions of the coordinators, and give one of them another version."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from swarmlet.coordinator.api.call import Call
+from swarmlet.coordinator.api.coordinators import coordinators
+from swarmlet.coordinator.store.update_commands import FORM, UpdateCoordinator
+from swarmlet.errors import error
+from swarmlet.model.coordinator_updates import PreparedView, ProgramList, ProgramRequest, obstacle
+from swarmlet.model.coordinators import OF_NODES
+from swarmlet.model.node_updates import Progress
+from swarmlet.updates.offers import chosen
+
+
+async def programs(call: Call) -> ProgramList:
+    """``GET /v1/coordinators/programs``."""
+    group = call.services.group
+    others = {} if group is None else await group.programs.statuses()
+    members = await coordinators(call)
+    own = members.items[0].name if group is None else group.own_name()
+    return ProgramList(group=members, programs={**others, own: call.services.program.status()})
+
+
+async def update(call: Call) -> PreparedView:
+    """``POST /v1/coordinators/{name}/update``: one at a time, and only while the others can decide."""
+    services, name = call.services, call.params["name"]
+    request: ProgramRequest = call.body
+    members, group = (await coordinators(call)).items, services.group
+    if all(member.name != name or member.part in OF_NODES for member in members):
+        raise error("SWL-723", name=name)
+    async with services.program.asking:
+        if request.attempt:
+            await _allow_restart(call, await programs(call))
+        if group is None:
+            is_done = await services.program.take(request)
+        elif name == group.own_name():
+            is_done = await services.program.take(request, partial(group.files.fetch, sources=group.others()))
+        else:
+            is_done = await group.programs.give(name, request)
+    return PreparedView(done=is_done)
+
+
+async def _allow_restart(call: Call, now: ProgramList) -> None:
+    """Record that a coordinator restarts for a version, unless that has to wait or it refuses."""
+    services, name = call.services, call.params["name"]
+    if name not in now.programs:
+        raise error("SWL-726", name=name, detail="it does not tell its version")
+    if now.programs[name].updates.on_trial:
+        return  # it knows a repeated request, and refuses another one
+    release, _ = chosen(call.body.releases, now.programs[name])
+    nodes = await services.node_updates.view()
+    if nodes.counts.get(Progress.RESTARTING):  # their trials need a coordinator, and one of them may vote
+        raise error("SWL-740", version=nodes.version)
+    if detail := obstacle(now, name):
+        raise error("SWL-745", name=name, detail=detail)
+    if services.group is not None:
+        await services.group.prepare(FORM, ())
+    await services.state_writer.apply(
+        UpdateCoordinator(
+            at_ms=services.clock.wall_ms(), actor=call.actor, key=call.key, name=name, version=release.version
+        )
+    )

@@ -1,0 +1,30 @@
+"""Lists every request about objects with its rights: deny by default (P1), as ``api/routes.py``."""
+
+from __future__ import annotations
+
+from swarmlet.coordinator.api.kube import claims, metrics, reading, reviews, write_routes
+from swarmlet.coordinator.api.kube.call import KubeRoute
+from swarmlet.coordinator.api.kube.streams import routes as streams
+from swarmlet.coordinator.api.roles import Role
+
+ROUTES: tuple[KubeRoute, ...] = (
+    KubeRoute("delete", "PersistentVolumeClaim", Role.OPERATOR, claims.delete_claim),
+    *write_routes.ROUTES,
+    KubeRoute("get", "Secret", Role.ADMIN, reading.get),
+    KubeRoute("list", "Secret", Role.ADMIN, reading.list_objects),
+    KubeRoute("watch", "Secret", Role.ADMIN, reading.watch),
+    KubeRoute("get", "*", Role.VIEWER, reading.get, part=True),
+    KubeRoute("list", "*", Role.VIEWER, reading.list_objects, part=True),
+    KubeRoute("watch", "*", Role.VIEWER, reading.watch, part=True),
+    KubeRoute("get list", "NodeMetrics", Role.VIEWER, metrics.nodes, part=True),
+    KubeRoute("get list", "PodMetrics", Role.VIEWER, metrics.pods, part=True),
+    KubeRoute("get", "Lease", Role.VIEWER, metrics.lease, part=True),
+    KubeRoute("create", "SelfSubjectReview", Role.SCRAPER, reviews.whoami, part=True),
+    KubeRoute(
+        "create", "SelfSubjectAccessReview", Role.SCRAPER, lambda kube: reviews.can_i(ROUTES, kube), part=True
+    ),
+    KubeRoute(
+        "create", "SelfSubjectRulesReview", Role.SCRAPER, lambda kube: reviews.rules(ROUTES, kube), part=True
+    ),
+    *streams.ROUTES,
+)

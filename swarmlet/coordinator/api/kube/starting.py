@@ -1,0 +1,109 @@
+"""Starts new workloads once the command that brings them has sent all its objects.
+
+kubectl sends one object after another, and never says which is the last. A Service or ConfigMap that follows
+would restart a workload, so a new one is held in its record until its sender has paused.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import weakref
+from typing import Final
+
+from swarmlet.coordinator.api.call import Call
+from swarmlet.coordinator.api.kube.call import KubeCall
+from swarmlet.coordinator.api.kube.records import lock_of, records_of
+from swarmlet.coordinator.api.kube.settling import HELD, Settling
+from swarmlet.coordinator.api.kube.staging import Staging
+from swarmlet.coordinator.api.roles import Role
+from swarmlet.coordinator.state.state_writer import StateWriter
+from swarmlet.errors import SwarmletError
+from swarmlet.manifests.kubernetes.names import Key
+
+logger = logging.getLogger(__name__)
+
+#: Seconds without a further object after which a command counts as ended, and the most that a workload waits.
+QUIET_S = 2.0
+_MOST_S: Final = 30.0
+#: Tries of a start, which fails if another command changes the same workloads at that moment.
+_TRIES: Final = 5
+
+
+class _Hold:
+    """The new workloads of one namespace, which start with the rights of ``call``."""
+
+    def __init__(self, call: Call, namespace: str) -> None:
+        self._call, self._namespace = call, namespace
+        self._began_s = self._active_s = asyncio.get_running_loop().time()
+        self._seen: set[tuple[str, str, str]] = set()
+        self.task = asyncio.create_task(self._run())
+
+    def extend(self, kube: KubeCall) -> None:
+        """Wait longer after a change, or after the first read of an object, as ``apply`` reads each once."""
+        target = kube.resource.kind, kube.namespace, kube.name
+        if kube.request.method != "GET":
+            is_part = kube.call.actor == self._call.actor or kube.namespace == self._namespace
+        else:
+            is_part = kube.call.actor == self._call.actor and bool(kube.name) and target not in self._seen
+        if is_part:
+            self._seen.add(target)
+            self._active_s = asyncio.get_running_loop().time()
+
+    def _left_s(self) -> float:
+        due_s = min(self._active_s + QUIET_S, self._began_s + _MOST_S)
+        return 0 if self._call.services.stopping.is_set() else due_s - asyncio.get_running_loop().time()
+
+    async def _run(self) -> None:
+        failures = 0
+        while failures < _TRIES:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(self._left_s()):
+                    await self._call.services.stopping.wait()
+            async with lock_of(self._call):
+                if self._left_s() > 0:
+                    continue
+                try:
+                    await self._start()
+                except SwarmletError as refusal:
+                    failures += _TRIES if self._call.services.stopping.is_set() else 1
+                    logger.warning("new workloads did not start", extra={"why": refusal.what})
+                else:
+                    return
+
+    async def _start(self) -> None:
+        stored, staging = dict(await records_of(self._call)), Staging(self._call, is_dry_run=False)
+        key = Key("Namespace", self._namespace, self._namespace)
+        await Settling(staging, stored, key).start()
+        await staging.commit(key, stored)
+
+
+_holds: Final[weakref.WeakKeyDictionary[StateWriter, dict[str, _Hold]]] = weakref.WeakKeyDictionary()
+
+
+async def follow(kube: KubeCall) -> None:
+    """Note a request, and plan the start of all held workloads, also those of an earlier coordinator."""
+    call = kube.call
+    if call.access.refusal(Role.OPERATOR) or call.access.scope:
+        return
+    records = await records_of(call)
+    holds = _holds.setdefault(call.services.state_writer, {})
+    for namespace in {key.namespace for key, record in records.items() if record.waits == HELD}:
+        if namespace not in holds or holds[namespace].task.done():
+            hold = holds[namespace] = _Hold(call, namespace)
+            hold.task.add_done_callback(lambda _: _drop_ended(holds))
+    for hold in holds.values():
+        hold.extend(kube)
+
+
+def _drop_ended(holds: dict[str, _Hold]) -> None:
+    for namespace in [namespace for namespace, hold in holds.items() if hold.task.done()]:
+        del holds[namespace]
+
+
+async def started(kube: KubeCall) -> None:
+    """Wait until the held workloads of a request's namespace are deployed, so that a list has their pods."""
+    holds = {} if kube.call.access.scope else _holds.get(kube.call.services.state_writer, {})
+    if tasks := [hold.task for namespace, hold in holds.items() if kube.namespace in {"", namespace}]:
+        await asyncio.wait(tasks, timeout=2 * QUIET_S + 3)

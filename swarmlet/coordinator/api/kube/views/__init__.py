@@ -1,0 +1,1 @@
+"""Turns the records of the cluster into objects of Kubernetes."""

@@ -1,0 +1,273 @@
+"""Shows replicas as pods: ``NAME-NUMBER``, with one container for each workload of their owner."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from swarmlet.coordinator.api.kube.owners import Owner
+from swarmlet.coordinator.api.kube.resources import BY_KIND
+from swarmlet.coordinator.api.kube.status import Object
+from swarmlet.coordinator.api.kube.views.containers import running_spec
+from swarmlet.coordinator.api.kube.views.nodes import address_of
+from swarmlet.coordinator.api.kube.views.troubles import NO_IMAGE, UP_TO_DATE, lacks_image, trouble_of
+from swarmlet.coordinator.api.kube.views.values import (
+    condition,
+    containers_in,
+    mapping,
+    mappings,
+    new_object,
+    stamp,
+    uid_of,
+)
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.replicas import is_live, is_well
+from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.model.membership import NodeState
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.workload import AssignmentState
+
+#: The label by which pods name their version, for the kinds that have a history.
+VERSION_LABELS: Final = {
+    "Deployment": "pod-template-hash",
+    "StatefulSet": "controller-revision-hash",
+    "DaemonSet": "controller-revision-hash",
+}
+_ENDED: Final = {AssignmentState.SUCCEEDED: "Succeeded", AssignmentState.FAILED: "Failed"}
+_RUNNING: Final = frozenset({AssignmentState.RUNNING, AssignmentState.STOPPING})
+
+
+class Replica(NamedTuple):
+    """A pod: the number of its replica, and the assignment of its first container unless it has no node."""
+
+    owner: Owner
+    number: int
+    assignment: AssignmentRecord | None = None
+
+    @property
+    def name(self) -> str:
+        """The name of the pod."""
+        key = self.owner.key
+        return key.name if key.kind == "Pod" else f"{key.name}-{self.number}"
+
+    @property
+    def version(self) -> int:
+        """The version of the first workload that the pod has."""
+        return self.assignment.version if self.assignment else self.owner.version
+
+    @property
+    def is_active(self) -> bool:
+        """Whether the pod has not ended, and was not asked to."""
+        return self.assignment is None or (is_live(self.assignment) and not self.assignment.stop)
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether all containers run and are healthy."""
+        rows = self.owner.rows
+        return bool(rows) and all(_is_ready(self.owner.cluster, self.assignment_of(row)) for row in rows)
+
+    @property
+    def is_updated(self) -> bool:
+        """Whether all containers have the version that was asked for last."""
+        pairs = ((row, self.assignment_of(row)) for row in self.owner.rows)
+        return all(not record or record.version == (row.rollout.next or row.version) for row, record in pairs)
+
+    def assignment_of(self, row: WorkloadRecord) -> AssignmentRecord | None:
+        """Return the assignment of one of the pod's workloads: on the pod's node, with its number if any."""
+        first = self.assignment
+        if first is None or row.workload_id == first.workload_id:
+            return first
+        latest = self.owner.cluster.latest(row.workload_id)
+        same = latest.get(self.number)
+        if same is not None and same.node_uid == first.node_uid and _is_shown(same):
+            return same
+        return next(
+            (other for other in latest.values() if other.node_uid == first.node_uid and is_live(other)), None
+        )
+
+
+def _is_shown(record: AssignmentRecord) -> bool:
+    return is_live(record) or record.state in _ENDED
+
+
+def _is_ready(cluster: ClusterState, record: AssignmentRecord | None) -> bool:
+    if record is None:
+        return False
+    spec = cluster.version(record.workload_id, record.version).spec
+    return is_well(record, spec, cluster.nodes.get(record.node_uid))
+
+
+def replicas_of(owner: Owner) -> Iterator[Replica]:
+    """Yield the pods of an object; tasks of a batch whose turn has not come have none."""
+    if not owner.rows:
+        if owner.key.kind == "Pod":
+            yield Replica(owner, 0)
+        return
+    row = owner.rows[0]
+    latest, wanted = owner.cluster.latest(row.workload_id), set(() if row.stopping else row.numbers)
+    turns = (row.spec.parallel or len(wanted)) - sum(map(is_live, latest.values()))
+    for number in sorted(wanted.union(latest)):
+        record = latest.get(number)
+        has_ended = record is not None and record.state in _ENDED and not record.stop and number in wanted
+        if record is not None and (is_live(record) or (has_ended and record.version == row.version)):
+            yield Replica(owner, number, record)
+        elif number in wanted and (turns > 0 or row.spec.parallel is None):
+            turns -= 1
+            yield Replica(owner, number)
+
+
+def reference(owner: Owner) -> Object:
+    """Return the entry of ``ownerReferences`` that names an object."""
+    kind, _, name = owner.key
+    version = BY_KIND[kind].api_version
+    return {"apiVersion": version, "kind": kind, "name": name, "uid": owner.uid, "controller": True}
+
+
+def revision_name(owner: Owner, version: int) -> str:
+    """Return the name of the ReplicaSet or the ControllerRevision of a version."""
+    return f"{owner.key.name}-v{version}"
+
+
+def pod_view(replica: Replica, waits: str) -> Object:
+    """Return a pod; ``waits`` is the reason why replicas of its owner have no node."""
+    owner, record = replica.owner, replica.assignment
+    template = owner.template(replica.version if record and owner.key.kind != "Pod" else None)
+    node = owner.cluster.nodes.get(record.node_uid) if record else None
+    created_ms = record.created_ms if record and owner.key.kind != "Pod" else owner.created_ms
+    spec = running_spec(mapping(template, "spec"), is_applied=owner.key.kind == "Pod")
+    status = _status(replica, template, created_ms, waits)
+    if node is not None:
+        spec, status["hostIP"] = {**spec, "nodeName": node.name}, address_of(node)
+    key = Key("Pod", owner.key.namespace, replica.name)
+    return new_object(key, created_ms, _metadata(replica, template), spec=spec, status=status)
+
+
+def _metadata(replica: Replica, template: Object) -> Object:
+    owner, record = replica.owner, replica.assignment
+    kind, metadata = owner.key.kind, mapping(template, "metadata")
+    if kind == "Pod":
+        return {**metadata, "uid": owner.uid}
+    labels, controller = dict(mapping(metadata, "labels")), reference(owner)
+    if kind in VERSION_LABELS:
+        labels[VERSION_LABELS[kind]] = f"v{replica.version}"
+    if kind in {"Job", "CronJob"}:
+        labels |= dict.fromkeys(("job-name", "batch.kubernetes.io/job-name"), owner.key.name)
+    if kind == "StatefulSet":
+        labels["statefulset.kubernetes.io/pod-name"] = replica.name
+    if kind == "Deployment":
+        name = revision_name(owner, replica.version)
+        controller |= {"kind": "ReplicaSet", "name": name, "uid": uid_of(owner.uid, replica.version)}
+    # A pod keeps its id when it gets a node, since its assignment has the next epoch.
+    workload_id = owner.rows[0].workload_id
+    last = owner.cluster.latest(workload_id).get(replica.number)
+    epoch = record.epoch if record else last.epoch + 1 if last else 1
+    own = {
+        "uid": uid_of(workload_id, replica.number, epoch),
+        "labels": labels,
+        "ownerReferences": [controller],
+    }
+    if annotations := mapping(metadata, "annotations"):
+        own["annotations"] = annotations
+    if record is not None and record.stop:
+        own["deletionTimestamp"] = stamp(record.state_since_ms)
+    return own
+
+
+def _status(replica: Replica, template: Object, created_ms: int, waits: str) -> Object:
+    owner, first = replica.owner, replica.assignment
+    if first is None:
+        unplaced = condition("PodScheduled", created_ms, "Unschedulable" if waits else "", waits, holds=False)
+        return {"phase": "Pending", "message": waits, "conditions": [unplaced]}
+    records = {name: replica.assignment_of(row) for name, row in owner.containers.items()}
+    # An earlier version may have called its first container otherwise.
+    statuses = {
+        str(container.get("name")): _container_status(
+            owner, container, first if index == 0 else records.get(str(container.get("name")))
+        )
+        for index, container in enumerate(containers_in(template))
+    }
+    has_begun = first.state in _RUNNING or first.state in _ENDED or first.restarts > 0
+    since_ms, is_ready = first.healthy_ms or first.state_since_ms, replica.is_ready
+    steps = [
+        statuses.pop(str(step.get("name")), _step_status(step, first, has_begun=has_begun))
+        for step in mappings(template, "spec", "initContainers")
+    ]
+    why = _why(owner, [record for record in records.values() if record])
+    # An old pod runs on while its node pulls the new image, so there may be no new pod that shows a failure.
+    trouble = "" if lacks_image(why) else next(filter(lacks_image, map(trouble_of, owner.rows)), "")
+    outdated = condition(UP_TO_DATE, owner.rows[0].rollout.since_ms, NO_IMAGE, trouble, holds=False)
+    return {
+        "phase": _ENDED.get(first.state, "Running" if has_begun else "Pending"),
+        "message": "; ".join(filter(None, (why, trouble))),
+        "startTime": stamp(created_ms),
+        "conditions": [
+            condition("Initialized", created_ms, holds=has_begun or not steps),
+            condition("Ready", since_ms, holds=is_ready),
+            condition("ContainersReady", since_ms, holds=is_ready),
+            condition("PodScheduled", created_ms, holds=True),
+            *([outdated] if trouble else []),
+        ],
+        "containerStatuses": list(statuses.values()),
+        **({"initContainerStatuses": steps} if steps else {}),
+    }
+
+
+def _why(owner: Owner, records: list[AssignmentRecord]) -> str:
+    node = owner.cluster.nodes.get(records[0].node_uid)
+    if node is not None and node.state is not NodeState.READY and is_live(records[0]):
+        return f"{node.name} is {node.state}: {node.state_reason}"
+    reasons = [record.reason for record in records if record.reason]
+    running = (record for record in records if record.state is AssignmentState.RUNNING and not record.stop)
+    if not reasons and not all(_is_ready(owner.cluster, record) for record in running):
+        return "it has not answered its health check well yet"
+    return "; ".join(reasons)
+
+
+def _container_status(owner: Owner, container: Object, record: AssignmentRecord | None) -> Object:
+    is_scheduled = owner.rows[0].spec.mode is Mode.CRON  # its node counts each run as a restart
+    return {
+        "name": container.get("name"),
+        "image": container.get("image") or "",
+        "imageID": "",
+        "ready": _is_ready(owner.cluster, record),
+        "started": record is not None and record.state in _RUNNING,
+        "restartCount": record.restarts if record and not is_scheduled else 0,
+        "state": _state(owner, record) if record else {"waiting": {"reason": "ContainerCreating"}},
+    }
+
+
+def _state(owner: Owner, record: AssignmentRecord) -> Object:
+    since = stamp(record.state_since_ms)
+    if record.state in _RUNNING:
+        return {"running": {"startedAt": since}}
+    if record.state in _ENDED:
+        has_failed = record.state is AssignmentState.FAILED
+        fault = NO_IMAGE if lacks_image(record.reason) else "Error"
+        ending = {
+            "exitCode": record.exit_code or int(has_failed),
+            "reason": fault if has_failed else "Completed",
+            "message": record.reason,
+        }
+        return {"terminated": {**ending, "startedAt": stamp(record.created_ms), "finishedAt": since}}
+    if lacks_image(record.reason):
+        reason = NO_IMAGE
+    elif owner.rows[0].spec.mode is Mode.CRON:
+        reason = "Scheduled"
+    else:
+        reason = "CrashLoopBackOff" if record.restarts else "ContainerCreating"
+    return {"waiting": {"reason": reason, "message": record.reason}}
+
+
+def _step_status(step: Object, record: AssignmentRecord, *, has_begun: bool) -> Object:
+    # Nodes report no times of steps: these are the times between which all steps ran.
+    times = {"startedAt": stamp(record.created_ms), "finishedAt": stamp(record.state_since_ms)}
+    done = {"terminated": {"exitCode": 0, "reason": "Completed", **times}}
+    return {
+        "name": step.get("name"),
+        "image": step.get("image") or "",
+        "imageID": "",
+        "ready": has_begun,
+        "restartCount": 0,
+        "state": done if has_begun else {"waiting": {"reason": "PodInitializing"}},
+    }

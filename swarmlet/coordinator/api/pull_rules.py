@@ -1,0 +1,138 @@
+"""Decides when the registry is asked what a tag means, and which image a version keeps. Pure.
+
+A version that was pulled names its image by a digest (``Pulled``), and hands it on to later versions with the
+same name of an image. The version before it gets the digest of what it runs, so that a revert finds that.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.model.oci import short_name, untagged
+from swarmlet.model.pulls import Finding, Pulled
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.workload import WorkloadSpec
+
+_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 7 * 86400}
+_AGES: Final = {"always": "every_0s", "daily": "every_1d", "weekly": "every_1w"}
+
+
+def has_tag(spec: WorkloadSpec) -> bool:
+    """Return whether a registry decides which image a workload's name of an image means."""
+    return spec.image is not None and spec.pushed is None and "@" not in spec.image
+
+
+def may_pull(spec: WorkloadSpec) -> bool:
+    """Return whether the registry may be asked anew for the image of a workload."""
+    return has_tag(spec) and spec.pull != "never"
+
+
+def is_stale(spec: WorkloadSpec, now_ms: int) -> bool:
+    """Return whether the workload's own ``pull`` wants a deployment to ask the registry now."""
+    if not spec.pull or not may_pull(spec):
+        return False
+    parts = re.findall(r"([0-9]+)([a-z])", _AGES.get(spec.pull, spec.pull))
+    age_s = sum(int(number) * _SECONDS[unit] for number, unit in parts)
+    return not age_s or now_ms - (spec.pulled or Pulled()).checked_ms >= age_s * 1000
+
+
+def newest(rows: Iterable[WorkloadRecord]) -> dict[str, WorkloadRecord]:
+    """Return for each name the workload that runs, or else the last one."""
+    return {row.spec.name: row for row in sorted(rows, key=lambda row: (not row.stopping, row.created_ms))}
+
+
+def latest_spec(cluster: ClusterState, row: WorkloadRecord) -> WorkloadSpec:
+    """Return the version of a workload that was deployed last, and was not taken back."""
+    return cluster.version(row.workload_id, row.rollout.next).spec
+
+
+def carried(
+    cluster: ClusterState, app: str, specs: Iterable[WorkloadSpec], every: tuple[str, str] | None
+) -> Iterator[WorkloadSpec]:
+    """Yield workloads with the digests and the schedule that earlier deployments gave them.
+
+    Args:
+        cluster: The cluster.
+        app: Their application; a workload that is new in it gets the schedule of the others.
+        specs: The workloads, as they are deployed now.
+        every: The new schedule with its time zone, empty for none; ``None`` keeps the schedule.
+    """
+    rows = newest(row for row in cluster.workloads.values() if row.spec.app == app)
+    earlier = {name: latest_spec(cluster, row) for name, row in rows.items()}
+    others = (earlier[name].pulled for name, row in rows.items() if app and not row.stopping)
+    shared = next((pulled for pulled in others if pulled and pulled.every), Pulled())
+    for spec in specs:
+        before = earlier.get(spec.name)
+        pulled = shared if before is None else before.pulled or Pulled()
+        if before is None or before.image != spec.image:
+            pulled = Pulled(checked_ms=pulled.checked_ms, every=pulled.every, timezone=pulled.timezone)
+        if every is not None or not may_pull(spec):
+            at, zone = every if every and every[0] and may_pull(spec) else ("", "UTC")
+            pulled = replace(pulled, every=at, timezone=zone)
+        yield replace(spec, pulled=pulled if has_tag(spec) and pulled != Pulled() else UNSET)
+
+
+def with_finding(spec: WorkloadSpec, finding: Finding | None, now_ms: int) -> WorkloadSpec:
+    """Return a workload with the image that its tag means now, if that is another one."""
+    if finding is None or finding.image != spec.image or not finding.is_new or not may_pull(spec):
+        return spec
+    before = spec.pulled or Pulled()
+    pulled = Pulled(digest=finding.digest, checked_ms=now_ms, every=before.every, timezone=before.timezone)
+    return replace(spec, pulled=pulled)
+
+
+def noted(current: WorkloadSpec, coming: WorkloadSpec, finding: Finding | None, now_ms: int) -> WorkloadSpec:
+    """Return the version that runs with what has to outlast a revert: its digest, the schedule, the last try.
+
+    Args:
+        current: The version that runs.
+        coming: The version that is deployed; the same one if nothing changes.
+        finding: What the registry said, if it was asked.
+        now_ms: The cluster's time.
+    """
+    if not has_tag(current):
+        return current
+    schedule = coming.pulled or Pulled()
+    pulled = replace(current.pulled or Pulled(), every=schedule.every, timezone=schedule.timezone)
+    if finding is not None:
+        pulled = replace(pulled, checked_ms=now_ms, trouble="")
+    if finding is not None and finding.image == current.image:
+        tried = finding.digest if finding.is_new else pulled.tried
+        pulled = replace(pulled, digest=pulled.digest or finding.before, tried=tried)
+    return replace(current, pulled=UNSET if pulled == Pulled() else pulled)
+
+
+class Needed(NamedTuple):
+    """The digests of one repository that the cluster may still run, and the one that a tag should mean."""
+
+    digests: tuple[str, ...]
+    meant: str
+
+
+def needed(cluster: ClusterState, spec: WorkloadSpec) -> Needed:
+    """Return what nodes keep of the repository of a workload whose update is over.
+
+    Its tag moves only if no version relies on the tag: it would get another image at its next start.
+    """
+    image = short_name(spec.image or "")
+    digests, meant = set[str](), (spec.pulled or Pulled()).digest
+    for row in cluster.workloads.values():
+        records = [record for record in cluster.latest(row.workload_id).values() if not record.stop]
+        rollout = row.rollout
+        versions = {row.version, rollout.next, rollout.good, rollout.previous}
+        for version in versions | {record.version for record in records}:
+            other = cluster.version(row.workload_id, version).spec
+            if not has_tag(other) or short_name(untagged(other.image or "")) != untagged(image):
+                continue
+            pulled = other.pulled or Pulled()
+            digests |= {pulled.digest, pulled.tried}
+            by_tag = any(not pulled.holds_for(one.created_ms) for one in records if one.version == version)
+            if not row.stopping and short_name(other.image or "") == image and (by_tag or not pulled.digest):
+                meant = ""
+    return Needed(tuple(sorted(digests - {""})), meant)

@@ -1,0 +1,1 @@
+"""Hands out the agent over HTTPS on the cluster's port, to devices that have nothing yet."""

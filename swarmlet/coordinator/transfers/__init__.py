@@ -1,0 +1,1 @@
+"""Backs up, restores and moves the volumes of applications (ADR 39)."""

@@ -1,0 +1,88 @@
+"""Finds the workloads of an application, and the nodes that have their volumes. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+from swarmlet.coordinator.scheduling.volume_affinity import home_of
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.homes import volumes_of
+from swarmlet.link.stream_targets import Owner
+from swarmlet.model.membership import PAST
+from swarmlet.model.names import to_node_name
+from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.volumes import Kept
+from swarmlet.model.workload import WorkloadSpec, pinned_image
+
+#: Precedes the name of a node in the tree of a workload that runs on every node.
+ON: Final = "on-"
+
+
+class Application(NamedTuple):
+    """The workloads of an application, or one workload that has none; ``name`` is that of its backups."""
+
+    name: str
+    workloads: tuple[WorkloadRecord, ...]
+
+
+def application_named(cluster: ClusterState, app: str) -> Application | None:
+    """Return an application with the workloads that it has now, or had when it was stopped."""
+    rows = sorted(
+        map(cluster.workloads.__getitem__, cluster.names.of_app(app)), key=lambda row: row.created_ms
+    )
+    newest = {row.spec.own_name: row for row in rows}.values()
+    workloads = tuple(row for row in newest if not row.stopping) or tuple(newest)
+    return Application(to_node_name(app) or "app", workloads) if app and workloads else None
+
+
+def application_of(cluster: ClusterState, workload: WorkloadRecord) -> Application:
+    """Return the application of a workload."""
+    return application_named(cluster, workload.spec.app) or Application(workload.spec.name, (workload,))
+
+
+def node_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> NodeRecord | None:
+    """Return the node that has the volumes of a replica, also those that only its image declares."""
+    if home := home_of(cluster, workload, replica):
+        return home
+    record = cluster.latest(workload.workload_id).get(replica)
+    node = None if record is None or not workload.spec.together else cluster.nodes.get(record.node_uid)
+    return None if node is None or node.state in PAST else node
+
+
+def owner_of(spec: WorkloadSpec, replica: int, place: int | str) -> Owner:
+    """Return a replica as a transfer names it; ``place`` is its rank among all, or names its node."""
+    image = None
+    if spec.kind.needs_engine:
+        image = WorkloadSpec(
+            name="", kind=spec.kind, image=pinned_image(spec), pushed=spec.pushed, user=spec.user
+        )
+    return Owner(spec.name, replica, f"volumes/{spec.own_name}/{place}", image)
+
+
+def owners_by_node(cluster: ClusterState, application: Application) -> dict[str, tuple[Owner, ...]]:
+    """Return the replicas of an application that may have volumes, by the uids of their nodes."""
+    owners: defaultdict[str, list[Owner]] = defaultdict(list)
+    for workload in application.workloads:
+        for node_uid, owner in _owners(cluster, workload):
+            owners[node_uid].append(owner)
+    return {node_uid: tuple(found) for node_uid, found in owners.items()}
+
+
+def _owners(cluster: ClusterState, workload: WorkloadRecord) -> Iterator[tuple[str, Owner]]:
+    spec = workload.spec
+    if spec.mode is Mode.DAEMON:
+        for node_uid in cluster.homes.last_used(spec.name, 0):
+            yield node_uid, owner_of(spec, 0, ON + cluster.nodes[node_uid].name)
+        return
+    for rank, replica in enumerate(workload.numbers):
+        if node := node_of(cluster, workload, replica):
+            yield node.node_uid, owner_of(spec, replica, rank)
+
+
+def volumes_on(node: NodeRecord, owners: Iterable[Owner]) -> list[Kept]:
+    """Return the volumes of some replicas that a node has reported."""
+    replicas = {(owner.workload, owner.replica) for owner in owners}
+    return [volume for volume in volumes_of(node) if volume.key[:2] in replicas]

@@ -1,0 +1,169 @@
+"""Sends the parts of an application's backup, and writes backups into folders that nodes lend."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable
+from typing import Final
+
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.losses import loss_of
+from swarmlet.coordinator.state.replicas import HEARD_OF
+from swarmlet.coordinator.transfers.applications import Application, owners_by_node
+from swarmlet.coordinator.transfers.jobs import Job
+from swarmlet.coordinator.transfers.steps import Open, Steps
+from swarmlet.errors import SwarmletError, error, invalid_request
+from swarmlet.link.stream_targets import ArchiveTarget, ExportTarget, MarkTarget, ReceiveTarget, Written
+from swarmlet.model.backups import COORDINATOR, BackupRequest, FetchRequest
+from swarmlet.model.features import TRANSFERS
+from swarmlet.model.membership import PAST
+from swarmlet.model.names import few
+from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.sizes import amount
+from swarmlet.model.spec import BackupPolicy
+from swarmlet.model.volumes import key_of
+from swarmlet.model.workload import AssignmentState
+
+#: Seconds for which a backup waits for a node whose connection ended.
+_PATIENCE_S: Final = 300.0
+
+
+def why_unreachable(cluster: ClusterState, node: NodeRecord) -> str:
+    """Return why volumes cannot be copied from a node or to it now; empty when they can."""
+    if node.state not in HEARD_OF:
+        return f"{node.name} is {node.state}"
+    if node.node_uid not in cluster.features:
+        return f"{node.name} has not connected since the coordinator started"
+    if TRANSFERS not in cluster.features[node.node_uid]:
+        return f"the agent on {node.name} is too old to copy volumes: update swarmlet there"
+    return ""
+
+
+def why_incomplete(cluster: ClusterState, replicas: Iterable[tuple[WorkloadRecord, int]]) -> str:
+    """Return which volume of some replicas cannot be copied; a copy without it must not pass for whole."""
+    replicas = list(replicas)
+    copied = {(row.spec.name, number) for row, number in replicas}
+    for row, number in replicas:
+        for volume in row.spec.volumes:
+            if volume.of and key_of(row.spec, number, volume)[:2] not in copied:
+                return f"{volume.name} belongs to {volume.of}, which is stopped or has no replica: deploy it"
+    loss = next(filter(None, (loss_of(cluster, row, number) for row, number in replicas)), None)
+    if loss is None:
+        return ""
+    return f"{loss.volume.workload}/{loss.volume.name} is not on {cluster.called(loss.node_uid)} any more"
+
+
+def senders(steps: Steps, application: Application) -> dict[str, Open]:
+    """Return the senders of an application's backup by their names.
+
+    Raises:
+        SwarmletError: ``SWL-608``: it has no volumes; ``SWL-576``: some cannot be read now; ``SWL-518``:
+            a node is away, for which a backup that has begun waits.
+    """
+    from swarmlet.coordinator.transfers.description import description_of  # noqa: PLC0415 - rarely needed
+
+    cluster = steps.cluster
+    if reason := why_incomplete(
+        cluster, ((row, number) for row in application.workloads for number in row.numbers)
+    ):
+        raise error("SWL-576", detail=reason)
+    owners = owners_by_node(cluster, application)
+    if not owners:
+        raise invalid_request(f"no node has a volume of {application.name}", "stratoswarm volume ls")
+    found: dict[str, Open] = {COORDINATOR: lambda: description_of(steps, application)}
+    for node_uid, on_node in owners.items():
+        node = cluster.nodes[node_uid]
+        if node.state not in HEARD_OF or node_uid not in cluster.features:
+            raise error("SWL-518", node=node.name, detail="it has volumes to back up, and is not connected")
+        if reason := why_unreachable(cluster, node):
+            raise error("SWL-576", detail=reason)
+        target = ExportTarget(on_node, node.name, commands=_commands(cluster, application, node_uid))
+        found[node.name] = steps.opener(node_uid, target)
+    return found
+
+
+def _commands(cluster: ClusterState, application: Application, node_uid: str) -> dict[str, tuple[str, ...]]:
+    """Return the command before a backup for each running replica on a node that has one."""
+    return {
+        record.assignment_id: row.spec.backup.command
+        for row in application.workloads
+        if row.spec.backup and row.spec.backup.command
+        for record in cluster.latest(row.workload_id).values()
+        if record.node_uid == node_uid and record.state is AssignmentState.RUNNING
+    }
+
+
+async def mark_backed_up(steps: Steps, application: Application, made_ms: int) -> None:
+    """Tell the nodes that answer that their volumes of an application are in a whole backup."""
+    for node_uid, owners in owners_by_node(steps.cluster, application).items():
+        with contextlib.suppress(SwarmletError):
+            await steps.change_volumes(node_uid, MarkTarget(owners, made_ms))
+
+
+def _lenders(cluster: ClusterState, folder: str, name: str) -> list[NodeRecord]:
+    """Return the members that lend a folder; with a ``name``, only that one."""
+    return [
+        node
+        for node in cluster.nodes.values()
+        if node.state not in PAST
+        and name in {"", node.name}
+        and any(lent.path and lent.name == folder for lent in cluster.devices(node.node_uid))
+    ]
+
+
+def _not_lent(folder: str, name: str) -> tuple[str, str]:
+    """Return that no node lends a folder, or not the one with this ``name``, and how to lend it."""
+    who = f"{name} does not lend" if name else "no node lends"
+    return f"{who} a folder named {folder}", f"start its agent with  SWARM_FOLDERS={folder}=/PATH"
+
+
+def folder_warnings(cluster: ClusterState, policies: Iterable[BackupPolicy | None]) -> tuple[str, ...]:
+    """Return a sentence for each folder of scheduled backups that no node lends, or that several do."""
+    warnings = []
+    for folder, name in sorted({(one.folder, one.node) for one in policies if one and one.schedule}):
+        lenders = sorted(node.name for node in _lenders(cluster, folder, name))
+        if not lenders:
+            detail, hint = _not_lent(folder, name)
+            warnings.append(f"{detail}, so the scheduled backups will fail: {hint}")
+        elif len(lenders) > 1:
+            hint = f"write  node: {lenders[0]}  beside the folder"
+            warnings.append(
+                f"{few(lenders, 5)} all lend {folder}, so the scheduled backups will fail: {hint}"
+            )
+    return tuple(warnings)
+
+
+def lender_of(cluster: ClusterState, request: BackupRequest | FetchRequest) -> NodeRecord:
+    """Return the node that lends the folder for a backup.
+
+    Raises:
+        SwarmletError: ``SWL-608``: none does, or several do; ``SWL-576``: it cannot be reached now.
+    """
+    lenders = _lenders(cluster, request.folder, request.node)
+    if not lenders:
+        raise invalid_request(*_not_lent(request.folder, request.node))
+    if len(lenders) > 1:
+        names = few(sorted(node.name for node in lenders), 5)
+        raise invalid_request(f"{names} all lend {request.folder}", f"name one:  --node {lenders[0].name}")
+    if reason := why_unreachable(cluster, lenders[0]):
+        raise error("SWL-576", detail=reason)
+    return lenders[0]
+
+
+async def back_up(steps: Steps, application: Application, request: BackupRequest, job: Job) -> None:
+    """Write a backup into a lent folder.
+
+    Raises:
+        SwarmletError: No backup was written.
+    """
+    lender, sources = lender_of(steps.cluster, request), senders(steps, application)
+    made_ms, receiver = steps.clock.wall_ms(), ReceiveTarget(application.name, request.folder)
+    for source, sender in sources.items():
+        job.report(f"copies from {source} to {lender.name}")
+        await steps.copy(sender, lender.node_uid, receiver, patience_s=_PATIENCE_S)
+    job.report(f"writes the archive on {lender.name}")
+    archive = ArchiveTarget(application.name, request.folder, tuple(sources), made_ms, request.keep)
+    written = await steps.ask(lender.node_uid, archive, Written)
+    await mark_backed_up(steps, application, made_ms)
+    deleted = f"; deleted {few(written.deleted, 3)}" if written.deleted else ""
+    job.report(f"wrote {written.path} on {lender.name} ({amount(written.size)}){deleted}")

@@ -1,0 +1,105 @@
+"""Sends the part of a backup that says how its application is deployed: request, files and pushed images."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import socket
+from collections.abc import AsyncIterator, Iterator, Mapping
+from functools import partial
+
+import msgspec
+
+from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.members.image_requests import fetch_image
+from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.transfers.applications import Application
+from swarmlet.coordinator.transfers.steps import Steps
+from swarmlet.errors import error
+from swarmlet.model.backups import APPLICATION, CONTENT, COORDINATOR, DEPLOYMENT, IMAGES
+from swarmlet.model.pulls import Finding
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.redeploying import deployment_of
+from swarmlet.model.workload import AssignmentState, content_of, pushed_images
+from swarmlet.transfer.channel import Channel
+from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree
+from swarmlet.transfer.reading import Item
+from swarmlet.transfer.sending import Sender
+from swarmlet.transfer.threads import in_thread
+
+
+class Description:
+    """The sender of an application's description."""
+
+    def __init__(
+        self, texts: Mapping[str, bytes], digests: frozenset[str], content: Content, now_s: int
+    ) -> None:
+        self._texts = texts
+        self._digests = digests
+        self._content = content
+        self._now_s = now_s
+
+    async def carry(self, source: int | None, _sink: int | None) -> None:
+        """Send the description over a socket."""
+        with socket.socket(fileno=os.dup(source or 0)) as connection:
+            channel = Channel(connection)
+            await in_thread(partial(self._send, channel), channel.abort)
+
+    def _send(self, channel: Channel) -> None:
+        sender = Sender(channel, COORDINATOR)
+        with channel.reporting():
+            sender.begin_pass(sum(self._content.progress_of(digest)[0] for digest in self._digests))
+            sender.send_tree(Tree(APPLICATION), self._items())
+            sender.finish(whole=True)
+
+    def _items(self) -> Iterator[Item]:
+        for folder in ("", CONTENT):
+            yield Item(Entry(folder.encode(), EntryKind.DIRECTORY, 0o700, mtime=self._now_s))
+        for name, text in self._texts.items():
+            yield self._file(name, len(text), (text[at : at + CHUNK] for at in range(0, len(text), CHUNK)))
+        for digest in sorted(self._digests):
+            try:
+                file = os.fdopen(self._content.open(digest, 0), "rb")
+            except OSError:
+                detail = (
+                    f"the coordinator has lost a file of the application ({digest[:12]}); deploy it again"
+                )
+                raise error("SWL-576", detail=detail) from None
+            with file:
+                size = os.fstat(file.fileno()).st_size
+                yield self._file(f"{CONTENT}/{digest}", size, iter(partial(file.read, CHUNK), b""))
+
+    def _file(self, path: str, size: int, chunks: Iterator[bytes]) -> Item:
+        return Item(Entry(path.encode(), EntryKind.FILE, 0o600, mtime=self._now_s, size=size), lambda: chunks)
+
+
+@contextlib.asynccontextmanager
+async def description_of(steps: Steps, application: Application) -> AsyncIterator[Description]:
+    """Yield the sender for an application as it is deployed now."""
+    specs = [
+        msgspec.structs.replace(steps.cluster.whole_spec(row.workload_id), replicas=max(1, row.wanted))
+        for row in application.workloads
+    ]
+    pushed = {name: image.digest for spec in specs for name, image in pushed_images(spec).items()}
+    images = [image for image in await steps.store.read(queries.images) if image.digest in pushed.values()]
+    digests = frozenset().union(*map(content_of, specs), *(image.content for image in images))
+    found = [await _running_image(steps, row) for row in application.workloads]
+    deployment = deployment_of(specs, filter(None, found))
+    texts = {
+        name: msgspec.json.format(msgspec.json.encode(value)) + b"\n"
+        for name, value in ((DEPLOYMENT, deployment), (IMAGES, pushed))
+    }
+    yield Description(texts, digests, steps.content, steps.clock.wall_ms() // 1000)
+
+
+async def _running_image(steps: Steps, row: WorkloadRecord) -> Finding | None:
+    """Return what the tag of a workload's image means for it: a later image may not read its data."""
+    spec, digest = row.spec, row.spec.pulled.digest if row.spec.pulled else ""
+    if spec.image is None or spec.pushed is not None:
+        return None
+    records = steps.cluster.latest(row.workload_id).values()
+    record = next((record for record in records if record.state is AssignmentState.RUNNING), None)
+    if not digest and record is not None:
+        fetched = await fetch_image(steps.members, record.node_uid, spec, of=record.assignment_id)
+        digest = next(iter(fetched.digests), "")
+    return Finding(spec.own_name, spec.image, digest, is_new=True) if digest else None

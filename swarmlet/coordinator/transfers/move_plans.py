@@ -1,0 +1,158 @@
+"""Decides which replicas move together with their volumes, and to which node. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.scheduling.candidates import Candidates
+from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.scheduling.together import members_of, total_of
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.transfers.applications import node_of, owner_of, volumes_on
+from swarmlet.coordinator.transfers.backups import why_incomplete, why_unreachable
+from swarmlet.coordinator.transfers.steps import Replica
+from swarmlet.errors import error
+from swarmlet.link.stream_targets import Owner
+from swarmlet.model.membership import Availability
+from swarmlet.model.names import few
+from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.volumes import owners
+from swarmlet.model.workload import WorkloadSpec
+
+
+class Unit(NamedTuple):
+    """Replicas that can only move together, from the node ``source``; ``name`` is what users call them."""
+
+    name: str
+    members: tuple[tuple[WorkloadRecord, int], ...]
+    source: NodeRecord
+
+    @property
+    def replicas(self) -> tuple[Replica, ...]:
+        """The replicas, by their workloads' ids."""
+        return tuple(sorted((row.workload_id, number) for row, number in self.members))
+
+    @property
+    def owners(self) -> tuple[Owner, ...]:
+        """The replicas, as transfers name them."""
+        return tuple(owner_of(row.spec, number, number) for row, number in self.members)
+
+
+def unit_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> Unit | None:
+    """Return a replica with all that runs together with it or shares its volumes, if it has a node."""
+    spec = workload.spec
+    if spec.mode is Mode.DAEMON or not spec.keeps_volumes or workload.stopping:
+        return None
+    members = _together(cluster, spec.app) if spec.together else _sharing(cluster, workload, replica)
+    nodes = (
+        node_of(cluster, row, number)
+        for row, number in sorted(members, key=lambda it: not it[0].spec.volumes)
+    )
+    source = next(filter(None, nodes), None)
+    name = spec.app if spec.together else shown_name(cluster, spec)
+    return None if source is None else Unit(name, tuple(members), source)
+
+
+def _together(cluster: ClusterState, app: str) -> list[tuple[WorkloadRecord, int]]:
+    rows = sorted(members_of(cluster, app), key=lambda row: row.created_ms)
+    newest = {row.spec.name: row for row in rows if row.spec.mode is not Mode.DAEMON}
+    return [(row, number) for row in newest.values() for number in row.numbers]
+
+
+def _sharing(
+    cluster: ClusterState, workload: WorkloadRecord, replica: int
+) -> list[tuple[WorkloadRecord, int]]:
+    """Return a replica, and those that reach one of its volumes, also by way of others."""
+    ids = cluster.names.of_app(workload.spec.app) if workload.spec.app else {workload.workload_id}
+    rows = (row for row in map(cluster.workloads.__getitem__, sorted(ids)) if not row.stopping)
+    rest = [(row, number) for row in rows if row.spec.mode is not Mode.DAEMON for number in row.numbers]
+    members, shared = [], set(owners(workload.spec, replica))
+    while joining := [member for member in rest if owners(member[0].spec, member[1]) & shared]:
+        members += joining
+        rest = [member for member in rest if member not in joining]
+        shared.update(*(owners(row.spec, number) for row, number in joining))
+    return members
+
+
+def units_on(cluster: ClusterState, node: NodeRecord) -> list[Unit]:
+    """Return the units that have volumes on a node."""
+    found: dict[Replica, Unit] = {}
+    for row in cluster.workloads.values():
+        for number in row.numbers if row.spec.keeps_volumes else ():
+            is_new = (row.workload_id, number) not in found and node_of(cluster, row, number) is node
+            if is_new and (unit := unit_of(cluster, row, number)):
+                found |= dict.fromkeys(unit.replicas, unit)
+    units = {unit.replicas: unit for unit in found.values()}.values()
+    return [unit for unit in units if _volume_names(unit)]
+
+
+def choose_node(
+    cluster: ClusterState, pool: NodePool, specs: Iterable[WorkloadSpec], constraints: Sequence[str]
+) -> NodeRecord | str:
+    """Return the best node for one replica of each workload, and count them there; else why there is none."""
+    narrowed = ((replace(spec, constraints=(*spec.constraints, *constraints)), 1) for spec in specs)
+    candidates = Candidates(total_of(narrowed), pool, {})
+    pick = candidates.place_best(table=0)
+    candidates.settle()
+    return candidates.refused.summary() if pick is None else cluster.nodes[pick.node_uid]
+
+
+def target_for(cluster: ClusterState, pool: NodePool, unit: Unit, wanted: NodeRecord | None) -> NodeRecord:
+    """Return the node to which a unit moves: the wanted one, or the best other one.
+
+    Raises:
+        SwarmletError: ``SWL-593``: it cannot move with its volumes now.
+    """
+    specs = [row.spec for row, _ in unit.members]
+    if wanted is None:
+        target = choose_node(cluster, pool, specs, [f"name!={unit.source.name}"])
+        reason = f"no other node can take {unit.name}: {target}"
+    else:
+        refusal = Candidates(total_of((spec, 1) for spec in specs), pool, {}).refusal(wanted.node_uid)
+        target = wanted if refusal is None else ""
+        reason = f"{wanted.name} cannot take {unit.name}: {refusal and refusal.reason}"
+        if wanted.availability is not Availability.ACTIVE:
+            reason += f"; first  stratoswarm nodes uncordon {wanted.name}"
+    if isinstance(target, NodeRecord) and not (reason := _obstacle(cluster, unit, target)):
+        return target
+    volumes = few(_volume_names(unit), 5) or f"what {unit.name} has"
+    raise error(
+        "SWL-593",
+        node=unit.source.name,
+        volumes=volumes,
+        hint=f"it moves with its data once this is mended: {reason}",
+    )
+
+
+def _obstacle(cluster: ClusterState, unit: Unit, target: NodeRecord) -> str:
+    if changing := next((row for row, _ in unit.members if row.changing), None):
+        return f"an update of {shown_name(cluster, changing.spec)} is under way:  stratoswarm update status"
+    # Before any advice to remove earlier data: it may be the only copy that is left.
+    if reason := why_incomplete(cluster, unit.members) or why_unreachable(cluster, unit.source):
+        return reason
+    # A copy that was never used is what an interrupted move left.
+    if any(volume.used_ms for volume in volumes_on(target, unit.owners)):
+        return f"{target.name} has earlier data of it, which the move would destroy:  {removal(unit, target)}"
+    return why_unreachable(cluster, target)
+
+
+def removal(unit: Unit, node: NodeRecord) -> str:
+    """Return the commands that remove the volumes of a unit from a node."""
+    names = dict.fromkeys(f"{volume.workload}/{volume.name}" for volume in volumes_on(node, unit.owners))
+    return " && ".join(f"stratoswarm volume rm {name} --node {node.name}" for name in names)
+
+
+def _volume_names(unit: Unit) -> list[str]:
+    named = [
+        (row.spec.name, number, volume.name)
+        for row, number in unit.members
+        for volume in row.spec.volumes
+        if not volume.of
+    ]
+    keys = dict.fromkeys((*named, *(volume.key for volume in volumes_on(unit.source, unit.owners))))
+    return [f"{name} of {workload}, replica {number}" for workload, number, name in keys]

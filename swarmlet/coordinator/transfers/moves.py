@@ -1,0 +1,242 @@
+"""Moves replicas to another node with their volumes, and back if they do not get well there.
+
+The content goes ahead while they run. They then stop, the rest follows, and one command makes the new node
+theirs. The earlier volumes are removed once they are well, on a node that still answers and has the data.
+The way back takes what they wrote meanwhile.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hashlib
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from swarmlet.coordinator.members.image_requests import fetch_image
+from swarmlet.coordinator.scheduling.failures import MOST_RESTARTS
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_in_place, is_live
+from swarmlet.coordinator.transfers.applications import volumes_on
+from swarmlet.coordinator.transfers.backups import why_incomplete
+from swarmlet.coordinator.transfers.jobs import Job
+from swarmlet.coordinator.transfers.move_plans import Unit, unit_of
+from swarmlet.coordinator.transfers.steps import Replica, Steps
+from swarmlet.errors import SwarmletError, error
+from swarmlet.link.stream_targets import (
+    ExportTarget,
+    InstallTarget,
+    MarkTarget,
+    Passes,
+    ReceiveTarget,
+    VolumesTarget,
+)
+from swarmlet.model.backups import VOLUMES
+from swarmlet.model.membership import NodeState
+from swarmlet.model.records import AssignmentRecord, NodeRecord
+from swarmlet.model.sizes import amount
+from swarmlet.model.volumes import Kept
+from swarmlet.model.workload import AssignmentState, ends_by_itself
+
+#: Seconds to wait for a node whose connection ended: while the replicas run, and while they are stopped.
+_RUNNING_S, _STOPPED_S = 300.0, 30.0
+#: Seconds in which the scheduler places a replica that fits.
+_PLACE_S: Final = 30.0
+
+
+class Move:
+    """One move of a unit."""
+
+    def __init__(self, steps: Steps, unit: Unit, target: NodeRecord, job: Job) -> None:
+        self._steps = steps
+        self._cluster = steps.cluster
+        self._unit = unit
+        self._source = unit.source
+        self._target = target
+        self._job = job
+        # The same replicas have the same transfer, so that a later move goes on with an interrupted one.
+        self._transfer = "move-" + hashlib.sha256(repr(unit.replicas).encode()).hexdigest()[:16]
+
+    async def run(self) -> None:
+        """Carry the move out.
+
+        Raises:
+            SwarmletError: ``SWL-578``, which says where the replicas and their data are.
+        """
+        name, source, target = self._unit.name, self._source, self._target
+        try:
+            await self._send_ahead()
+            well = [record for record in self._steps.records(self._unit.replicas) if self._is_well(record)]
+            await self._exchange(source, target)
+        except SwarmletError as failure:
+            raise self._failed(failure.what, f"it stays on {source.name}, with its data") from failure
+        self._job.report(f"{name} begins on {target.name}")
+        reason = await self._why_unwell(well)
+        if not reason:
+            await self._remove_volumes(source)
+            self._job.report(f"{name} runs on {target.name}, with its data")
+            return
+        if self._silence():
+            raise self._failed(reason, self._while_silent())
+        try:
+            self._job.report(f"{name} goes back to {source.name}: {reason}")
+            await self._exchange(target, source)
+        except SwarmletError as failure:
+            state = f"it stays on {target.name} and cannot go back ({failure.what})"
+            raise self._failed(reason, f"{state}; {source.name} has its earlier data") from failure
+        await self._remove_volumes(target)
+        raise self._failed(reason, f"it went back to {source.name}, with all that it wrote meanwhile")
+
+    def _volumes_on(self, node: NodeRecord) -> list[Kept]:
+        return volumes_on(self._cluster.nodes[node.node_uid], self._unit.owners)
+
+    def _failed(self, reason: str, state: str) -> SwarmletError:
+        return error("SWL-578", name=self._unit.name, node=self._target.name, reason=reason, state=state)
+
+    async def _send_ahead(self) -> None:
+        """Bring images and content to the target while the replicas run."""
+        unit, target = self._unit, self._target
+        for row in {row.workload_id: row for row, _ in unit.members if row.spec.kind.needs_engine}.values():
+            self._job.report(f"{target.name} fetches the images of {unit.name}")
+            fetched = await fetch_image(self._steps.members, target.node_uid, row.spec)
+            if fetched.failure is not None:
+                raise fetched.failure
+        size = sum(volume.size for volume in self._volumes_on(self._source))
+        about = f" (some {amount(size)})" if size else ""
+        self._job.report(f"the data of {unit.name}{about} is copied to {target.name} while it runs")
+        await self._copy(self._source, target, Passes.AHEAD, _RUNNING_S)
+        first, number = unit.members[0]
+        current = self._cluster.workloads.get(first.workload_id)
+        now = None if current is None else unit_of(self._cluster, current, number)
+        is_same = now is not None and (now.replicas, now.source.node_uid) == (
+            unit.replicas,
+            unit.source.node_uid,
+        )
+        if now is None or not is_same or any(row.changing for row, _ in now.members):
+            raise error("SWL-576", detail=f"{unit.name} was changed meanwhile")
+
+    async def _copy(self, source: NodeRecord, target: NodeRecord, passes: Passes, patience_s: float) -> None:
+        owners = self._unit.owners
+        sender = self._steps.opener(source.node_uid, ExportTarget(owners, VOLUMES, passes))
+        receiver = ReceiveTarget(self._transfer, similar=owners if target is self._source else ())
+        await self._steps.copy(sender, target.node_uid, receiver, patience_s=patience_s)
+
+    async def _exchange(self, source: NodeRecord, target: NodeRecord) -> None:
+        """Stop the replicas, copy their volumes, and let them begin on ``target``."""
+        steps, unit = self._steps, self._unit
+        is_back = target is self._source
+        async with steps.holding(unit.replicas, f"its data moves to {target.name}"):
+            if not is_back:
+                self._job.report(f"{unit.name} has stopped; what changed follows")
+            await steps.send_to(dict.fromkeys(self._followers(), source.node_uid))
+            await self._copy(source, target, Passes.LAST, _STOPPED_S)
+            try:
+                await steps.change_volumes(
+                    target.node_uid, InstallTarget(self._transfer, VOLUMES, unit.owners)
+                )
+                if any(map(is_live, steps.records(unit.replicas))):
+                    raise error("SWL-576", detail=f"{unit.name} may still run on {source.name}")
+                await steps.repeat_awaited(row.workload_id for row, _ in unit.members)
+            except SwarmletError:
+                if not is_back:
+                    await self._remove_volumes(target)
+                raise
+            await steps.send_to(dict.fromkeys(self._followers(), target.node_uid))
+            backed_up_ms = min((volume.backed_up_ms for volume in self._volumes_on(source)), default=0)
+            with contextlib.suppress(SwarmletError):  # until now the copy counted as one that nobody needs
+                await steps.change_volumes(
+                    target.node_uid, MarkTarget(unit.owners, backed_up_ms, steps.clock.wall_ms())
+                )
+
+    def _followers(self) -> list[Replica]:
+        """Return the replicas that have volumes, or begin again; an ended task does neither."""
+        ended = {
+            (record.workload_id, record.replica)
+            for record in self._steps.records(self._unit.replicas)
+            if record.state in ENDED_ITSELF
+            and record.version == self._cluster.workloads[record.workload_id].version
+        }
+        members = ((row, (row.workload_id, number)) for row, number in self._unit.members)
+        return [replica for row, replica in members if row.spec.volumes or replica not in ended]
+
+    # ---- on the new node
+
+    def _is_well(self, record: AssignmentRecord) -> bool:
+        spec = self._cluster.version(record.workload_id, record.version).spec
+        is_done = record.state is AssignmentState.SUCCEEDED and ends_by_itself(spec)
+        return is_done or is_in_place(record, spec, self._cluster.nodes.get(record.node_uid))
+
+    async def _why_unwell(self, before: Sequence[AssignmentRecord]) -> str:
+        """Return why replicas that were well do not get well on the target; empty once they have been."""
+        epochs = {(record.workload_id, record.replica): record.epoch for record in before if is_live(record)}
+        policies = [row.spec.update for row, _ in self._unit.members]
+        steady_s = max(policy.healthy_for_s for policy in policies)
+        deadline_s = max(policy.deadline_s for policy in policies)
+        began = well_since = self._steps.clock.boot()
+        while True:
+            now = self._steps.clock.boot()
+            self._refuse_if_elsewhere(epochs)
+            reason, is_final = self._trouble(epochs, is_late=now - began > _PLACE_S)
+            if silence := self._silence():
+                reason, is_final = silence, False
+                self._job.report(f"{silence}; {self._while_silent()}")
+            if not reason and now - well_since >= steady_s and not (reason := await self._why_unconfirmed()):
+                return ""
+            if reason and (is_final or now - began > deadline_s):
+                return reason
+            if reason:
+                well_since = now
+            await asyncio.sleep(0.2)
+
+    def _silence(self) -> str:
+        """Return that the target does not answer; empty while it does."""
+        node = self._cluster.nodes.get(self._target.node_uid)
+        return "" if node and node.state is NodeState.READY else f"{self._target.name} does not answer"
+
+    def _while_silent(self) -> str:
+        """Return where the data is while the target does not answer, and the way back to the earlier data."""
+        name, source = self._unit.name, self._source.name
+        is_together = any(row.spec.together for row, _ in self._unit.members)
+        way_back = f"nodes rm {self._target.name}" if is_together else f"migrate {name} --to {source}"
+        return (
+            f"{name} begins there when it is back; if it is gone for good, {source} goes on with its earlier "
+            f"data after  stratoswarm {way_back} --leave-volumes"
+        )
+
+    def _refuse_if_elsewhere(self, epochs: Mapping[Replica, int]) -> None:
+        """End the move, with all volumes where they are, if a user has sent a replica to another node."""
+        for record in self._steps.records(epochs):
+            is_new = record.epoch != epochs[record.workload_id, record.replica]
+            if is_new and record.node_uid != self._target.node_uid:
+                reason = f"it was sent to {self._cluster.called(record.node_uid)} meanwhile"
+                raise self._failed(reason, "no volume was removed:  stratoswarm volume ls")
+
+    async def _why_unconfirmed(self) -> str:
+        """Ask the target for its volumes: a node that has just died still counts as ready for a while."""
+        try:
+            await self._steps.change_volumes(self._target.node_uid, VolumesTarget())
+        except SwarmletError as failure:
+            return failure.what
+        return why_incomplete(self._cluster, self._unit.members)
+
+    def _trouble(self, epochs: Mapping[Replica, int], *, is_late: bool) -> tuple[str, bool]:
+        """Return what is wrong with one of the replicas, and whether waiting does not help."""
+        troubles = [("", False)]
+        for record in self._steps.records(epochs):
+            row = self._cluster.workloads.get(record.workload_id)
+            if row is None or row.stopping or record.replica not in row.numbers:
+                continue
+            if record.epoch == epochs[record.workload_id, record.replica]:
+                troubles.append((f"{row.spec.own_name} does not begin there: {row.pending_reason}", is_late))
+            elif not self._is_well(record):
+                has_failed = record.state is AssignmentState.FAILED or record.restarts >= MOST_RESTARTS
+                troubles.append(
+                    (f"{row.spec.own_name}: {record.reason or 'it does not get well'}", has_failed)
+                )
+        return max(troubles, key=lambda trouble: (trouble[1], bool(trouble[0])))
+
+    async def _remove_volumes(self, node: NodeRecord) -> None:
+        """Remove the volumes that the replicas no longer use; those of a node that is away stay."""
+        with contextlib.suppress(SwarmletError):
+            await self._steps.change_volumes(node.node_uid, InstallTarget(self._transfer))
+            for volume in self._volumes_on(node):
+                await self._steps.change_volumes(node.node_uid, VolumesTarget(volume.key))

@@ -1,0 +1,207 @@
+"""Decides to which replica and node each volume of a restore goes. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+
+from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.homes import volumes_of
+from swarmlet.coordinator.transfers.applications import ON, owner_of, volumes_on
+from swarmlet.coordinator.transfers.backups import why_unreachable
+from swarmlet.coordinator.transfers.move_plans import choose_node
+from swarmlet.coordinator.transfers.steps import Replica
+from swarmlet.errors import error, invalid_request
+from swarmlet.link.stream_targets import Owner
+from swarmlet.model.membership import PAST, NodeState
+from swarmlet.model.names import few
+from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.volumes import owners
+from swarmlet.model.workload import WorkloadSpec
+
+
+def current_workload(cluster: ClusterState, spec: WorkloadSpec) -> WorkloadRecord | None:
+    """Return the workload that the cluster has in the place of ``spec``, unless that was stopped."""
+    rows = map(cluster.workloads.__getitem__, cluster.names.named(spec.name))
+    own = (row for row in rows if row.spec.app == spec.app and not row.stopping)
+    return max(own, key=lambda row: row.created_ms, default=None)
+
+
+def owners_of(cluster: ClusterState, specs: Sequence[WorkloadSpec], trees: Iterable[str]) -> dict[str, Owner]:
+    """Return the replica that gets each tree.
+
+    Raises:
+        SwarmletError: ``SWL-608``: a tree belongs to none of the workloads.
+    """
+    by_name, found = {spec.own_name: spec for spec in specs}, {}
+    for tree in trees:
+        _, name, place, _ = (*tree.split("/", 3), "", "", "")[:4]
+        if name not in by_name or not (place.startswith(ON) or (place.isascii() and place.isdecimal())):
+            raise invalid_request(
+                f"the volume {tree[:80]!r} belongs to no workload", "restore another backup"
+            )
+        rank, row = int(place[:6]) if place.isdecimal() else 0, current_workload(cluster, by_name[name])
+        is_numbered = row is not None and place.isdecimal() and rank < len(row.numbers)
+        found[tree] = owner_of(by_name[name], row.numbers[rank] if row and is_numbered else rank, place)
+    return found
+
+
+def refuse_present(
+    cluster: ClusterState,
+    pool: NodePool,
+    specs: Sequence[WorkloadSpec],
+    restored: Mapping[str, Owner],
+    *,
+    only: bool,
+) -> None:
+    """Refuse a restore for replicas of which a node has data; with ``only``, for the named volumes alone.
+
+    Raises:
+        SwarmletError: ``SWL-577``. Its field ``missing`` has the trees that no node has. If all the data is
+            on nodes that do not answer, ``away`` says so of one, and ``to`` names a node for its work.
+    """
+    present = [
+        (f"{owner.tree}/{volume.name}", volume, node)
+        for node in cluster.nodes.values()
+        for owner in {owner.tree: owner for owner in restored.values()}.values()
+        if _may_be_on(owner, node)
+        for volume in volumes_on(node, [owner])
+        if volume.used_ms and (not only or f"{owner.tree}/{volume.name}" in restored)
+    ]
+    if not present:
+        return
+    names = {f"{volume.workload}/{volume.name} on {node.name}" for _, volume, node in present}
+    fields = {"missing": " ".join(sorted(restored.keys() - {tree for tree, _, _ in present}))}
+    if all(node.state is not NodeState.READY for _, _, node in present):
+        _, volume, node = present[0]
+        to = _stand_in(cluster, pool, _group_of(specs, volume.key[:2]), node)
+        fields |= {"away": f"{node.name} is {node.state}", "to": to}
+    raise error("SWL-577", volumes=few(sorted(names), 5), hint="say so:  replace", **fields)
+
+
+def _stand_in(
+    cluster: ClusterState, pool: NodePool, group: Mapping[tuple[str, int], WorkloadSpec], away: NodeRecord
+) -> str:
+    """Return the name of a node for the work of one that is away; first one that joined under its name."""
+    namesakes = [
+        [f"name=={node.name}"]
+        for node in sorted(cluster.nodes.values(), key=lambda node: node.name, reverse=True)
+        if re.fullmatch(rf"{re.escape(away.name)}-\d+", node.name)
+    ]
+    found = (choose_node(cluster, pool, group.values(), one) for one in (*namesakes, [f"name!={away.name}"]))
+    return next((node.name for node in found if not isinstance(node, str)), "NODE")
+
+
+def _may_be_on(owner: Owner, node: NodeRecord) -> bool:
+    place = owner.tree.rpartition("/")[2]
+    return place.isdecimal() or place == ON + node.name
+
+
+def nodes_for(
+    cluster: ClusterState,
+    pool: NodePool,
+    specs: Sequence[WorkloadSpec],
+    restored: Mapping[str, Owner],
+    wanted: NodeRecord | None,
+) -> dict[str, NodeRecord]:
+    """Return the node for each tree: the wanted one, else that which has the data now, else the best.
+
+    Raises:
+        SwarmletError: ``SWL-608``: no node can take a workload; ``SWL-576``: its node cannot be reached.
+    """
+    members = {ON + node.name: node for node in cluster.nodes.values() if node.state not in PAST}
+    chosen: dict[tuple[str, int], NodeRecord] = {}
+    nodes: dict[str, NodeRecord] = {}
+    for tree, owner in restored.items():
+        place, key = owner.tree.rpartition("/")[2], (owner.workload, owner.replica)
+        if not place.isdecimal():
+            nodes |= {tree: members[place]} if place in members else {}
+            continue
+        if key not in chosen:
+            group = _group_of(specs, key)
+            chosen |= dict.fromkeys(group, _node_for(cluster, pool, group, wanted))
+        nodes[tree] = chosen[key]
+    for tree, node in nodes.items():
+        if reason := why_unreachable(cluster, node):
+            to = _stand_in(
+                cluster, pool, _group_of(specs, (restored[tree].workload, restored[tree].replica)), node
+            )
+            raise error("SWL-576", detail=f"{reason};  --to {to}  restores on another node")
+    return nodes
+
+
+def refuse_parting(
+    cluster: ClusterState,
+    specs: Sequence[WorkloadSpec],
+    restored: Mapping[str, Owner],
+    nodes: Mapping[str, NodeRecord],
+) -> None:
+    """Refuse to restore single volumes on another node than that of the volumes that stay with their work.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    keys = {(owner.workload, owner.replica, tree.rpartition("/")[2]) for tree, owner in restored.items()}
+    for tree, node in nodes.items():
+        owner = restored[tree]
+        if owner.tree.rpartition("/")[2].startswith(ON):
+            continue
+        group = _group_of(specs, (owner.workload, owner.replica))
+        staying = {
+            volume.key: other.name
+            for other in sorted(cluster.nodes.values(), key=lambda other: other.node_uid == node.node_uid)
+            for volume in volumes_of(other)
+            if volume.key[:2] in group and volume.key not in keys
+        }
+        for key, name in staying.items():
+            if name != node.name:
+                detail = f"{key[0]}/{key[2]} would stay on {name}, and its work go to {node.name}"
+                raise invalid_request(detail, "leave out  --to,  or restore all volumes, without  --only")
+
+
+def _group_of(specs: Sequence[WorkloadSpec], key: tuple[str, int]) -> dict[tuple[str, int], WorkloadSpec]:
+    """Return a replica with those that have to be on its node."""
+    own = next(spec for spec in specs if spec.name == key[0])
+    return {key: own} | {
+        (spec.name, number): spec
+        for spec in specs
+        for number in range(spec.replicas)
+        if (own.together and spec.together) or owners(spec, number) & {key, *owners(own, key[1])}
+    }
+
+
+def _node_for(
+    cluster: ClusterState,
+    pool: NodePool,
+    group: Mapping[tuple[str, int], WorkloadSpec],
+    wanted: NodeRecord | None,
+) -> NodeRecord:
+    uses = [(used_ms, uid) for key in group for uid, used_ms in cluster.homes.last_used(*key).items()]
+    home = cluster.nodes[max(uses)[1]] if uses else None
+    if home is not None and home.state not in PAST and wanted in (None, home):
+        return home
+    node = choose_node(cluster, pool, group.values(), [] if wanted is None else [f"name=={wanted.name}"])
+    if isinstance(node, str):
+        names = few(sorted({spec.own_name for spec in group.values()}), 5)
+        raise invalid_request(f"no node can take {names}: {node}", "stratoswarm nodes ls")
+    return node
+
+
+def followers(rows: Iterable[WorkloadRecord], places: Mapping[str, Iterable[Owner]]) -> dict[Replica, str]:
+    """Return the node for each replica that has restored volumes, shares one, or runs together with one."""
+    homes = {(owner.workload, owner.replica): uid for uid, on_node in places.items() for owner in on_node}
+    movable = [row for row in rows if row.spec.mode is not Mode.DAEMON]
+    together = [(row.spec.name, number) for row in movable if row.spec.together for number in row.numbers]
+    nodes = {}
+    for row in movable:
+        for number in row.numbers:
+            keys = (
+                (row.spec.name, number),
+                *owners(row.spec, number),
+                *(together if row.spec.together else ()),
+            )
+            if home := next(filter(None, map(homes.get, keys)), None):
+                nodes[row.workload_id, number] = home
+    return nodes

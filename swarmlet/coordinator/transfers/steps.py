@@ -1,0 +1,228 @@
+"""The steps that backups, restores and moves share: copy between nodes, ask one, hold workloads meanwhile."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import socket
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
+from typing import Final, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from swarmlet.clock import Clock
+from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.members.keeping import volumes_command
+from swarmlet.coordinator.members.members import Members
+from swarmlet.coordinator.members.node_stream import Carrier, read_answer
+from swarmlet.coordinator.scheduling.update_window import begin
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, is_live
+from swarmlet.coordinator.state.state_writer import StateWriter
+from swarmlet.coordinator.store.command import ACTOR
+from swarmlet.coordinator.store.sqlite import Store
+from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignments, Steer
+from swarmlet.errors import SwarmletError, error
+from swarmlet.link.stream_targets import AnyTarget, ReceiveTarget
+from swarmlet.model.backups import INTERRUPTED
+from swarmlet.model.records import AssignmentRecord
+from swarmlet.model.rollout import Moved
+from swarmlet.model.volumes import NodeVolumes
+
+#: Seconds between two tries to copy, and between two looks at the cluster.
+_RETRY_S, _LOOK_S = 1.0, 0.05
+#: Seconds beyond its grace in which a replica has to end.
+_STOP_S: Final = 60.0
+
+#: A replica: the id of its workload, and its number.
+Replica = tuple[str, int]
+_Answer = TypeVar("_Answer")
+
+
+Open = Callable[[], AbstractAsyncContextManager[Carrier]]
+
+
+@dataclass(frozen=True, slots=True)
+class Steps:
+    """The parts of the coordinator that transfers use; ``wake`` requests a plan."""
+
+    cluster: ClusterState
+    members: Members
+    state_writer: StateWriter
+    store: Store
+    content: Content
+    clock: Clock
+    wake: Callable[[], None]
+
+    def opener(self, node_uid: str, target: AnyTarget) -> Open:
+        """Return a function that opens a target on a node."""
+        return lambda: self.members.open_stream(node_uid, target)
+
+    async def copy(self, sender: Open, node_uid: str, target: ReceiveTarget, *, patience_s: float) -> None:
+        """Copy from a sender to a node, and go on after each interruption.
+
+        Raises:
+            SwarmletError: The failure of either end; also if they found no contact for ``patience_s``.
+        """
+        until = self.clock.boot() + patience_s
+        while True:
+            began = self.clock.boot()
+            try:
+                async with self.opener(node_uid, target)() as receiving, sender() as sending:
+                    await _join(sending, receiving)
+            except SwarmletError as failure:
+                until += max(0.0, self.clock.boot() - began - _RETRY_S)
+                if failure.code not in INTERRUPTED or self.clock.boot() >= until:
+                    raise
+            else:
+                return
+            await asyncio.sleep(_RETRY_S)
+
+    async def ask(self, node_uid: str, target: AnyTarget, kind: type[_Answer]) -> _Answer:
+        """Return the answer of a node, which may work long for it.
+
+        Raises:
+            SwarmletError: The node's failure, or ``SWL-518``.
+        """
+        async with self.members.open_stream(node_uid, target) as node_stream:
+            answer = await read_answer(node_stream)
+        try:
+            return msgspec.msgpack.decode(answer, type=kind)
+        except (msgspec.MsgspecError, UnicodeDecodeError):
+            name = self.members.streams.name_of(node_uid)
+            raise error("SWL-518", node=name, detail="its answer is damaged") from None
+
+    async def change_volumes(self, node_uid: str, target: AnyTarget) -> None:
+        """Let a node change its volumes, and record those that it has then: its own report comes later."""
+        volumes = (await self.ask(node_uid, target, NodeVolumes)).items
+        await self.state_writer.apply(
+            volumes_command(self.cluster.nodes[node_uid], volumes, self.clock.wall_ms())
+        )
+
+    @contextlib.asynccontextmanager
+    async def holding(self, replicas: Collection[Replica], reason: str) -> AsyncIterator[None]:
+        """Stop replicas, and place nothing of their workloads during a block.
+
+        No hold is stored: if this coordinator ends, the next one starts the replicas where their data is.
+
+        Raises:
+            SwarmletError: ``SWL-576``: a replica does not end.
+        """
+        ids = {workload_id for workload_id, _ in replicas}
+        try:
+            self._hold(dict.fromkeys(ids, reason))
+            await self._stop(replicas)
+            yield
+        finally:
+            self._hold(dict.fromkeys(ids, ""))
+
+    def _hold(self, reasons: Mapping[str, str]) -> None:
+        for workload_id, reason in reasons.items():
+            if reason:
+                self.cluster.holds[workload_id] = reason
+            else:
+                self.cluster.holds.pop(workload_id, None)
+        self.cluster.mark_dirty(reasons.keys() & self.cluster.workloads.keys())
+        self.wake()
+
+    async def _stop(self, replicas: Collection[Replica]) -> None:
+        def live() -> list[AssignmentRecord]:
+            return [record for record in self.records(replicas) if is_live(record)]
+
+        if not live():
+            return
+        grace_s = max(self.cluster.version(record.workload_id).spec.stop_grace_s for record in live())
+        stop = tuple(record.assignment_id for record in live())
+        await self.state_writer.apply(PlanAssignments(at_ms=self.clock.wall_ms(), actor=ACTOR, stop=stop))
+
+        def reachable() -> list[AssignmentRecord]:
+            return [record for record in live() if self.cluster.nodes[record.node_uid].state in HEARD_OF]
+
+        if not await self.until(lambda: not reachable(), grace_s + _STOP_S):
+            raise error("SWL-576", detail=f"{self.cluster.called(reachable()[0].workload_id)} does not end")
+
+    def records(self, replicas: Iterable[Replica]) -> list[AssignmentRecord]:
+        """Return the newest assignment of each replica that has one."""
+        found = (self.cluster.latest(workload_id).get(number) for workload_id, number in replicas)
+        return [record for record in found if record is not None]
+
+    async def until(self, condition: Callable[[], object], seconds: float) -> bool:
+        """Return whether a condition came to hold within some seconds."""
+        until = self.clock.boot() + seconds
+        while not condition():
+            if self.clock.boot() >= until:
+                return False
+            await asyncio.sleep(_LOOK_S)
+        return True
+
+    async def send_to(self, nodes: Mapping[Replica, str]) -> None:
+        """Record, in one step, on which node each of some held replicas begins next.
+
+        Raises:
+            SwarmletError: One of their workloads was stopped or changed at the same moment.
+        """
+        steers = []
+        for workload_id in {workload_id for workload_id, _ in nodes}:
+            row, latest = self.cluster.workloads[workload_id], self.cluster.latest(workload_id)
+            moved = {
+                number: Moved(node_uid, latest[number].epoch if number in latest else 0)
+                for (other_id, number), node_uid in nodes.items()
+                if other_id == workload_id
+            }
+            rollout = replace(
+                row.rollout,
+                moved=row.rollout.moved | moved,
+                left={number: epoch for number, epoch in row.rollout.left.items() if number not in moved},
+                revision=row.rollout.revision + 1,
+            )
+            steers.append(Steer(workload_id, row.version, rollout))
+        await self.state_writer.apply(
+            PlanAssignments(at_ms=self.clock.wall_ms(), actor=ACTOR, steer=tuple(steers))
+        )
+
+    async def repeat_awaited(self, workload_ids: Iterable[str]) -> None:
+        """Let the ended ones among workloads run again that others await: a node knows only its own."""
+        rows = [self.cluster.workloads[workload_id] for workload_id in dict.fromkeys(workload_ids)]
+        awaited = {name for row in rows if row.spec.together for name in row.spec.together.after}
+        again = tuple(
+            Asked(row.workload_id, row.spec, row.env, at_once=True)
+            for row in rows
+            if row.spec.together and awaited & {*row.spec.together.names} and not row.stopping
+            if any(record.state in ENDED_ITSELF for record in self.cluster.latest(row.workload_id).values())
+        )
+        if again:
+            now_ms = self.clock.wall_ms()
+            await self.state_writer.apply(
+                Deploy(at_ms=now_ms, actor=ACTOR, app=again[0].spec.app, update=again)
+            )
+
+    async def begin_waiting(self, workload_ids: Iterable[str]) -> None:
+        """Let the versions of some workloads begin now that wait for their windows."""
+        now_ms, steers = self.clock.wall_ms(), []
+        for workload_id in workload_ids:
+            row, following = self.cluster.workloads[workload_id], self.cluster.next_version(workload_id)
+            if following is not None and not row.stopping:
+                step = begin(row, following, now_ms, at_once=True)
+                steers.append(Steer(workload_id, step.version, step.rollout or row.rollout))
+        if steers:
+            await self.state_writer.apply(PlanAssignments(at_ms=now_ms, actor=ACTOR, steer=tuple(steers)))
+
+
+async def _join(sending: Carrier, receiving: Carrier) -> None:
+    """Connect two ends until both have ended; raise the failure that says most."""
+
+    async def carry(end: Carrier, connection: socket.socket) -> None:
+        try:
+            await end.carry(connection.fileno(), connection.fileno())
+        finally:
+            connection.shutdown(socket.SHUT_RDWR)
+
+    left, right = socket.socketpair()
+    with left, right:
+        ends: list[Awaitable[None]] = [carry(sending, left), carry(receiving, right)]
+        failures = [end for end in await asyncio.gather(*ends, return_exceptions=True) if end is not None]
+    if failures:
+        raise min(failures, key=lambda failure: getattr(failure, "code", "") in INTERRUPTED)

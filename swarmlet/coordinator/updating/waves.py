@@ -1,0 +1,240 @@
+"""Decides which nodes download the cluster's agent, which restart with it, and what became of them. Pure.
+
+Laws, tested as properties:
+
+* a wave begins only in the window, after the wave before has ended, and while no node has failed;
+* the first wave is one node, and a wave has at most one node more than were updated before it, also of each
+  processor, since each has a file of its own;
+* only a node that is there and has the file is in a wave, so one that is away or slow holds up nobody;
+* a wave takes no more votes than the coordinators can spare;
+* no more nodes download than the request allows.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from swarmlet.model.node_updates import NodeUpdateRecord, Progress, Stage, Step
+from swarmlet.model.releases import Release, is_higher
+from swarmlet.model.updates import SETTLE_S, UpdateStatus
+
+#: Seconds on one connection after which a version on trial counts as kept; no message says so.
+KEPT_AFTER_S: Final = SETTLE_S + 3
+#: Seconds beyond its trial in which a node has to be back with one version or the other.
+RETURN_S: Final = 120
+#: Interrupted trials after which a node has failed: the new version may be what takes it down.
+MOST_INTERRUPTIONS: Final = 3
+#: A wave has at most this part of the nodes, unless the request names a number.
+_PARTS: Final = 4
+
+
+class Errand(enum.Enum):
+    """What a node was asked on its current connection."""
+
+    NONE = enum.auto()
+    DOWNLOADING = enum.auto()
+    READY = enum.auto()
+    SWITCHING = enum.auto()
+    RESTING = enum.auto()  # a request broke off, and is repeated after a pause
+
+
+class Node(NamedTuple):
+    """A node of the update, as the coordinator sees it now.
+
+    Attributes:
+        uid: Its id.
+        name: Its name.
+        version: The version of its agent.
+        connected_s: Seconds since its welcome; ``None`` while it is away.
+        status: What its hello said of updates; ``None`` from an older agent.
+        errand: What it was asked since then.
+        votes: Whether it votes with the coordinators.
+    """
+
+    uid: str
+    name: str
+    version: str
+    connected_s: float | None = None
+    status: UpdateStatus | None = None
+    errand: Errand = Errand.NONE
+    votes: bool = False
+
+    @property
+    def processor(self) -> str:
+        """The processor whose file it needs; empty while that is unknown."""
+        return "" if self.status is None else self.status.processor
+
+
+class Situation(NamedTuple):
+    """All that a decision depends on.
+
+    Attributes:
+        update: The update.
+        steps: Its recorded steps, by node.
+        nodes: Its nodes, by name.
+        now_ms: Unix milliseconds.
+        leads_since_ms: Since when nodes can reach this coordinator; silence before does not count.
+        closed: Why the window is closed; empty while it is open.
+        spare_votes: How many voters may restart together while a majority stays.
+    """
+
+    update: NodeUpdateRecord
+    steps: Mapping[str, Step]
+    nodes: Sequence[Node]
+    now_ms: int
+    leads_since_ms: int = 0
+    closed: str = ""
+    spare_votes: int = 0
+
+
+class Plan(NamedTuple):
+    """Steps to record, of which ``SWITCHING`` asks its node to restart; nodes that begin to download."""
+
+    steps: tuple[Step, ...] = ()
+    downloads: tuple[Node, ...] = ()
+
+
+def plan(now: Situation) -> Plan:
+    """Return what to do next. Outcomes of trials come alone, so that all else follows from recorded steps."""
+    if outcomes := tuple(_outcomes(now)):
+        return Plan(outcomes)
+    if not goes_on(now):
+        return Plan()
+    by_progress: dict[Progress, list[Node]] = {progress: [] for progress in Progress}
+    for node in sorted(now.nodes, key=lambda node: (node.uid not in now.steps, node.votes)):
+        by_progress[progress_of(now, node)[0]].append(node)
+    free = now.update.request.downloads - len(by_progress[Progress.DOWNLOADING])
+    queued = [node for node in by_progress[Progress.QUEUED] if node.errand is not Errand.RESTING]
+    may_begin = not (now.closed or by_progress[Progress.RESTARTING])
+    wave = _wave(now, by_progress[Progress.READY]) if may_begin else ()
+    return Plan(tuple(wave), tuple(queued[: max(0, free)]))
+
+
+def goes_on(now: Situation) -> bool:
+    """Return whether further nodes are asked: nobody stopped the update, and no node failed."""
+    return not now.update.stopped and all(step.stage is not Stage.FAILED for step in now.steps.values())
+
+
+def attempt_of(update: NodeUpdateRecord, step: Step) -> str:
+    """Return the id by which a node names the trial of its last wave."""
+    return f"{update.update_id}-{step.wave}"
+
+
+def release_for(update: NodeUpdateRecord, node: Node) -> Release | None:
+    """Return the file for a node's processor, if the update has one."""
+    return next((release for release in update.releases if release.processor == node.processor), None)
+
+
+def progress_of(now: Situation, node: Node) -> tuple[Progress, str]:
+    """Return how far a node is, and the reason where it does not get on."""
+    step = now.steps.get(node.uid, _NO_STEP)
+    if step.stage in {Stage.FAILED, Stage.SWITCHING}:
+        return Progress.FAILED if step.stage is Stage.FAILED else Progress.RESTARTING, step.reason
+    if not is_higher(now.update.version, node.version):
+        return Progress.UPDATED if step.wave else Progress.CURRENT, ""
+    if obstacle := _obstacle(now.update, node, step):
+        return Progress.CANNOT, obstacle
+    if node.connected_s is None:
+        return Progress.AWAY, "it takes the update when it returns" if goes_on(now) else ""
+    if node.errand is Errand.READY:
+        is_needed = node.votes and now.spare_votes < 1
+        return Progress.READY, _VOTE_NEEDED if is_needed else step.reason
+    return Progress.DOWNLOADING if node.errand is Errand.DOWNLOADING else Progress.QUEUED, step.reason
+
+
+_NO_STEP: Final = Step("", Stage.AGAIN, 0)
+_VOTE_NEEDED: Final = "it restarts when the coordinators can spare its vote: stratoswarm cluster members"
+
+
+def _obstacle(update: NodeUpdateRecord, node: Node, step: Step) -> str:
+    """Return why a node that is behind cannot take the update, with the way out."""
+    if step.stage is Stage.REFUSED:
+        return step.reason or "it refused the update"
+    if step.stage is Stage.UPDATED:
+        return f"it was set back on the device; to update it again: stratoswarm nodes update {node.name}"
+    if node.connected_s is None:
+        return ""
+    if node.status is None:
+        return "its agent is too old to update itself; install the new one on the device, once"
+    if node.status.refusal or release_for(update, node) is not None:
+        return node.status.refusal
+    file = f"swarmlet-{node.processor or 'PROCESSOR'}"
+    return (
+        f"the cluster has no {file} of this version; put it and its .sig beside the others, and update again"
+    )
+
+
+# ---- the next wave
+
+
+def _wave(now: Situation, ready: Sequence[Node]) -> Iterator[Step]:
+    update = now.update
+    proven = Counter(
+        node.processor
+        for node in now.nodes
+        if (step := now.steps.get(node.uid, _NO_STEP)).stage is Stage.UPDATED
+        and step.since_ms >= update.resumed_ms
+    )
+    room = min(proven.total() + 1, update.request.wave or max(1, len(now.nodes) // _PARTS))
+    number = 1 + max((step.wave for step in now.steps.values()), default=0)
+    taken, votes = Counter[str](), now.spare_votes
+    for node in ready:
+        if taken.total() < room and taken[node.processor] <= proven[node.processor] and node.votes <= votes:
+            taken[node.processor] += 1
+            votes -= node.votes
+            interruptions = now.steps.get(node.uid, _NO_STEP).interruptions
+            yield Step(node.uid, Stage.SWITCHING, now.now_ms, number, interruptions)
+
+
+# ---- what became of a trial
+
+
+def _outcomes(now: Situation) -> Iterator[Step]:
+    for node in now.nodes:
+        step = now.steps.get(node.uid, _NO_STEP)
+        if step.stage in {Stage.SWITCHING, Stage.UPDATED} and (outcome := _outcome(now, node, step)):
+            yield replace(outcome, since_ms=now.now_ms)
+
+
+def _outcome(now: Situation, node: Node, step: Step) -> Step | None:
+    """Return the step after a trial, once it is known. A node may go back after it was counted as updated."""
+    status, is_new = node.status or UpdateStatus(), not is_higher(now.update.version, node.version)
+    failure = status.failed
+    if not is_new and failure is not None and failure.attempt == attempt_of(now.update, step):
+        if failure.interrupted:
+            return _interrupted(step, failure.reason)
+        return replace(step, stage=Stage.FAILED, reason=f"it went back to {node.version}: {failure.reason}")
+    if step.stage is Stage.UPDATED:
+        return None
+    if node.connected_s is not None:
+        if is_new:
+            is_kept = not status.on_trial or node.connected_s >= KEPT_AFTER_S
+            return replace(step, stage=Stage.UPDATED, reason="") if is_kept else None
+        if node.errand is not Errand.SWITCHING:
+            return _interrupted(step, "it did not begin")
+    return _overdue(now, node, step)
+
+
+def _overdue(now: Situation, node: Node, step: Step) -> Step | None:
+    patience_s = now.update.request.trial_s + RETURN_S
+    if now.now_ms - max(step.since_ms, now.leads_since_ms) < patience_s * 1000:
+        return None
+    what = "stayed silent" if node.connected_s is None else "did not restart"
+    return replace(
+        step, stage=Stage.FAILED, reason=f"it {what} for {patience_s} s after it was asked to switch"
+    )
+
+
+def _interrupted(step: Step, reason: str) -> Step:
+    count = step.interruptions + 1
+    if count >= MOST_INTERRUPTIONS:
+        reason = f"its trial was interrupted {count} times: {reason}"
+        return replace(step, stage=Stage.FAILED, interruptions=count, reason=reason)
+    return replace(
+        step, stage=Stage.AGAIN, interruptions=count, reason=f"its trial was interrupted: {reason}"
+    )

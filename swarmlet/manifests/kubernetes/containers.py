@@ -1,0 +1,77 @@
+"""Converts a container: its image, limits, user and ports. Pure."""
+
+from __future__ import annotations
+
+from swarmlet.manifests.kubernetes import tables
+from swarmlet.manifests.kubernetes.drafts import Draft
+from swarmlet.manifests.kubernetes.mounts import set_mounts
+from swarmlet.manifests.kubernetes.parts import Part
+from swarmlet.manifests.kubernetes.probes import set_health
+from swarmlet.manifests.kubernetes.variables import set_program
+from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES
+
+#: Capabilities that engines give by default, and that manifests add back after they have dropped all.
+_SELDOM_USED = frozenset({"AUDIT_WRITE", "FSETID", "MKNOD", "SETPCAP"})
+
+
+def set_container(draft: Draft) -> None:
+    """Set the fields that a container has by itself."""
+    container = draft.container.check(tables.CONTAINER)
+    draft.put("kind", "process" if draft.pod.is_process else "container", container)
+    if not draft.pod.is_process:
+        draft.put("image", container.at("image").required().text("missing"), container.at("image"))
+        _set_security(draft)
+        if directory := container.at("workingDir"):
+            draft.put("container.directory", directory.text(), directory)
+    for port in container.at("ports").items()[:1]:
+        draft.put("port", port.at("containerPort").required().whole(1), port)
+    set_program(draft)
+    _set_resources(draft)
+    set_health(draft)
+    set_mounts(draft)
+
+
+def _set_resources(draft: Draft) -> None:
+    resources = draft.container.at("resources")
+    is_unlimited = "limits" in draft.sources.namespace.options.without
+    for name, limit in resources.at("limits").entries().items():
+        if not limit.quantity() or (is_unlimited and "/" not in name):
+            continue
+        if name == "cpu":
+            draft.put("resources.cpu", round(limit.quantity(), 3), limit)
+        elif name == "memory":
+            draft.put("resources.memory_mb", limit.megabytes(), limit)
+        elif name.endswith("/gpu"):
+            draft.put("resources.gpus", limit.whole(), limit)
+        elif "/" in name:
+            limit.refuse("nodes hand out whole GPUs, and  devices  of a deploy file: leave it out", name)
+        else:
+            limit.warn("is left out: cpu, memory and GPUs have limits here")
+    if resources.at("requests") and not resources.at("limits"):
+        resources.at("requests").warn("is left out: only limits count here")
+
+
+def _set_security(draft: Draft) -> None:
+    of_pod = draft.pod.spec.at("securityContext").check(tables.SECURITY)
+    own = draft.container.at("securityContext").check(tables.SECURITY)
+    user, group = (
+        own.at(name) if own.at(name).is_given else of_pod.at(name) for name in ("runAsUser", "runAsGroup")
+    )
+    if user.is_given:
+        draft.put("user", f"{user.whole()}:{group.whole()}" if group.is_given else str(user.whole()), user)
+    if own.at("readOnlyRootFilesystem").flag():
+        draft.put("container.read_only", value=True, origin=own)
+    for capability in own.at("capabilities", "add").items():
+        _add_capability(draft, capability)
+
+
+def _add_capability(draft: Draft, capability: Part) -> None:
+    name = capability.text().upper().removeprefix("CAP_")
+    if name in NETWORK_CAPABILITIES:
+        draft.put("container.net_admin", value=True, origin=capability)
+    elif name == "IPC_LOCK":
+        draft.enter("container.ulimits", "memlock", -1, capability)
+    elif name in _SELDOM_USED:
+        capability.warn(f"is left out: no container gets {name}")
+    elif name not in ROOT_CAPABILITIES:
+        capability.refuse(f"no container gets {name[:40]}: leave it out", "capabilities")

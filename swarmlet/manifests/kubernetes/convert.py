@@ -1,0 +1,184 @@
+"""Converts objects of Kubernetes to the workloads and secrets of the cluster. Pure.
+
+An object is converted among the others of its namespace, which may arrive in any order. It is refused for its
+own faults, and it waits while a ConfigMap, a Secret or a claim that it needs is missing.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from types import MappingProxyType
+from typing import Final, NamedTuple
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.manifests.kubernetes import tables
+from swarmlet.manifests.kubernetes.drafts import Sources
+from swarmlet.manifests.kubernetes.names import Key, Manifest, app_of, secret_name
+from swarmlet.manifests.kubernetes.namespaces import Namespace, Options
+from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
+from swarmlet.manifests.kubernetes.parts import Effect, Part, Remark, Wait, part_of
+from swarmlet.manifests.kubernetes.pods import drafts_of, is_idle
+from swarmlet.manifests.kubernetes.services import Service
+from swarmlet.model.names import is_node_name
+from swarmlet.model.requests import MOST_SECRET, DeployRequest
+from swarmlet.model.workload_requests import SubmitRequest
+
+__all__ = ["Converted", "Options", "convert", "convert_all", "deployment"]
+
+_NAME: Final = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?\Z")
+_NO_OPTIONS: Final = Options()
+
+
+class Converted(NamedTuple):
+    """The result for one object.
+
+    Attributes:
+        workloads: One for each container; none if the object is refused or waits.
+        contents: The contents of the workloads' files by digest, which the cluster needs first.
+        secrets: The values of a Secret by their names in the cluster; an empty value has none.
+        uses: The ConfigMaps, Secrets, claims and Services that the workloads depend on, missing ones too.
+        claims: The names of the volumes that other objects may use as well.
+        refusals: The faults of the object.
+        waits: The places that name a missing object.
+        warnings: The places that have no effect here, or another one.
+        is_idle: Whether the object asks for no replicas, or is suspended; its workloads then say one.
+    """
+
+    workloads: tuple[SubmitRequest, ...] = ()
+    contents: Mapping[str, bytes] = MappingProxyType({})
+    secrets: Mapping[str, bytes] = MappingProxyType({})
+    uses: frozenset[Key] = frozenset()
+    claims: frozenset[str] = frozenset()
+    refusals: tuple[Remark, ...] = ()
+    waits: tuple[Wait, ...] = ()
+    warnings: tuple[Remark, ...] = ()
+    is_idle: bool = False
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the object is not refused, and waits for nothing."""
+        return not (self.refusals or self.waits)
+
+
+def convert(key: Key, objects: Mapping[Key, Manifest], options: Options = _NO_OPTIONS) -> Converted:
+    """Return the result for one of ``objects``.
+
+    A Secret among the others needs its keys alone: an empty value stands for the one in ``stored_secrets``.
+    """
+    return _converted(key, objects[key], Namespace(key.namespace, objects, options))
+
+
+def convert_all(objects: Mapping[Key, Manifest], options: Options = _NO_OPTIONS) -> dict[Key, Converted]:
+    """Return the result for each object."""
+    namespaces = {name: Namespace(name, objects, options) for name in {key.namespace for key in objects}}
+    return {key: _converted(key, manifest, namespaces[key.namespace]) for key, manifest in objects.items()}
+
+
+def deployment(namespace: str, results: Iterable[Converted]) -> DeployRequest:
+    """Return the request for objects of a namespace; the first workload with a claim owns its volume."""
+    owners: dict[str, str] = {}
+    workloads = []
+    for result in results:
+        for workload in result.workloads:
+            volumes = []
+            for volume in workload.volumes:
+                owner = owners.setdefault(volume.name, workload.name) if volume.name in result.claims else ""
+                volumes.append(replace(volume, of=owner) if owner not in {"", workload.name} else volume)
+            workloads.append(replace(workload, volumes=tuple(volumes)))
+    return DeployRequest(
+        app=app_of(namespace), workloads=tuple(workloads), app_volumes=tuple(owners) or UNSET
+    )
+
+
+def _converted(key: Key, manifest: Manifest, namespace: Namespace) -> Converted:
+    top, row, result = part_of(manifest), row_of(manifest), Converted()
+    if row.effect is Effect.REFUSED:
+        top.at("kind").refuse(row.text, key.kind)
+    elif row.effect is Effect.WARNED:
+        top.at("kind").warn(f"is left out: {row.text}")
+    else:
+        _check_names(key, top)
+        result = _kept(key, top, namespace)
+    without = namespace.options.without
+    left_out = [remark for remark in top.remarks.refusals if remark.without and remark.without in without]
+    warnings = [
+        *top.remarks.warnings,
+        *(Remark(remark.path, "is left out (--without)") for remark in left_out),
+    ]
+    result = result._replace(
+        refusals=tuple(dict.fromkeys(remark for remark in top.remarks.refusals if remark not in left_out)),
+        waits=tuple(dict.fromkeys(top.remarks.waits)),
+        warnings=tuple(dict.fromkeys(warnings)),
+    )
+    return result if result.is_ready else result._replace(workloads=(), contents={}, secrets={})
+
+
+def _check_names(key: Key, top: Part) -> None:
+    metadata = top.at("metadata")
+    if not key.name and metadata.at("generateName"):
+        metadata.at("generateName").refuse("the cluster makes up no names: write  name")
+    elif metadata.at("name").required() and not _NAME.match(key.name):
+        metadata.at("name").refuse(f"{key.name[:40]!r} is no name: it may have a-z, digits and inner . -")
+    if key.namespace and not is_node_name(key.namespace):
+        place = metadata.at("name" if key.kind == "Namespace" else "namespace")
+        place.refuse(f"{key.namespace[:40]!r} is no namespace: it may have a-z, digits and inner hyphens")
+    metadata.at("annotations", tables.TOGETHER).flag()
+
+
+def _kept(key: Key, top: Part, namespace: Namespace) -> Converted:
+    if key.kind in WORKLOAD_KINDS:
+        return _workloads(pod_in(key, top), namespace)
+    if key.kind == "Secret":
+        return Converted(secrets=_secrets(key, top))
+    if key.kind == "Service":
+        namespace.check(Service(key, top.at("spec")))
+    elif key.kind == "ConfigMap":
+        data_of(top)
+    elif key.kind == "PersistentVolumeClaim":
+        _check_claim(top.at("spec"))
+    return Converted()
+
+
+def _workloads(pod: Pod, namespace: Namespace) -> Converted:
+    sources = Sources(namespace)
+    requests = [draft.request() for draft in drafts_of(pod, sources)]
+    own = pod.workload_names
+    if len(set(own)) < len(own):
+        pod.spec.at("containers").refuse("two containers have the same name: rename one")
+    for other in namespace.pods:
+        for name in set(own).intersection(other.workload_names) if other.key != pod.key else ():
+            pod.top.at("metadata", "name").refuse(
+                f"{other.key} is the workload {name} too: rename one of them"
+            )
+    return Converted(
+        workloads=tuple(request for request in requests if request is not None),
+        contents=sources.contents,
+        uses=frozenset(sources.uses),
+        claims=frozenset(sources.claims),
+        is_idle=is_idle(pod),
+    )
+
+
+def _secrets(key: Key, top: Part) -> dict[str, bytes]:
+    secrets: dict[str, bytes] = {}
+    for name, value in data_of(top).items():
+        entry, stored = top.at("stringData", name) or top.at("data", name), secret_name(*key[1:], name)
+        if stored in secrets:
+            entry.refuse("another key differs from it in capital letters alone: rename one")
+        elif len(value) > MOST_SECRET:
+            entry.refuse(f"it has {len(value)} bytes, and a secret may have {MOST_SECRET}: split it")
+        elif value:
+            secrets[stored] = value
+    return secrets
+
+
+def _check_claim(spec: Part) -> None:
+    spec.at("resources", "requests", "storage").quantity()
+    if spec.at("volumeMode").text() == "Block":
+        spec.at("volumeMode").refuse("a volume is a folder: write Filesystem")
+    for name in ("dataSource", "dataSourceRef", "volumeName"):
+        if spec.at(name):
+            spec.at(name).warn(f"is left out: {tables.KINDS['PersistentVolume'].row.text}")

@@ -1,0 +1,142 @@
+"""Reads the objects of files, and finds the line of each remark about them. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from swarmlet.manifests import document
+from swarmlet.manifests.compose_values import items_of, parts_of, text_of
+from swarmlet.manifests.document import Fault, FaultyError, Line, Value
+from swarmlet.manifests.kubernetes.names import DEFAULT, Key, Manifest, key_of
+from swarmlet.manifests.kubernetes.parts import Remark
+
+#: The beginning of an action of Helm's templates, outside comments.
+_ACTION: Final = re.compile(
+    rb"(?m)^[^#\n]{0,400}?\{\{-? *"
+    rb"(?:\$?\.(?:Values|Release|Chart)\b|(?:include|template|if|range|with|toYaml) )"
+)
+_OF_CHART: Final = re.compile(r"\{\{-? *(?:\$?\.(?:Values|Release|Chart)\b|include \")")
+_NOT_RENDERED: Final = (
+    "this is a template of a Helm chart: render it,  helm template NAME CHART | stratoswarm deploy -"
+)
+_TOO_LARGE: Final = (
+    "a file may have 1 MiB: split it into several files of one folder, and put large data into an image"
+)
+_KUSTOMIZATION: Final = "this is a kustomization:  kubectl kustomize FOLDER | stratoswarm deploy -"
+
+
+class Objects:
+    """The objects of some files, and the faults of the files themselves."""
+
+    def __init__(self, files: Mapping[str, bytes], namespace: str | None = None) -> None:
+        """Read files by name; ``namespace`` is the one that the user named for all objects."""
+        self.manifests: dict[Key, Manifest] = {}
+        self.faults: list[Fault] = []
+        #: Whether all files could be read; else objects seem to be missing that are not.
+        self.is_whole = True
+        self._values: dict[Key, Value] = {}
+        self._namespace = namespace
+        for name, data in files.items():
+            try:
+                values, faults = _documents(name, data)
+            except FaultyError as error:
+                self.faults.append(error.fault)
+                self.is_whole = False
+                continue
+            self.faults += faults
+            for value in values:
+                self._add(value)
+
+    def _add(self, value: Value) -> None:
+        top = parts_of(value)
+        kind = text_of(top.get("kind"))
+        if kind.endswith("List") and "items" in top:
+            for item in items_of(top["items"]):
+                self._add(item)
+        elif not kind or not text_of(top.get("apiVersion")):
+            self.faults.append(value.fault("this is no object of Kubernetes: it lacks apiVersion or kind"))
+        elif text_of(top["apiVersion"]).startswith("kustomize.config.k8s.io/"):
+            self.faults.append(top["kind"].fault(_KUSTOMIZATION))
+        else:
+            self._add_object(value)
+
+    def _add_object(self, value: Value) -> None:
+        manifest = _plain(value)
+        key = key_of(manifest, self._namespace or DEFAULT)
+        if key in self._values and key.name:
+            first = self._values[key].line
+            if manifest != self.manifests[key]:
+                place = f"{getattr(first, 'file', '')}:{first}"
+                text = f"it is there twice, first in {place}: remove one, or give it another name"
+                self.faults.append(Fault(value.line, f"{key.kind}/{key.name}", text))
+            return
+        self.manifests[key], self._values[key] = manifest, value
+        if self._namespace not in {None, key.namespace} and key.kind != "Namespace":
+            text = (
+                f"it is {key.namespace[:63]}, and --namespace says {self._namespace}: leave one of them out"
+            )
+            self.faults.append(self.fault(key, Remark("metadata.namespace", text)))
+
+    def fault(self, key: Key, remark: Remark) -> Fault:
+        """Return a remark with the line of its value, or of the nearest one above it that the file has."""
+        value = self._values[key]
+        wanted = f"{value.path}.{remark.path}".lstrip(".")
+        while True:
+            above = [
+                child
+                for child in _children(value)
+                if wanted == child.path or wanted.startswith((f"{child.path}.", f"{child.path}["))
+            ]
+            if not above:
+                return Fault(
+                    value.line, f"{key.kind[:63]}/{key.name[:63]} {remark.path}".strip(), remark.text
+                )
+            value = max(above, key=lambda child: len(child.path))
+
+
+def _documents(name: str, data: bytes) -> tuple[list[Value], list[Fault]]:
+    """Return the documents of a file and their faults.
+
+    Raises:
+        FaultyError: The file cannot be read, or is a template.
+    """
+    if len(data) > document.MOST_BYTES:
+        raise FaultyError(Line(1, name), _TOO_LARGE)
+    action = _ACTION.search(data)
+    template = action and FaultyError(Line(data.count(b"\n", 0, action.end()) + 1, name), _NOT_RENDERED)
+    try:
+        values, faults = document.read_all(data, name)
+    except FaultyError as error:
+        raise template or error from None
+    if template and (faults or any(map(_has_action, values))):
+        raise template
+    if b"{{" in data and (fault := next((fault for fault in faults if "a name has" in fault.text), None)):
+        raise FaultyError(fault.line, "this is a template: put values in place of each {{ }}")
+    return values, faults
+
+
+def _has_action(value: Value) -> bool:
+    """Return whether a value has an action of a chart; the data of a ConfigMap may be a template."""
+    if isinstance(value.content, str):
+        return _OF_CHART.search(value.content) is not None
+    return any(_has_action(child) for child in _children(value) if child.path != "data" or _is_short(child))
+
+
+def _is_short(data: Value) -> bool:
+    return all("\n" not in text_of(entry) for entry in _children(data))
+
+
+def _children(value: Value) -> Iterator[Value]:
+    if isinstance(value.content, dict):
+        yield from value.content.values()
+    elif isinstance(value.content, list):
+        yield from value.content
+
+
+def _plain(value: Value) -> Any:
+    """Return a value as JSON has it, with texts for numbers and truth values."""
+    if isinstance(value.content, dict):
+        return {name: _plain(entry) for name, entry in value.content.items()}
+    return [_plain(entry) for entry in value.content] if isinstance(value.content, list) else value.content

@@ -1,0 +1,251 @@
+"""Converts the mounts of a container to files, secrets, volumes and scratch space. Pure."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final, NamedTuple
+
+from swarmlet.manifests.kubernetes import tables
+from swarmlet.manifests.kubernetes.drafts import Draft
+from swarmlet.manifests.kubernetes.names import volume_name
+from swarmlet.manifests.kubernetes.objects import Pod
+from swarmlet.manifests.kubernetes.parts import Part
+from swarmlet.manifests.kubernetes.variables import downward
+from swarmlet.model.digest import sha256_hex
+from swarmlet.model.paths import is_in
+
+#: The bytes that a directory of ``scratch`` holds.
+_SCRATCH_BYTES: Final = 64 * 1024 * 1024
+_FOR_DATA: Final = re.compile(r"data|/var/lib/")
+_TIME_ZONE: Final = ("/etc/localtime", "/etc/timezone", "/usr/share/zoneinfo")
+
+
+class _Mount(NamedTuple):
+    """An entry of ``volumeMounts``, with the source of its volume."""
+
+    draft: Draft
+    entry: Part
+    source: Part
+
+    @property
+    def name(self) -> str:
+        return self.entry.at("name").text()
+
+    @property
+    def path(self) -> str:
+        return posixpath.normpath("/" + self.entry.at("mountPath").required().text().lstrip("/"))
+
+    @property
+    def sub_path(self) -> str:
+        return _sub_path(self.entry)
+
+    def place_of(self, file: str) -> str | None:
+        """Return the path in the container of a file of the volume; ``None`` if it is not mounted."""
+        file = posixpath.normpath(file)
+        if not self.sub_path:
+            return posixpath.join(self.path, file)
+        return self.path + file.removeprefix(self.sub_path) if is_in(file, self.sub_path) else None
+
+
+def _sub_path(entry: Part) -> str:
+    path = posixpath.normpath(entry.at("subPath").text(".")).strip("/")
+    return "" if path == "." else path
+
+
+def set_mounts(draft: Draft) -> None:
+    """Set all that a container mounts."""
+    volumes = {volume.at("name").text(): volume for volume in draft.pod.spec.at("volumes").items()}
+    templates = draft.pod.controller.at("volumeClaimTemplates").items()
+    claims = {template.at("metadata", "name").text(): template for template in templates}
+    for entry in draft.container.at("volumeMounts").items():
+        name = entry.check(tables.MOUNT).at("name").required().text()
+        if name in claims:
+            _own_claim(_Mount(draft, entry, claims[name]), claims[name])
+        elif name in volumes:
+            kind = next((kind for kind in volumes[name].entries() if kind != "name"), "emptyDir")
+            _SOURCES.get(kind, _other)(_Mount(draft, entry, volumes[name].at(kind)))
+        elif name:
+            entry.at("name").refuse(f"the pod has no volume {name[:63]}: add it to its  volumes")
+
+
+def _other(mount: _Mount) -> None:
+    mount.source.refuse(tables.OTHER_VOLUME.text, mount.source.path.rpartition(".")[2])
+
+
+# ---- files
+
+
+def _keys(mount: _Mount, kind: str, name: Part) -> Iterator[tuple[Part, str, Part]]:
+    """Yield the mounted keys of a ConfigMap or a Secret, each with its path and its entry of ``items``."""
+    items = mount.source.at("items").items()
+    if not items:
+        keys = mount.draft.sources.keys(kind, name, optional=mount.source.at("optional").flag())
+        items = [mount.source._replace(value={"key": key, "path": key}) for key in keys]
+    for item in items:
+        if place := mount.place_of(item.at("path").required().text()):
+            yield item.at("key"), place, item
+
+
+def _file(mount: _Mount, place: str, content: bytes, item: Part) -> None:
+    digest = sha256_hex(content)
+    mount.draft.sources.contents[digest] = content
+    mode = item.at("mode").whole(mount.source.at("defaultMode").whole())
+    file = {
+        "path": place.lstrip("/"),
+        "digest": digest,
+        "size": len(content),
+        "executable": bool(mode & 0o111),
+    }
+    mount.draft.add("files", file, mount.entry)
+
+
+def _config_map(mount: _Mount) -> None:
+    name, optional = mount.source.at("name"), mount.source.at("optional").flag()
+    for key, place, item in _keys(mount, "ConfigMap", name):
+        content = mount.draft.sources.config(name, key, optional=optional)
+        if content is not None:
+            _file(mount, place, content, item)
+
+
+def _secret(mount: _Mount) -> None:
+    name = mount.source.at("name") or mount.source.at("secretName")
+    draft, optional = mount.draft, mount.source.at("optional").flag()
+    for key, place, item in _keys(mount, "Secret", name):
+        if secret := draft.sources.secret(name, key, optional=optional):
+            draft.enter("secret_files", f".{place}" if draft.pod.is_process else place, secret, mount.entry)
+        elif secret is not None:
+            item.warn(f"the key {key.text()} is left out: its value is empty")
+
+
+def _downward(mount: _Mount) -> None:
+    for item in mount.source.at("items").items():
+        place, text = mount.place_of(item.at("path").required().text()), downward(mount.draft, item)
+        if place and text is not None:
+            _file(mount, place, text.encode(errors="replace"), item)
+
+
+def _projected(mount: _Mount) -> None:
+    for source in mount.source.at("sources").items():
+        for kind, entry in source.entries().items():
+            if kind in {"configMap", "secret", "downwardAPI"} and isinstance(entry.value, Mapping):
+                inherited = {"defaultMode": mount.source.at("defaultMode").value, **entry.value}
+                _SOURCES[kind](mount._replace(source=entry._replace(value=inherited)))
+            else:
+                entry.warn(f"is left out: {tables.POD['serviceAccountName'].text}")
+
+
+# ---- volumes
+
+
+def _users(pod: Pod, volume: str) -> list[tuple[Part, Part]]:
+    """Return the mounts of a pod's volume, each with its container."""
+    return [
+        (container, entry)
+        for container in (*pod.containers, *pod.steps)
+        for entry in container.at("volumeMounts").items()
+        if entry.at("name").text() == volume
+    ]
+
+
+def _volume(mount: _Mount, name: str, size_mb: int, sub_paths: set[str]) -> str:
+    """Add a volume and return its name; ``sub_paths`` are the folders of it that anybody mounts."""
+    _refuse_nested(mount, sub_paths)
+    volume: dict[str, object] = {"name": volume_name(name, mount.sub_path), "path": mount.path}
+    if size_mb:
+        volume["size_mb"] = size_mb
+    if (
+        mount.entry.at("readOnly").flag() or mount.source.at("readOnly").flag()
+    ) and not mount.draft.pod.is_process:
+        volume["read_only"] = True
+    mount.draft.add("volumes", volume, mount.entry)
+    mount.draft.mounted[mount.path] = mount.name, mount.sub_path
+    return str(volume["name"])
+
+
+def _refuse_nested(mount: _Mount, sub_paths: set[str]) -> None:
+    if any(other != mount.sub_path and (not other or is_in(mount.sub_path, other)) for other in sub_paths):
+        mount.entry.at("subPath").refuse(
+            "each subPath is a volume of its own here, and another mount has the folder above it: mount the"
+            " same folder in both"
+        )
+
+
+def _sub_paths(pod: Pod, volume: str) -> set[str]:
+    return {_sub_path(entry) for _, entry in _users(pod, volume)}
+
+
+def _size_mb(claim: Part) -> int:
+    return claim.at("spec", "resources", "requests", "storage").megabytes()
+
+
+def _own_claim(mount: _Mount, claim: Part) -> None:
+    _volume(mount, mount.name, _size_mb(claim), _sub_paths(mount.draft.pod, mount.name))
+
+
+def _ephemeral(mount: _Mount) -> None:
+    _own_claim(mount, mount.source.at("volumeClaimTemplate"))
+
+
+def _claim(mount: _Mount) -> None:
+    pod, sources, name = mount.draft.pod, mount.draft.sources, mount.source.at("claimName")
+    if pod.replicas > 1 or pod.key.kind == "DaemonSet":
+        mount.source.refuse(
+            "a volume stays on one node and belongs to one replica: run one, or give each its own by the"
+            " volumeClaimTemplates of a StatefulSet"
+        )
+    claim = sources.find("PersistentVolumeClaim", name)
+    if claim is not None:
+        sub_paths = {
+            path
+            for other in sources.namespace.pods
+            for volume in other.spec.at("volumes").items()
+            if volume.at("persistentVolumeClaim", "claimName").text() == name.text()
+            for path in _sub_paths(other, volume.at("name").text())
+        }
+        sources.claims.add(_volume(mount, name.text(), _size_mb(claim), sub_paths))
+
+
+def _empty_dir(mount: _Mount) -> None:
+    draft, limit = mount.draft, mount.source.at("sizeLimit")
+    steps, first = {step.path for step in draft.pod.steps}, draft.pod.containers[0].path
+    users = {first if user.path in steps else user.path for user, _ in _users(draft.pod, mount.name)}
+    is_large = limit.quantity() > _SCRATCH_BYTES if limit else _FOR_DATA.search(mount.path) is not None
+    is_on_disk = bool(steps) and users == {first}
+    if mount.path == "/dev/shm" and not draft.pod.is_process:  # noqa: S108 - inside the container
+        draft.put("container.shm_mb", limit.megabytes() or 1024, mount.entry)
+        if len(users) > 1:
+            mount.entry.warn("each container has its own /dev/shm")
+    elif draft.pod.is_process:
+        mount.source.warn("is left out: a process writes to its own directory")
+    elif len(users) > 1 or (is_large and not is_on_disk):
+        mount.source.warn("is a volume here: it keeps its content, and holds the pod on its node")
+        _volume(mount, mount.name, limit.megabytes(), _sub_paths(draft.pod, mount.name))
+    else:
+        _refuse_nested(mount, _sub_paths(draft.pod, mount.name))
+        draft.add("scratch", mount.path, mount.entry)
+        draft.mounted[mount.path] = mount.name, mount.sub_path
+
+
+def _host_path(mount: _Mount) -> None:
+    path = posixpath.normpath(mount.source.at("path").required().text())
+    if any(is_in(path, zone) for zone in _TIME_ZONE):
+        mount.source.warn("is left out: set the variable TZ")
+    elif path.startswith("/dev/") and mount.path.startswith("/dev/"):
+        mount.draft.add("devices", path if path == mount.path else f"{path}:{mount.path}", mount.source)
+    else:
+        text = "a device's own files stay closed: use a claim, or  folders  of a deploy file"
+        mount.source.refuse(text, "hostPath")
+
+
+_SOURCES: Final[Mapping[str, Callable[[_Mount], None]]] = {
+    "configMap": _config_map,
+    "secret": _secret,
+    "downwardAPI": _downward,
+    "projected": _projected,
+    "persistentVolumeClaim": _claim,
+    "ephemeral": _ephemeral,
+    "emptyDir": _empty_dir,
+    "hostPath": _host_path,
+}

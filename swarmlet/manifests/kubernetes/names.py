@@ -1,0 +1,91 @@
+"""Converts between the names of Kubernetes and the names of the cluster, in both directions. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
+
+from swarmlet.model.digest import sha256_hex
+from swarmlet.model.names import MAX_NAME, is_node_name, to_node_name
+from swarmlet.model.spec import CALLED, Mode
+from swarmlet.model.workload import OnPartition, WorkloadSpec, ends_by_itself
+
+DEFAULT: Final = "default"
+
+#: An object as JSON has it; numbers and truth values may be texts, as they are in files.
+Manifest = Mapping[str, Any]
+
+
+class Key(NamedTuple):
+    """The identity of an object. A Namespace is in its own namespace."""
+
+    kind: str
+    namespace: str
+    name: str
+
+    def __str__(self) -> str:
+        """Return the kind and the name, for a sentence."""
+        return f"{self.kind} {self.name}"
+
+
+def key_of(manifest: Manifest, namespace: str = DEFAULT) -> Key:
+    """Return the identity of an object, which is in ``namespace`` unless it names another."""
+    metadata = manifest.get("metadata")
+    metadata = metadata if isinstance(metadata, Mapping) else {}
+    kind, name = str(manifest.get("kind") or ""), str(metadata.get("name") or "")
+    return Key(kind, name if kind == "Namespace" else str(metadata.get("namespace") or namespace), name)
+
+
+def app_of(namespace: str) -> str:
+    """Return the application of a namespace; ``default`` is one too, so that its pods can run together."""
+    return namespace or DEFAULT
+
+
+def namespace_of(app: str) -> str:
+    """Return the namespace that shows an application's workloads; ``default`` shows those without one."""
+    return app if is_node_name(app) else to_node_name(app) or DEFAULT
+
+
+def workload_name(name: str, container: str = "") -> str:
+    """Return the workload of an object's first container, or of the further one that ``container`` names."""
+    whole = f"{name}-{container}" if container else name
+    return _shortened(whole, whole) if len(whole) > MAX_NAME else to_node_name(whole) or whole
+
+
+def pod_of(spec: WorkloadSpec) -> tuple[str, str]:
+    """Return the name of a workload's object, and its container; that is empty for the first of a pod."""
+    first = spec.together.network_of if spec.together else None
+    if first and spec.own_name.startswith(f"{first}-"):
+        return first, spec.own_name.removeprefix(f"{first}-")
+    return spec.own_name, ""
+
+
+def kind_of(spec: WorkloadSpec) -> str:
+    """Return the kind of object that stands for a workload."""
+    if spec.mode is Mode.CRON:
+        return "CronJob"
+    if spec.mode is Mode.DAEMON:
+        return "DaemonSet"
+    if ends_by_itself(spec):
+        return "Job"
+    return "StatefulSet" if spec.on_partition is OnPartition.STOP else "Deployment"
+
+
+def secret_name(namespace: str, name: str, key: str) -> str:
+    """Return the secret of the cluster that holds one key of a Secret: ``NAMESPACE.NAME.KEY`` if possible."""
+    whole = f"{app_of(namespace)}.{name}.{key}".lower()
+    if "." not in name and re.match(CALLED, whole):
+        return whole
+    return _shortened(whole, f"{app_of(namespace)}\0{name}\0{key}")
+
+
+def volume_name(name: str, sub_path: str = "") -> str:
+    """Return the volume that stands for a claim or an emptyDir, or for a folder in it."""
+    return workload_name(name, sub_path.strip("/"))
+
+
+def _shortened(text: str, identity: str) -> str:
+    """Return a valid name that begins like ``text``, and differs for each ``identity``."""
+    start = (to_node_name(text) or "x")[: MAX_NAME - 11].rstrip("-")
+    return f"{start}-{sha256_hex(identity.encode(errors='replace'))[:10]}"

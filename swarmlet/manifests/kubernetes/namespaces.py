@@ -1,0 +1,151 @@
+"""Decides which pods of a namespace run together, and warns of Services that are not found. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from swarmlet.manifests.kubernetes import tables
+from swarmlet.manifests.kubernetes.names import Key, Manifest
+from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
+from swarmlet.manifests.kubernetes.parts import Effect, Part, part_of
+from swarmlet.manifests.kubernetes.services import Service, protocol_of, target_of
+
+#: The reason why a pod that could run together finds no names, and is not found.
+SPREAD: Final = "is spread over nodes"
+
+
+class Options(NamedTuple):
+    """The facts around some objects.
+
+    Attributes:
+        stored_secrets: The names of the cluster's secrets; they stand in for keys of missing Secrets.
+        together: The user's choice whether pods run together, for those without the annotation.
+        running_together: The namespaces that run together already, with workloads that are not at hand.
+        without: The refused fields and kinds that the user leaves out.
+    """
+
+    stored_secrets: Collection[str] = ()
+    together: bool | None = None
+    running_together: Collection[str] = ()
+    without: Collection[str] = ()
+
+
+class Namespace:
+    """The objects of one namespace. Reading them adds no remarks: each gets its own when it is converted."""
+
+    def __init__(self, name: str, objects: Mapping[Key, Manifest], options: Options) -> None:
+        """Keep those of ``objects`` that are in the namespace ``name``."""
+        self.name, self.options = name, options
+        self.objects = {
+            key: part_of(objects[key])
+            for key in sorted(objects)
+            if key.namespace == name and row_of(objects[key]).effect is Effect.KEPT
+        }
+        self.pods = [pod_in(key, top) for key, top in self.objects.items() if key.kind in WORKLOAD_KINDS]
+        self.services = [
+            Service(key, top.at("spec")) for key, top in self.objects.items() if key.kind == "Service"
+        ]
+        self._data: dict[tuple[str, str], dict[str, bytes]] = {}
+        self._selected: dict[Key, list[Pod]] = {}
+
+    def find(self, kind: str, name: str) -> Part | None:
+        """Return an object of the namespace."""
+        return self.objects.get(Key(kind, self.name, name))
+
+    def data(self, kind: str, name: str) -> Mapping[str, bytes]:
+        """Return the values of a ConfigMap or a Secret by key; none if it is missing."""
+        if (kind, name) not in self._data:
+            top = self.find(kind, name)
+            self._data[kind, name] = {} if top is None else data_of(top)
+        return self._data[kind, name]
+
+    def selected(self, service: Service) -> list[Pod]:
+        """Return the pods to which a Service leads; those that have replicas come first."""
+        if service.key not in self._selected:
+            pods = filter(service.selects, self.pods)
+            self._selected[service.key] = sorted(pods, key=lambda pod: not pod.replicas)
+        return self._selected[service.key]
+
+    def is_together(self, pod: Pod) -> bool:
+        """Return whether a pod runs on the node of its namespace, and in its network."""
+        if pod.why_apart:
+            return False
+        choices = (
+            len(pod.containers) > 1 or None,
+            _choice(pod.top),
+            self.options.together,
+            self._is_together,
+        )
+        return next(choice for choice in choices if choice is not None)
+
+    @cached_property
+    def _is_together(self) -> bool:
+        """Whether the pods of the namespace run together, unless they say otherwise."""
+        own = self.find("Namespace", self.name)
+        choice = None if own is None else _choice(own)
+        if choice is not None:
+            return choice
+        return self.name in self.options.running_together or any(map(self._is_asked_for, self.services))
+
+    def _is_asked_for(self, service: Service) -> bool:
+        """Return whether a Service exists to be found by name, or another pod names it."""
+        pods = self.selected(service)
+        if all(pod.why_apart for pod in pods):
+            return False
+        if service.type == "ClusterIP":
+            return True
+        settings = [pod.settings for pod in self.pods if not service.selects(pod)]
+        return bool(settings) and service.is_named_in("\n".join((*settings, self._configured)))
+
+    @cached_property
+    def _configured(self) -> str:
+        """The values of all ConfigMaps."""
+        maps = (self.data("ConfigMap", key.name) for key in self.objects if key.kind == "ConfigMap")
+        return "\n".join(value.decode(errors="replace") for data in maps for value in data.values())
+
+    def why_not_found(self, service: Service) -> str:
+        """Return why the names of a Service lead nowhere; empty if they lead to a pod."""
+        pods = self.selected(service)
+        if not pods:
+            return "it selects no workload so far" if service.spec.at("selector") else "it has no selector"
+        if any(map(self.is_together, pods)):
+            return ""
+        return f"{pods[0].key} {pods[0].why_apart or SPREAD}"
+
+    def check(self, service: Service) -> None:
+        """Add the remarks about a Service."""
+        service.spec.required().check(tables.SERVICE)
+        if service.type == "ExternalName":
+            return
+        pods, reason = self.selected(service), self.why_not_found(service)
+        if reason and (service.type == "ClusterIP" or not pods):
+            service.spec.at("selector").warn(f"the name {service.key.name} is not found: {reason}")
+        if service.type != "ClusterIP" and pods[1:]:
+            service.spec.at("selector").warn(f"it selects several, and its ports lead to {pods[0].key} alone")
+        for port in service.ports:
+            _check_port(service, port)
+            number, target = port.at("port").whole(), target_of(port, pods[0]) if pods else None
+            if target == 0:
+                port.at("targetPort").warn(f"is left out: {pods[0].key} has no port of this name")
+            elif target not in {None, number} and not reason and service.type == "ClusterIP":
+                name = service.key.name
+                port.warn(
+                    f"pods reach it at {name}:{target}, not at {name}:{number}; their variables and arguments"
+                    " are changed to say so, files and images are not"
+                )
+
+
+def _check_port(service: Service, port: Part) -> None:
+    protocol_of(port)
+    service.published(port)
+    for number in (port.at("port").required(), port.at("nodePort"), port.at("targetPort")):
+        if number.text().lstrip("-").isdecimal() and not 0 <= number.whole() <= 65535:
+            number.refuse("it may be a port from 1 to 65535")
+
+
+def _choice(top: Part) -> bool | None:
+    """Return whether the annotation of an object asks for running together; ``None`` without one."""
+    annotation = top.at("metadata", "annotations", tables.TOGETHER)
+    return annotation.flag() if annotation else None

@@ -1,0 +1,143 @@
+"""Reads pods, ConfigMaps and Secrets out of objects. Pure."""
+
+from __future__ import annotations
+
+import base64
+import re
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+from swarmlet.manifests.kubernetes import tables
+from swarmlet.manifests.kubernetes.names import Key, Manifest, workload_name
+from swarmlet.manifests.kubernetes.parts import Effect, Part, Row
+
+#: The kinds that run something.
+WORKLOAD_KINDS: Final = frozenset({*tables.CONTROLLERS, "Pod"})
+_KEY: Final = re.compile(r"(?!\.\Z|\.\.)[-._A-Za-z0-9]{1,253}\Z")
+
+
+def row_of(manifest: Manifest) -> Row:
+    """Return the handling of an object's kind; another group may have a kind of the same name."""
+    kind, group = str(manifest.get("kind")), str(manifest.get("apiVersion") or "").rpartition("/")[0]
+    known = tables.KINDS.get(kind)
+    if known is not None and group in {known.group, "extensions", ""}:
+        return known.row
+    if not group or group.endswith(".k8s.io") or "." not in group:
+        return Row(
+            Effect.REFUSED, f"there is no kind {kind[:63]} here: remove it; docs/kubectl.md lists the kinds"
+        )
+    return Row(
+        Effect.REFUSED,
+        f"{kind[:63]} is a custom resource of {group[:100]}, and no operator runs here: deploy the"
+        " workloads that it would make",
+    )
+
+
+@dataclass(frozen=True)
+class Pod:
+    """An object that runs something: ``controller`` has the pod's ``template``, or is the Pod's own spec."""
+
+    key: Key
+    top: Part
+    controller: Part
+    template: Part
+
+    @cached_property
+    def spec(self) -> Part:
+        """The specification of the pod."""
+        return self.template.at("spec")
+
+    @cached_property
+    def labels(self) -> dict[str, str]:
+        """The labels of the pod."""
+        return self.template.at("metadata", "labels").labels()
+
+    @cached_property
+    def containers(self) -> list[Part]:
+        """The containers that run side by side; an init container that is always restarted is one of them."""
+        beside = [item for item in self.spec.at("initContainers").items() if _is_sidecar(item)]
+        return [*self.spec.at("containers").items(), *beside]
+
+    @cached_property
+    def steps(self) -> list[Part]:
+        """The containers that run to their end before the others begin."""
+        return [item for item in self.spec.at("initContainers").items() if not _is_sidecar(item)]
+
+    @cached_property
+    def workload_names(self) -> list[str]:
+        """The names of the workloads of its containers."""
+        further = (container.at("name").text("container") for container in self.containers[1:])
+        return [workload_name(self.key.name, container) for container in ("", *further)]
+
+    @cached_property
+    def settings(self) -> str:
+        """The commands and the variables of its containers, one in each line."""
+        texts: list[str] = []
+        for container in (*self.steps, *self.containers):
+            texts += (*container.at("command").texts(), *container.at("args").texts())
+            texts += (entry.at("value").text() for entry in container.at("env").items())
+        return "\n".join(texts)
+
+    @cached_property
+    def replicas(self) -> int:
+        """The number of replicas, or of tasks."""
+        if self.key.kind in {"Job", "CronJob"}:
+            return self.controller.at("completions").whole(self.controller.at("parallelism").whole(1))
+        return self.controller.at("replicas").whole(1) if self.key.kind not in {"Pod", "DaemonSet"} else 1
+
+    @cached_property
+    def is_process(self) -> bool:
+        """Whether its command runs without a container."""
+        return self.spec.at("runtimeClassName").text() == tables.PROCESS
+
+    @cached_property
+    def why_apart(self) -> str:
+        """The reason why it cannot be in the network of its namespace; empty if it can."""
+        if self.key.kind == "DaemonSet":
+            return "runs on every node"
+        if self.is_process:
+            return "runs as a process"
+        return "has the network of its node" if self.spec.at("hostNetwork").flag() else ""
+
+    def port_number(self, port: Part) -> int:
+        """Return the number of a port that may be given by a container's name for it; 0 if there is none."""
+        name = port.text()
+        if name.isdecimal():
+            return port.whole()
+        declared = (item for container in self.containers for item in container.at("ports").items())
+        return next(
+            (item.at("containerPort").whole() for item in declared if item.at("name").text() == name), 0
+        )
+
+
+def _is_sidecar(container: Part) -> bool:
+    return container.at("restartPolicy").text() == "Always"
+
+
+def pod_in(key: Key, top: Part) -> Pod:
+    """Return the pod of an object of one of the :data:`WORKLOAD_KINDS`."""
+    controller = top.at("spec", "jobTemplate", "spec") if key.kind == "CronJob" else top.at("spec")
+    return Pod(key, top, controller, top if key.kind == "Pod" else controller.at("template"))
+
+
+def data_of(top: Part) -> dict[str, bytes]:
+    """Return the values of a ConfigMap or a Secret by key."""
+    plain, encoded = ("stringData", "data") if top.at("kind").text() == "Secret" else ("data", "binaryData")
+    values: dict[str, bytes] = {}
+    for field in (encoded, plain):
+        for key, entry in top.at(field).entries().items():
+            if not _KEY.match(key):
+                entry.refuse("a key may have letters, digits and . _ -")
+                continue
+            values[key] = _decoded(entry) if field == encoded else entry.text().encode(errors="replace")
+    return values
+
+
+def _decoded(entry: Part) -> bytes:
+    try:
+        return base64.b64decode("".join(entry.text().split()), validate=True)
+    except ValueError:
+        field = "stringData" if entry.path.startswith("data") else "data"
+        entry.refuse(f"it is not base64: encode it, or write the text itself under  {field}")
+        return b"?"

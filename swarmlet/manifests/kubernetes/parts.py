@@ -1,0 +1,228 @@
+"""Reads the values of an object by their types, and collects remarks about them by path. Pure."""
+
+from __future__ import annotations
+
+import difflib
+import enum
+import math
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
+
+from swarmlet.manifests.document import join
+
+_QUANTITY: Final = re.compile(
+    r"\+?([0-9]{1,20}\.?[0-9]{0,20}|\.[0-9]{1,20})(?:[eE]([+-]?[0-9]{1,2})|(\w{0,2}))\Z"
+)
+_UNITS: Final[Mapping[str, float]] = {
+    "": 1,
+    "m": 1e-3,
+    **{unit: 1000**power for power, unit in enumerate("kMGTP", 1)},
+    **{f"{unit}i": 1024**power for power, unit in enumerate("KMGTP", 1)},
+}
+_WHOLE: Final = re.compile(r"(-?[1-9][0-9]{0,17})\Z|0o?([0-7]{0,18})\Z")
+_TYPO: Final = "did you mean"
+_TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
+
+
+class Remark(NamedTuple):
+    """A sentence about the value at a path; ``without`` is the word that leaves a refused one out."""
+
+    path: str
+    text: str
+    without: str = ""
+
+    @property
+    def offered(self) -> str:
+        """The word for ``--without`` that an answer suggests; none for a name that seems mistyped."""
+        return "" if _TYPO in self.text else self.without
+
+    def __str__(self) -> str:
+        """Return the path and the sentence."""
+        return f"{self.path}: {self.text}" if self.path else self.text
+
+
+class Wait(NamedTuple):
+    """A value that names something ``missing``, for which the cluster's ``secret`` may stand in."""
+
+    path: str
+    missing: str
+    secret: str = ""
+
+    @property
+    def text(self) -> str:
+        """The sentence about the value."""
+        return f"waits for {self.missing}" + (f", or for the secret {self.secret}" if self.secret else "")
+
+    def __str__(self) -> str:
+        """Return the path and the sentence."""
+        return f"{self.path}: {self.text}"
+
+
+@dataclass
+class Remarks:
+    """The remarks about one object: ``waits`` name other objects that are missing."""
+
+    refusals: list[Remark] = field(default_factory=list)
+    warnings: list[Remark] = field(default_factory=list)
+    waits: list[Wait] = field(default_factory=list)
+
+
+class Effect(enum.Enum):
+    """The handling of a field or a kind."""
+
+    KEPT = enum.auto()
+    SILENT = enum.auto()  # left out, which changes nothing here
+    WARNED = enum.auto()  # left out, with a warning
+    REFUSED = enum.auto()
+
+
+class Row(NamedTuple):
+    """The handling of a field or a kind; ``text`` says what it becomes, or why it is left out or refused."""
+
+    effect: Effect
+    text: str = ""
+
+
+class Part(NamedTuple):
+    """A value of an object. A value of the wrong type is refused when it is read, and reads as empty."""
+
+    value: Any
+    path: str
+    remarks: Remarks
+
+    def __bool__(self) -> bool:
+        """Return whether the value is there, and is no empty text, list or map."""
+        return self.value not in (None, "", [], {})
+
+    @property
+    def is_given(self) -> bool:
+        """Whether the value is there, even if it is empty."""
+        return self.value is not None
+
+    def at(self, *names: str) -> Part:
+        """Return the value below this map, by way of further maps."""
+        part = self
+        for name in names:
+            part = Part(part._map().get(name), join(part.path, name), self.remarks)
+        return part
+
+    def entries(self) -> dict[str, Part]:
+        """Return the values of a map by name."""
+        return {str(name): self.at(name) for name in self._map()}
+
+    def items(self) -> list[Part]:
+        """Return the values of a list."""
+        if self.is_given and not isinstance(self.value, list):
+            self.refuse("it has to be a list, whose entries begin with a hyphen")
+            return []
+        return [Part(item, join(self.path, at), self.remarks) for at, item in enumerate(self.value or ())]
+
+    def text(self, default: str = "") -> str:
+        """Return a text."""
+        if isinstance(self.value, list | Mapping):
+            self.refuse("it has to be one value")
+            return default
+        if isinstance(self.value, bool):
+            return str(self.value).lower()
+        return str(self.value) if self else default
+
+    def texts(self) -> list[str]:
+        """Return a list of texts."""
+        return [item.text() for item in self.items()]
+
+    def labels(self) -> dict[str, str]:
+        """Return a map of texts."""
+        return {name: entry.text() for name, entry in self.entries().items()}
+
+    def whole(self, default: int = 0) -> int:
+        """Return a whole number; one that begins with 0 is octal."""
+        text = self.text()
+        match = _WHOLE.match(text)
+        if match is None:
+            if text:
+                self.refuse(f"{text[:40]!r} is not a whole number such as 3")
+            return default
+        return int(match[1]) if match[1] else int(match[2] or "0", 8)
+
+    def flag(self) -> bool:
+        """Return a truth value, false by default."""
+        text = self.text("false")
+        if text.lower() not in _TRUTH:
+            self.refuse(f"{text[:40]!r} is neither true nor false")
+        return _TRUTH.get(text.lower(), False)
+
+    def choice(self, *known: str) -> str:
+        """Return one of some words, by default the first."""
+        text = self.text(known[0])
+        if text not in known:
+            self.refuse(f"{text[:40]!r} is not known; it may be {', '.join(known)}")
+        return text if text in known else known[0]
+
+    def quantity(self) -> float:
+        """Return an amount such as ``500m`` or ``1Gi``, 0 by default."""
+        text = self.text("0")
+        match = _QUANTITY.match(text)
+        if match is None or (match[3] or "") not in _UNITS:
+            self.refuse(f"{text[:40]!r} is no amount such as 500m, 2 or 256Mi")
+            return 0
+        return float(match[1]) * 10.0 ** int(match[2] or 0) * _UNITS[match[3] or ""]
+
+    def megabytes(self) -> int:
+        """Return an amount of bytes in whole megabytes, rounded up."""
+        return math.ceil(self.quantity() / 10**6)
+
+    def required(self) -> Part:
+        """Return this value; refuse it if it is missing."""
+        if not self:
+            self.refuse("it is missing")
+        return self
+
+    def quiet(self) -> Part:
+        """Return this value without effect on the remarks."""
+        return self._replace(remarks=Remarks())
+
+    def refuse(self, text: str, without: str = "") -> None:
+        """Refuse the value."""
+        self.remarks.refusals.append(Remark(self.path, text, without))
+
+    def warn(self, text: str) -> None:
+        """Warn of the value."""
+        self.remarks.warnings.append(Remark(self.path, text))
+
+    def wait(self, missing: str, secret: str = "") -> None:
+        """Note that the value names another object, which is missing."""
+        self.remarks.waits.append(Wait(self.path, missing, secret))
+
+    def check(self, table: Mapping[str, Row]) -> Part:
+        """Return this map, after the warnings and refusals that ``table`` has for its fields."""
+        for name, entry in self._set_entries():
+            row = table.get(name)
+            if row is None:
+                near = difflib.get_close_matches(name[:60], list(table), n=1, cutoff=0.75)
+                advice = f"{_TYPO} {near[0]}?" if near else "look at the spaces before it, or remove it"
+                entry.refuse(f"there is no such field here; {advice}", name)
+            elif row.effect is Effect.REFUSED:
+                entry.refuse(row.text, name)
+            elif row.effect is Effect.WARNED:
+                entry.warn(f"is left out: {row.text}")
+        return self
+
+    def _set_entries(self) -> Iterator[tuple[str, Part]]:
+        """Yield the entries of a map that ask for something."""
+        for name, entry in self.entries().items():
+            if entry and entry.value is not False and entry.value != "false":
+                yield name, entry
+
+    def _map(self) -> Mapping[str, Any]:
+        if isinstance(self.value, Mapping):
+            return self.value
+        if self:
+            self.refuse("it has to be a map of names and values")
+        return {}
+
+
+def part_of(value: Any) -> Part:
+    """Return the top of an object, with no remarks yet."""
+    return Part(value, "", Remarks())

@@ -1,0 +1,247 @@
+"""Converts a pod and its controller to workloads: their mode, their nodes and their network. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from swarmlet.manifests.kubernetes import tables
+from swarmlet.manifests.kubernetes.containers import set_container
+from swarmlet.manifests.kubernetes.drafts import Draft, Sources
+from swarmlet.manifests.kubernetes.names import workload_name
+from swarmlet.manifests.kubernetes.objects import Pod
+from swarmlet.manifests.kubernetes.parts import Part
+from swarmlet.manifests.kubernetes.services import protocol_of, target_of
+from swarmlet.manifests.kubernetes.steps import set_steps
+from swarmlet.manifests.kubernetes.variables import pod_name
+
+_MODES: Final = {"Job": "batch", "CronJob": "cron", "DaemonSet": "daemon"}
+#: The labels of nodes that are facts of the node here.
+_NODE_KEYS: Final = {"kubernetes.io/arch": "arch", "kubernetes.io/hostname": "name"}
+#: The ``max_unavailable`` that lets all replicas be missing.
+_ALL: Final = 1000
+
+
+def drafts_of(pod: Pod, sources: Sources) -> list[Draft]:
+    """Return a workload for each container of a pod; the first has the network of all."""
+    pod.top.check(tables.TOP)
+    if pod.key.kind != "Pod":
+        pod.top.at("spec").check(tables.CONTROLLERS[pod.key.kind])
+    if not pod.spec.check(tables.POD).at("containers").required().items():
+        return []
+    drafts = [Draft(pod, container, sources) for container in pod.containers]
+    for draft in drafts:
+        name = draft.container.at("name")
+        further = "" if draft is drafts[0] else name.required().text("container")
+        draft.put("name", workload_name(pod.key.name, further), pod.top.at("metadata", "name"))
+        set_container(draft)
+        _set_mode(draft)
+        _set_constraints(draft)
+        grace = pod.spec.at("terminationGracePeriodSeconds")
+        draft.put("stop_grace_s", grace.whole(30), grace)
+    set_steps(drafts[0])
+    _set_network(drafts[0])
+    _set_ports(drafts[0])
+    _join(drafts[0], drafts[1:])
+    for draft in drafts:
+        _set_update(draft)
+    return drafts
+
+
+def is_idle(pod: Pod) -> bool:
+    """Return whether an object asks that nothing runs."""
+    return not pod.replicas or (pod.key.kind in {"Job", "CronJob"} and pod.top.at("spec", "suspend").flag())
+
+
+def _mode(pod: Pod) -> str:
+    policy = pod.spec.at("restartPolicy").choice("Always", "OnFailure", "Never")
+    return "batch" if pod.key.kind == "Pod" and policy != "Always" else _MODES.get(pod.key.kind, "service")
+
+
+def _set_mode(draft: Draft) -> None:
+    pod, mode = draft.pod, _mode(draft.pod)
+    draft.put("mode", mode, pod.top.at("kind"))
+    count = pod.controller.at("replicas" if mode == "service" else "completions")
+    draft.put("replicas", pod.replicas or 1, count)
+    if pod.key.kind == "StatefulSet":
+        draft.put("on_partition", "stop", pod.top.at("kind"))
+    if mode in {"batch", "cron"}:
+        _set_tasks(draft)
+    if mode == "cron":
+        _set_schedule(draft, pod.top.at("spec"))
+
+
+def _set_tasks(draft: Draft) -> None:
+    pod, job = draft.pod, draft.pod.controller
+    if deadline := job.at("activeDeadlineSeconds") or pod.spec.at("activeDeadlineSeconds"):
+        draft.put("deadline_s", deadline.whole(), deadline)
+    if pod.key.kind == "Pod":
+        if pod.spec.at("restartPolicy").text() == "OnFailure":
+            draft.put("restart", "on-failure", pod.spec.at("restartPolicy"))
+        return
+    retries = job.at("backoffLimitPerIndex") or job.at("backoffLimit")
+    draft.put("retries", min(retries.whole(6), 1000), retries)
+    if pod.key.kind == "Job":
+        draft.put("parallel", job.at("parallelism").whole() or 1, job.at("parallelism"))
+    if job.at("completionMode").choice("NonIndexed", "Indexed") == "Indexed":
+        job.at("completionMode").warn("a task finds its number in $SWARM_INDEX, not in $JOB_COMPLETION_INDEX")
+
+
+def _set_schedule(draft: Draft, spec: Part) -> None:
+    draft.pod.controller.check(tables.JOB)
+    draft.put("schedule", spec.at("schedule").required().text("@daily"), spec.at("schedule"))
+    draft.put("timezone", spec.at("timeZone").text("UTC"), spec.at("timeZone"))
+    policy = spec.at("concurrencyPolicy")
+    if policy.choice("Allow", "Forbid", "Replace") == "Replace":
+        policy.refuse("a run is never ended for the next one: write Forbid", "concurrencyPolicy")
+    elif policy.text() == "Allow":
+        policy.warn("runs do not overlap here: one that is due during another is left out")
+
+
+def _set_update(draft: Draft) -> None:
+    pod, spec = draft.pod, draft.pod.controller
+    if _mode(pod) not in {"service", "daemon"} or pod.key.kind == "Pod":
+        return
+    draft.put("update.on_failure", "pause", spec)
+    for field, given in (("healthy_for_s", "minReadySeconds"), ("deadline_s", "progressDeadlineSeconds")):
+        if spec.at(given).is_given:
+            draft.put(f"update.{field}", spec.at(given).whole(), spec.at(given))
+    strategy = spec.at("strategy") or spec.at("updateStrategy")
+    way = strategy.at("type").choice("RollingUpdate", "Recreate", "OnDelete")
+    if way == "Recreate":
+        draft.put("update.order", "stop-first", strategy)
+        draft.put("update.max_unavailable", _ALL, strategy)
+    elif way == "OnDelete":
+        strategy.at("type").refuse("a change replaces the replicas: write RollingUpdate", "updateStrategy")
+    elif most := strategy.at("rollingUpdate", "maxUnavailable"):
+        count = most._replace(value=most.text().removesuffix("%")).whole()
+        count = count * pod.replicas // 100 if most.text().endswith("%") else count
+        draft.put("update.max_unavailable", min(count or int(_stops_first(draft)), _ALL), most)
+
+
+def _stops_first(draft: Draft) -> bool:
+    """Return whether the old copy of a replica has something that the new one needs."""
+    has_host_port = any("host" in port for port in draft.fields.get("ports", ()))
+    needs = {"volumes", "devices", "network"} & draft.fields.keys()
+    return bool(needs or has_host_port or draft.pod.containers[1:]) or draft.pod.key.kind == "DaemonSet"
+
+
+# ---- nodes
+
+
+def _set_constraints(draft: Draft) -> None:
+    spec = draft.pod.spec
+    if name := spec.at("nodeName"):
+        draft.add("constraints", f"name=={name.text()}", name)
+    wanted = [(label, "==", value) for label, value in spec.at("nodeSelector").entries().items()]
+    for label, operator, value in (*wanted, *_affinity(spec.at("affinity"))):
+        key, text = label.removeprefix("beta."), value.text()
+        if key != "kubernetes.io/os":
+            text = "armv7" if (key, text) == ("kubernetes.io/arch", "arm") else text
+            draft.add("constraints", f"{_NODE_KEYS.get(key, f'label.{label}')}{operator}{text}", value)
+        elif (text == "linux") != (operator == "=="):
+            value.refuse("nodes run containers of Linux")
+
+
+def _affinity(affinity: Part) -> Iterator[tuple[str, str, Part]]:
+    """Yield the label, the operator and the value of each required condition; warn of the others."""
+    for name in ("podAffinity", "podAntiAffinity"):
+        if affinity.at(name):
+            affinity.at(name).warn(f"is left out: {tables.POD['topologySpreadConstraints'].text}")
+    required = affinity.at("nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
+    terms = required.at("nodeSelectorTerms").items()
+    if terms[1:]:
+        required.warn("is left out: constraints have no  or; give the nodes a label, and use nodeSelector")
+        return
+    for condition in (item for term in terms for item in term.at("matchExpressions").items()):
+        label, operator = condition.at("key").text(), condition.at("operator").text()
+        values = condition.at("values").items() or [condition._replace(value="*")]
+        if operator in {"NotIn", "DoesNotExist"}:
+            yield from ((label, "!=", value) for value in values)
+        elif operator in {"In", "Exists"} and not values[1:]:
+            yield label, "==", values[0]
+        else:
+            condition.warn("is left out: a constraint has one value; use nodeSelector")
+
+
+# ---- the network
+
+
+def _set_network(draft: Draft) -> None:
+    """Set the names and the settings of a pod's network at its first container."""
+    pod, spec = draft.pod, draft.pod.spec
+    if pod.is_process:
+        return
+    if spec.at("hostNetwork").flag():
+        draft.put("network", "host", spec.at("hostNetwork"))
+    elif spec.at("hostname") or (pod.key.kind == "StatefulSet" and pod.replicas == 1):
+        draft.put("container.hostname", spec.at("hostname").text(pod_name(pod)), spec.at("hostname"))
+    for alias in spec.at("hostAliases").items():
+        for name in alias.at("hostnames").texts():
+            draft.enter("container.hosts", name, alias.at("ip").required().text(), alias)
+    for setting in spec.at("securityContext", "sysctls").items():
+        draft.enter("container.sysctls", setting.at("name").text(), setting.at("value").text(), setting)
+    if draft.sources.namespace.is_together(pod):
+        _set_names(draft)
+
+
+def _set_names(draft: Draft) -> None:
+    pod, namespace = draft.pod, draft.sources.namespace
+    draft.put("together", {}, pod.top.at("metadata"))
+    if pod.replicas > 1:
+        pod.controller.at("replicas" if _mode(pod) == "service" else "completions").warn(
+            "all run on the one node of the namespace, where Services have names; the annotation "
+            f' {tables.TOGETHER}: "false"  spreads them, without names'
+        )
+    governing = pod.controller.at("serviceName")
+    for service in (service for service in namespace.services if service.selects(pod)):
+        draft.sources.uses.add(service.key)
+        prefixes = ["", f"{pod_name(pod)}."] if governing.text() == service.key.name else [""]
+        if prefixes[1:] and pod.replicas > 1:
+            governing.warn(f"names of replicas such as {prefixes.pop()}{service.key.name} are not found")
+        for name in (prefix + name for prefix in prefixes for name in service.names):
+            draft.add("together.names", name, pod.template.at("metadata", "labels"))
+
+
+def _set_ports(draft: Draft) -> None:
+    """Set the ports of the node and of the coordinator that lead to a pod."""
+    pod, namespace = draft.pod, draft.sources.namespace
+    if not (pod.is_process or pod.spec.at("hostNetwork").flag()):
+        for port in (item for container in pod.containers for item in container.at("ports").items()):
+            if host := port.at("hostPort").whole():
+                draft.add(
+                    "ports",
+                    {"port": port.at("containerPort").whole(), "host": host} | protocol_of(port),
+                    port,
+                )
+    for service in (service for service in namespace.services if service.selects(pod)):
+        draft.sources.uses.add(service.key)
+        for port in service.ports if namespace.selected(service)[0].key == pod.key else ():
+            published, target = service.published(port), target_of(port, pod)
+            if published and target:
+                entry = {"port": target, "publish": published} | protocol_of(port)
+                draft.add("ports", entry, pod.template.at("metadata", "labels"))
+
+
+def _join(first: Draft, others: list[Draft]) -> None:
+    """Put the further containers of a pod into the network of its first one, and share their volumes."""
+    pod, name = first.pod, first.fields["name"]
+    if others and (reason := _why_not_joined(pod)):
+        pod.spec.at("containers").refuse(
+            f"{len(others) + 1} containers: a pod of several {reason}; give the others a Deployment each"
+        )
+        return
+    owners = {volume["name"]: name for volume in first.fields.get("volumes", ())}
+    for draft in others:
+        draft.put("together", {"network_of": name, "after": {name: "started"}}, draft.container)
+        for volume in draft.fields.get("volumes", ()):
+            if owners.setdefault(volume["name"], draft.fields["name"]) != draft.fields["name"]:
+                volume["of"] = owners[volume["name"]]
+
+
+def _why_not_joined(pod: Pod) -> str:
+    if pod.why_apart:
+        return f"runs on one node in a network of its own, and this one {pod.why_apart}"
+    if _mode(pod) != "service":
+        return "runs all the time, and this one ends"
+    return f"has one replica, and this one has {pod.replicas}" if pod.replicas > 1 else ""

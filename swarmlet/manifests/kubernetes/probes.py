@@ -1,0 +1,68 @@
+"""Converts the probes of a container to its health check. Pure."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from swarmlet.manifests.kubernetes.drafts import Draft
+from swarmlet.manifests.kubernetes.parts import Part
+
+
+def set_health(draft: Draft) -> None:
+    """Set the health check: the liveness probe, else the readiness probe, which restarts nothing."""
+    liveness, readiness, startup = (
+        draft.container.at(f"{name}Probe") for name in ("liveness", "readiness", "startup")
+    )
+    probe = liveness or readiness or startup
+    way = _way(draft, probe) if probe else None
+    if way is None:
+        return
+    if "port" in way and draft.container.path != draft.pod.containers[0].path:
+        probe.warn("is left out: a further container of a pod is checked by exec alone")
+        return
+    if liveness and readiness and _way(draft, readiness.quiet()) != way:
+        readiness.warn("is left out: there is one check here, the livenessProbe")
+    health = way | {
+        "every_s": probe.at("periodSeconds").whole() or 10,
+        "timeout_s": probe.at("timeoutSeconds").whole() or 1,
+        "retries": probe.at("failureThreshold").whole() or 3,
+        "start_s": max(_patience_s(given) for given in (liveness, readiness, startup) if given),
+    }
+    draft.put("health", health if liveness else health | {"restart": False}, probe)
+
+
+def _patience_s(probe: Part) -> int:
+    """Return the seconds after a start at which a probe that never succeeds gives up."""
+    tries, period_s = probe.at("failureThreshold").whole() or 3, probe.at("periodSeconds").whole() or 10
+    return probe.at("initialDelaySeconds").whole() + tries * period_s
+
+
+def _way(draft: Draft, probe: Part) -> dict[str, Any] | None:
+    """Return the fields that say how a probe checks."""
+    if probe.at("exec"):
+        return {"command": probe.at("exec", "command").required().texts()}
+    name = next((name for name in ("httpGet", "tcpSocket", "grpc") if probe.at(name)), None)
+    if name is None:
+        probe.refuse("it has to have httpGet, tcpSocket, grpc or exec")
+        return None
+    action = probe.at(name)
+    port = draft.pod.port_number(action.at("port").required())
+    if not port:
+        if action.at("port"):
+            action.at("port").refuse("no container of the pod has a port of this name")
+        return None
+    if name == "grpc":
+        service = action.at("service").text()
+        return {"port": port, "grpc": True} | ({"service": service} if service else {})
+    return {"port": port} | (_http(action) if name == "httpGet" else {"tcp": True})
+
+
+def _http(action: Part) -> dict[str, Any]:
+    """Return the check for an ``httpGet``; it only connects where the node cannot ask in the same way."""
+    if action.at("scheme").choice("HTTP", "HTTPS") == "HTTPS":
+        action.at("scheme").warn("checks speak no HTTPS: this one only connects")
+        return {"tcp": True}
+    if action.at("httpHeaders"):
+        action.at("httpHeaders").warn("checks send no headers: this one only connects")
+        return {"tcp": True}
+    return {"http": "/" + action.at("path").text().removeprefix("/")}

@@ -1,0 +1,94 @@
+"""Reads Services: the pods that they select, their names, and their ports. Pure."""
+
+from __future__ import annotations
+
+import re
+import zlib
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.objects import Pod
+from swarmlet.manifests.kubernetes.parts import Part
+
+#: The ports among which Kubernetes chooses a ``nodePort``.
+_NODE_PORTS: Final = range(30000, 32768)
+_SCHEMES: Final = {"http://": 80, "ws://": 80, "https://": 443}
+
+
+@dataclass(frozen=True)
+class Service:
+    """A Service."""
+
+    key: Key
+    spec: Part
+
+    @cached_property
+    def type(self) -> str:
+        """The type of the Service."""
+        return self.spec.at("type").choice("ClusterIP", "NodePort", "LoadBalancer", "ExternalName")
+
+    @cached_property
+    def names(self) -> tuple[str, ...]:
+        """The host names of the Service."""
+        name, within = self.key.name, f"{self.key.name}.{self.key.namespace}"
+        return name, within, f"{within}.svc", f"{within}.svc.cluster.local"
+
+    @cached_property
+    def ports(self) -> list[Part]:
+        """The entries of its ``ports``."""
+        return self.spec.at("ports").items()
+
+    @cached_property
+    def _selector(self) -> dict[str, str]:
+        return self.spec.at("selector").labels()
+
+    def selects(self, pod: Pod) -> bool:
+        """Return whether the Service leads to a pod."""
+        return bool(self._selector) and self._selector.items() <= pod.labels.items()
+
+    def published(self, port: Part) -> int | None:
+        """Return the port of the coordinator for an entry of ``ports``; a chosen one stays the same."""
+        if self.type == "LoadBalancer":
+            return port.at("port").whole()
+        if self.type != "NodePort":
+            return None
+        identity = f"{self.key.namespace}/{self.key.name}/{port.at('port').text()}".encode(errors="replace")
+        return port.at("nodePort").whole() or _NODE_PORTS[zlib.crc32(identity) % len(_NODE_PORTS)]
+
+    def moved_ports(self, pod: Pod) -> dict[int, int]:
+        """Return the ports of the Service that lead to another number at a pod, each with that number."""
+        pairs = ((port.at("port").whole(), target_of(port, pod)) for port in self.ports)
+        return {port: target for port, target in pairs if target not in {0, port}}
+
+    def is_named_in(self, text: str) -> bool:
+        """Return whether a text has a host name of the Service."""
+        return self.key.name in text and re.search(self._address, text) is not None
+
+    def redirected(self, text: str, pod: Pod) -> str:
+        """Return a text whose addresses of the Service have the ports at which ``pod`` listens."""
+        moved = self.moved_ports(pod) if self.key.name in text else {}
+
+        def address(match: re.Match[str]) -> str:
+            port = int(match["port"]) if match["port"] else _SCHEMES.get(match["scheme"], 0)
+            return f"{match['scheme'] or ''}{match['host']}:{moved[port]}" if port in moved else match[0]
+
+        return re.sub(self._address, address, text) if moved else text
+
+    @cached_property
+    def _address(self) -> str:
+        """The pattern of an address of the Service; a part of a path is none."""
+        hosts = "|".join(map(re.escape, self.names))
+        before = r"(?:(?P<scheme>\b[a-z]{1,16}://)|(?<![\w./-]))"
+        return rf"{before}(?P<host>{hosts})(?::(?P<port>[0-9]{{1,5}}))?(?![\w.:@-])"
+
+
+def target_of(port: Part, pod: Pod) -> int:
+    """Return the port of a pod to which an entry of a Service's ``ports`` leads; 0 if the pod lacks it."""
+    return pod.port_number(port.at("targetPort") or port.at("port"))
+
+
+def protocol_of(port: Part) -> dict[str, str]:
+    """Return the field of a workload's port for the protocol of a port of Kubernetes."""
+    return {"protocol": "udp"} if port.at("protocol").choice("TCP", "UDP") == "UDP" else {}

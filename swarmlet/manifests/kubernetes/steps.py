@@ -1,0 +1,60 @@
+"""Converts the init containers of a pod to the steps before its first container. Pure."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from swarmlet.manifests.kubernetes.containers import set_container
+from swarmlet.manifests.kubernetes.drafts import Draft
+from swarmlet.manifests.kubernetes.names import volume_name
+
+#: The folder in which a container has the volumes that only its steps mount.
+_FOR_STEPS: Final = "/.steps"
+
+
+def set_steps(first: Draft) -> None:
+    """Set the steps of a pod's first container, which gets all their files and volumes."""
+    for container in first.pod.steps:
+        step = Draft(first.pod, container, first.sources)
+        set_container(step)
+        options = step.fields.get("container", {})
+        fields = {
+            "name": container.at("name").required().text("step"),
+            **_some(step.fields, "image", "command", "env", "secret_env", "user"),
+            **_some(options, "entrypoint", "directory"),
+        }
+        if options.get("net_admin"):
+            container.at("securityContext").refuse("a step changes no network: leave it out", "capabilities")
+        _share_files(step, first)
+        mounts = {path: _shared_path(step, path, first) for path in step.mounted}
+        first.add("before", fields if first.pod.is_process else fields | {"mounts": mounts}, container)
+
+
+def _some(fields: dict[str, Any], *names: str) -> dict[str, Any]:
+    return {name: fields[name] for name in names if name in fields}
+
+
+def _share_files(step: Draft, first: Draft) -> None:
+    origin = step.container.at("volumeMounts")
+    for name in ("files", "devices"):
+        for entry in step.fields.get(name, ()):
+            first.add(name, entry, origin)
+    for path, secret in step.fields.get("secret_files", {}).items():
+        if first.fields.get("secret_files", {}).get(path, secret) != secret:
+            origin.refuse(f"the first container has another secret at {path[:80]}: mount one elsewhere")
+        first.enter("secret_files", path, secret, origin)
+
+
+def _shared_path(step: Draft, path: str, first: Draft) -> str:
+    """Return the path at which the first container has what a step mounts at ``path``; add it if needed."""
+    origin, source = step.container.at("volumeMounts"), step.mounted[path]
+    volume = next((volume for volume in step.fields.get("volumes", ()) if volume["path"] == path), None)
+    own = next((place for place, mounted in first.mounted.items() if mounted == source), None)
+    if own is None:
+        own = path if first.pod.is_process else f"{_FOR_STEPS}/{volume_name(*source)}"
+        first.mounted[own] = source
+        first.add("volumes" if volume else "scratch", volume | {"path": own} if volume else own, origin)
+    for other in first.fields.get("volumes", ()):
+        if volume and other["path"] == own and "read_only" not in volume:
+            other.pop("read_only", None)  # a step writes only where its workload may
+    return own

@@ -1,0 +1,260 @@
+"""The handling of each kind and field of Kubernetes, also for ``docs/kubectl.md``. Values only."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from swarmlet.manifests.kubernetes.parts import Effect, Row
+
+#: The annotation by which a Namespace or a workload says whether it runs together.
+TOGETHER: Final = "swarmlet/together"
+#: The ``runtimeClassName`` of a pod whose command runs as a process.
+PROCESS: Final = "swarmlet-process"
+
+
+def _kept(text: str) -> Row:
+    return Row(Effect.KEPT, text)
+
+
+def _warned(text: str) -> Row:
+    return Row(Effect.WARNED, text)
+
+
+def _refused(text: str) -> Row:
+    return Row(Effect.REFUSED, text)
+
+
+def _silent(names: str) -> dict[str, Row]:
+    return dict.fromkeys(names.split(), Row(Effect.SILENT))
+
+
+class KindRow(NamedTuple):
+    """A kind of object: its group of the API, and its handling."""
+
+    group: str
+    row: Row
+
+
+_NO_API: Final = _warned("workloads have no account, and no API of Kubernetes to ask")
+_NO_HTTP: Final = _refused(
+    "Swarmlet passes connections on and reads no HTTP: give the program, or a proxy, a Service of type"
+    " LoadBalancer"
+)
+_ON_NODES: Final = _warned("a volume lies on the disk of its node, and begins empty")
+_NO_QUOTA: Final = _warned("the owner of each device sets its limits")
+_RBAC: Final = "rbac.authorization.k8s.io"
+
+KINDS: Final[Mapping[str, KindRow]] = {
+    "Deployment": KindRow("apps", _kept("`mode: service`")),
+    "ReplicaSet": KindRow("apps", _kept("`mode: service`")),
+    "ReplicationController": KindRow("", _kept("`mode: service`")),
+    "StatefulSet": KindRow("apps", _kept("`mode: service` with `on_partition: stop`")),
+    "DaemonSet": KindRow("apps", _kept("`mode: daemon`")),
+    "Job": KindRow("batch", _kept("`mode: batch`")),
+    "CronJob": KindRow("batch", _kept("`mode: cron`")),
+    "Pod": KindRow("", _kept("`mode: service`, or `batch` unless its `restartPolicy` is `Always`")),
+    "Service": KindRow("", _kept("names and published ports of the workloads that it selects")),
+    "ConfigMap": KindRow("", _kept("variables and files of the workloads that use it")),
+    "Secret": KindRow("", _kept("a secret `NAMESPACE.NAME.KEY` of the cluster for each key")),
+    "PersistentVolumeClaim": KindRow("", _kept("a volume of the workloads that mount it")),
+    "Namespace": KindRow("", _kept("the name of an application")),
+    "ServiceAccount": KindRow("", _NO_API),
+    "Role": KindRow(_RBAC, _NO_API),
+    "RoleBinding": KindRow(_RBAC, _NO_API),
+    "ClusterRole": KindRow(_RBAC, _NO_API),
+    "ClusterRoleBinding": KindRow(_RBAC, _NO_API),
+    "PersistentVolume": KindRow("", _ON_NODES),
+    "StorageClass": KindRow("storage.k8s.io", _ON_NODES),
+    "ResourceQuota": KindRow("", _NO_QUOTA),
+    "LimitRange": KindRow("", _NO_QUOTA),
+    "HorizontalPodAutoscaler": KindRow(
+        "autoscaling", _warned("the number of replicas changes only by  stratoswarm scale")
+    ),
+    "PodDisruptionBudget": KindRow(
+        "policy", _warned("only the strategy of a workload limits what is missing")
+    ),
+    "PriorityClass": KindRow("scheduling.k8s.io", _warned("use  priority  of a deploy file")),
+    "NetworkPolicy": KindRow(
+        "networking.k8s.io",
+        _warned("the pods of a namespace reach each other, and all that their node reaches"),
+    ),
+    "Ingress": KindRow("networking.k8s.io", _NO_HTTP),
+    "IngressClass": KindRow("networking.k8s.io", _NO_HTTP),
+    "Gateway": KindRow("gateway.networking.k8s.io", _NO_HTTP),
+    "HTTPRoute": KindRow("gateway.networking.k8s.io", _NO_HTTP),
+    "Endpoints": KindRow("", _refused("a name leads to pods only: use  hostAliases  for an address")),
+    "CustomResourceDefinition": KindRow(
+        "apiextensions.k8s.io", _refused("no operator runs here: deploy the workloads that it would make")
+    ),
+}
+
+TOP: Final[Mapping[str, Row]] = _silent("apiVersion kind metadata spec status")
+
+_REPLICATED: Final[Mapping[str, Row]] = {
+    "replicas": _kept("`replicas`; with 0 nothing runs"),
+    "minReadySeconds": _kept("`update.healthy_for`"),
+    **_silent("selector template revisionHistoryLimit"),
+}
+_STRATEGY: Final = _kept("`update`: `maxUnavailable` and `Recreate` count, and a failed update pauses")
+JOB: Final[Mapping[str, Row]] = {
+    "completions": _kept("`count`"),
+    "parallelism": _kept("`parallel`"),
+    "backoffLimit": _kept("`retries`, for each task"),
+    "backoffLimitPerIndex": _kept("`retries`, for each task"),
+    "activeDeadlineSeconds": _kept("`deadline`, for each task"),
+    "suspend": _kept("nothing runs"),
+    "completionMode": _kept("a task finds its number in `$SWARM_INDEX`"),
+    **dict.fromkeys(
+        ("podFailurePolicy", "successPolicy", "maxFailedIndexes"),
+        _warned("a batch succeeds when all its tasks do"),
+    ),
+    **_silent("selector manualSelector template ttlSecondsAfterFinished podReplacementPolicy managedBy"),
+}
+#: The fields of ``spec``, for the kinds that have a pod template.
+CONTROLLERS: Final[Mapping[str, Mapping[str, Row]]] = {
+    "Deployment": {
+        **_REPLICATED,
+        "strategy": _STRATEGY,
+        "progressDeadlineSeconds": _kept("`update.deadline`"),
+        "paused": _warned("use  stratoswarm update pause"),
+    },
+    "ReplicaSet": _REPLICATED,
+    "ReplicationController": _REPLICATED,
+    "StatefulSet": {
+        **_REPLICATED,
+        "updateStrategy": _STRATEGY,
+        "volumeClaimTemplates": _kept("`volumes`: each replica has its own"),
+        "serviceName": _kept("a single replica is found as `NAME-0.SERVICE` too"),
+        "ordinals": _warned("the cluster numbers the replicas"),
+        **_silent("podManagementPolicy persistentVolumeClaimRetentionPolicy"),
+    },
+    "DaemonSet": {
+        "minReadySeconds": _REPLICATED["minReadySeconds"],
+        "updateStrategy": _STRATEGY,
+        **_silent("selector template revisionHistoryLimit"),
+    },
+    "Job": JOB,
+    "CronJob": {
+        "schedule": _kept("`schedule`"),
+        "timeZone": _kept("`timezone`"),
+        "concurrencyPolicy": _kept("runs never overlap; `Replace` is refused"),
+        "suspend": JOB["suspend"],
+        **_silent("jobTemplate startingDeadlineSeconds successfulJobsHistoryLimit failedJobsHistoryLimit"),
+    },
+}
+
+_ALONE: Final = _refused("a container sees only itself: leave it out")
+_SPREAD: Final = _warned("replicas are spread by themselves")
+POD: Final[Mapping[str, Row]] = {
+    "containers": _kept("a workload each: `NAME`, and `NAME-CONTAINER` in the network of the first"),
+    "initContainers": _kept(
+        "`before`, at each start of the first container; with `restartPolicy: Always` a further container"
+    ),
+    "volumes": _kept("see below"),
+    "securityContext": _kept("see below"),
+    "restartPolicy": _kept("the mode of a Pod"),
+    "activeDeadlineSeconds": _kept("`deadline` of a task"),
+    "terminationGracePeriodSeconds": _kept("`stop_grace`"),
+    "nodeSelector": _kept("`constraints` on labels, the architecture and the name of a node"),
+    "nodeName": _kept("a constraint"),
+    "affinity": _kept("`constraints`, where one term of `nodeAffinity` is required; else a warning"),
+    "hostname": _kept("`container.hostname`"),
+    "hostAliases": _kept("`container.hosts`"),
+    "hostNetwork": _kept("`network: host`, if the device's owner allows it"),
+    "runtimeClassName": _kept(f"with `{PROCESS}`, `command` and `args` run as a process, without the image"),
+    "imagePullSecrets": _warned(
+        "the cluster has one login a registry:  stratoswarm secret set registry/HOST"
+    ),
+    "serviceAccountName": _NO_API,
+    "priorityClassName": KINDS["PriorityClass"].row,
+    "topologySpreadConstraints": _SPREAD,
+    "dnsConfig": _warned("containers ask the name servers of their node"),
+    "subdomain": _warned("a pod has the names of its Services"),
+    "resources": _warned("each container has limits of its own"),
+    "shareProcessNamespace": _ALONE,
+    "hostPID": _ALONE,
+    "hostIPC": _ALONE,
+    "ephemeralContainers": _refused("use  kubectl exec"),
+    "resourceClaims": _refused("ask for  nvidia.com/gpu  in the limits, or for  devices  in a deploy file"),
+    **_silent(
+        "automountServiceAccountToken dnsPolicy enableServiceLinks hostUsers os overhead preemptionPolicy"
+        " priority readinessGates schedulerName schedulingGates serviceAccount setHostnameAsFQDN tolerations"
+    ),
+}
+
+CONTAINER: Final[Mapping[str, Row]] = {
+    "image": _kept("`image`"),
+    "command": _kept("`container.entrypoint`; `$(NAME)` is replaced"),
+    "args": _kept("`command`; `$(NAME)` is replaced"),
+    "workingDir": _kept("`container.directory`"),
+    "env": _kept("`env`: values, keys of ConfigMaps and Secrets, limits, and the pod's names and labels"),
+    "envFrom": _kept("the same for all keys of a ConfigMap or a Secret"),
+    "ports": _kept("the first is `port`; a `hostPort` is `ports: [{host}]`"),
+    "resources": _kept("`resources`, from the `limits` for `cpu`, `memory` and `*/gpu`"),
+    "livenessProbe": _kept("`health`"),
+    "readinessProbe": _kept("without a `livenessProbe`, `health` with `restart: false`"),
+    "startupProbe": _kept("`health.start`"),
+    "volumeMounts": _kept("see below"),
+    "securityContext": _kept("see below"),
+    "lifecycle": _warned("no command runs after a start or before an end"),
+    "volumeDevices": _refused("ask for  devices  in a deploy file"),
+    **_silent(
+        "name imagePullPolicy resizePolicy restartPolicy stdin stdinOnce terminationMessagePath"
+        " terminationMessagePolicy tty"
+    ),
+}
+
+SECURITY: Final[Mapping[str, Row]] = {
+    "runAsUser": _kept("`user`; root needs a device whose owner allows it"),
+    "runAsGroup": _kept("the group of `user`"),
+    "readOnlyRootFilesystem": _kept("`container.read_only`"),
+    "capabilities": _kept(
+        "`NET_ADMIN` and `NET_RAW` are `container.net_admin`, `IPC_LOCK` is a ulimit; others that"
+        " root lacks here are refused"
+    ),
+    "sysctls": _kept("`container.sysctls`"),
+    "privileged": _refused("no container gets all of a device: mount single devices of /dev by hostPath"),
+    "supplementalGroups": _warned("a container has one group, and those of its devices"),
+    "windowsOptions": _refused("nodes run containers of Linux"),
+    **_silent(
+        "allowPrivilegeEscalation appArmorProfile fsGroup fsGroupChangePolicy procMount runAsNonRoot"
+        " seLinuxChangePolicy seLinuxOptions seccompProfile supplementalGroupsPolicy"
+    ),
+}
+
+MOUNT: Final[Mapping[str, Row]] = {
+    "subPathExpr": _refused("write the folder as  subPath"),
+    **_silent("name mountPath mountPropagation readOnly recursiveReadOnly subPath"),
+}
+
+#: The sources of volumes; :data:`OTHER_VOLUME` is for all others.
+VOLUMES: Final[Mapping[str, Row]] = {
+    "configMap": _kept("`files`"),
+    "secret": _kept("`secret_files`"),
+    "downwardAPI": _kept("`files`"),
+    "projected": _kept("the same for each of its sources"),
+    "persistentVolumeClaim": _kept("a volume with the claim's size; several replicas cannot share it"),
+    "ephemeral": _kept("a volume for each replica"),
+    "emptyDir": _kept(
+        "`scratch`: 64 MiB in memory, or on disk beside `initContainers`. It is a volume if containers share"
+        " it, or if it needs the disk: by a larger `sizeLimit`, or `data` or `/var/lib` in its path"
+    ),
+    "hostPath": _kept("`devices` for a path below `/dev`; the time zone is left out; all else is refused"),
+}
+OTHER_VOLUME: Final = _refused("a volume lies on the disk of its node: use a persistentVolumeClaim")
+
+SERVICE: Final[Mapping[str, Row]] = {
+    "selector": _kept("the workloads that get its names and ports"),
+    "type": _kept("`LoadBalancer` publishes each `port` at the coordinator, `NodePort` each `nodePort`"),
+    "ports": _kept("a name leads to the `targetPort`; variables and arguments are changed to say that port"),
+    "externalName": _warned("its name is not found: let programs ask for the external name itself"),
+    "externalIPs": _warned("ports open at the coordinator, with type LoadBalancer"),
+    "loadBalancerIP": _warned("ports open at the addresses of the coordinator"),
+    "loadBalancerSourceRanges": _refused("a published port is open to all: limit it by a firewall"),
+    **_silent(
+        "allocateLoadBalancerNodePorts clusterIP clusterIPs externalTrafficPolicy healthCheckNodePort"
+        " internalTrafficPolicy ipFamilies ipFamilyPolicy loadBalancerClass publishNotReadyAddresses"
+        " sessionAffinity sessionAffinityConfig trafficDistribution"
+    ),
+}

@@ -1,0 +1,171 @@
+"""Converts the variables and the command of a container. Pure."""
+
+from __future__ import annotations
+
+import math
+import re
+from typing import Final, NamedTuple
+
+from swarmlet.manifests.kubernetes.drafts import Draft
+from swarmlet.manifests.kubernetes.names import workload_name
+from swarmlet.manifests.kubernetes.namespaces import SPREAD
+from swarmlet.manifests.kubernetes.objects import Pod
+from swarmlet.manifests.kubernetes.parts import Part
+
+_REFERENCE: Final = re.compile(r"\$\$|\$\(([^()]{1,255})\)")
+_OF_METADATA: Final = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]\Z")
+_SERVICE: Final = re.compile(r"(?<![\w-])[a-z0-9-]{1,63}\.([a-z0-9-]{1,63})\.svc\b")
+
+
+class _Variable(NamedTuple):
+    """The value of a variable, or the name of the secret that has it."""
+
+    text: str
+    origin: Part
+    is_secret: bool = False
+
+
+def set_program(draft: Draft) -> None:
+    """Set the variables and the command of a container."""
+    variables = _variables(draft)
+    for name, variable in variables.items():
+        if variable.is_secret:
+            draft.enter("secret_env", name, variable.text, variable.origin)
+        else:
+            draft.enter("env", name, _addressed(draft, variable.text, variable.origin), variable.origin)
+    entrypoint = "command" if draft.pod.is_process else "container.entrypoint"
+    for field, words in (
+        (entrypoint, draft.container.at("command")),
+        ("command", draft.container.at("args")),
+    ):
+        if items := words.items():
+            texts = [_addressed(draft, _expanded(item, variables), item) for item in items]
+            draft.put(field, [*draft.fields.get(field, ()), *texts], words)
+
+
+def _variables(draft: Draft) -> dict[str, _Variable]:
+    variables: dict[str, _Variable] = {}
+    for source in draft.container.at("envFrom").items():
+        prefix = source.at("prefix").text()
+        variables |= {prefix + key: variable for key, variable in _all_keys(draft, source).items()}
+    for entry in draft.container.at("env").items():
+        name, source = entry.at("name").required().text(), entry.at("valueFrom")
+        variable = (
+            _from(draft, source) if source else _Variable(_expanded(entry.at("value"), variables), entry)
+        )
+        if name and variable is not None:
+            variables[name] = variable
+    return variables
+
+
+def _all_keys(draft: Draft, source: Part) -> dict[str, _Variable]:
+    """Return a variable for each key of the ConfigMap or the Secret of an entry of ``envFrom``."""
+    kind, reference = ("Secret", source.at("secretRef"))
+    if not reference:
+        kind, reference = "ConfigMap", source.at("configMapRef")
+    keys = draft.sources.keys(kind, reference.at("name"), optional=reference.at("optional").flag())
+    variables = {key: _key(draft, kind, reference, reference._replace(value=key)) for key in keys}
+    return {name: variable for name, variable in variables.items() if variable is not None}
+
+
+def _key(draft: Draft, kind: str, reference: Part, key: Part) -> _Variable | None:
+    """Return the variable for a key of a ConfigMap or a Secret; ``None`` if that is missing."""
+    name, optional = reference.at("name"), reference.at("optional").flag()
+    if kind == "Secret":
+        secret = draft.sources.secret(name, key, optional=optional)
+        return None if secret is None else _Variable(secret, reference, is_secret=bool(secret))
+    value = draft.sources.config(name, key, optional=optional)
+    return None if value is None else _Variable(value.decode(errors="replace"), reference)
+
+
+def _from(draft: Draft, source: Part) -> _Variable | None:
+    """Return the variable for a ``valueFrom``."""
+    for field, kind in (("configMapKeyRef", "ConfigMap"), ("secretKeyRef", "Secret")):
+        if reference := source.at(field):
+            return _key(draft, kind, reference, reference.at("key"))
+    text = downward(draft, source)
+    return None if text is None else _Variable(text, source)
+
+
+def downward(draft: Draft, source: Part) -> str | None:
+    """Return the fact about a pod that a ``fieldRef`` or a ``resourceFieldRef`` asks for."""
+    if reference := source.at("resourceFieldRef"):
+        group, _, name = reference.at("resource").required().text().partition(".")
+        amount = draft.container.at("resources", group, name) or draft.container.at(
+            "resources", "limits", name
+        )
+        if not amount:
+            reference.warn("is left out: the container has no such limit")
+            return None
+        return str(math.ceil(amount.quantity() / (reference.at("divisor").quantity() or 1)))
+    if not source.at("fieldRef"):
+        source.refuse("it may have configMapKeyRef, secretKeyRef, fieldRef or resourceFieldRef")
+        return None
+    return _field(draft.pod, source.at("fieldRef", "fieldPath").required())
+
+
+def _field(pod: Pod, path: Part) -> str | None:
+    name, metadata = path.text(), pod.template.at("metadata")
+    if match := _OF_METADATA.match(name):
+        return metadata.at(match[1], match[2]).text()
+    if name in {"metadata.labels", "metadata.annotations"}:
+        entries = sorted(metadata.at(name.removeprefix("metadata.")).labels().items())
+        return "\n".join(f'{key}="{value}"' for key, value in entries)
+    if name == "metadata.name" and pod.key.kind == "StatefulSet" and pod.replicas > 1:
+        path.refuse("all replicas have the same variables: let the program read $SWARM_INDEX", "fieldRef")
+        return None
+    if name == "metadata.name" and pod.key.kind not in {"Pod", "StatefulSet"}:
+        path.warn(f"is {pod_name(pod)} in all pods, without a number; $SWARM_ASSIGNMENT_ID tells them apart")
+    known = {
+        "metadata.name": pod_name(pod),
+        "metadata.namespace": pod.key.namespace,
+        "spec.serviceAccountName": pod.spec.at("serviceAccountName").text("default"),
+    }
+    if name and name not in known:
+        advice = "let the program read $SWARM_NODE_NAME" if name == "spec.nodeName" else "write a value"
+        path.refuse(f"{name[:63]} is not known before a replica starts: {advice}", "fieldRef")
+    return known.get(name)
+
+
+def pod_name(pod: Pod) -> str:
+    """Return the name that a single replica has for itself."""
+    return workload_name(pod.key.name, "0" if pod.key.kind == "StatefulSet" else "")
+
+
+def _expanded(word: Part, variables: dict[str, _Variable]) -> str:
+    """Return a text with values in place of ``$(NAME)``; unknown names stay, and ``$$`` is ``$``."""
+
+    def value(match: re.Match[str]) -> str:
+        variable = variables.get(match[1] or "")
+        if variable is None:
+            return match[0] if match[1] else "$"
+        if variable.is_secret:
+            word.refuse(
+                f"{match[0]} is a secret, which is put into no other text: let a shell read ${match[1]}, or"
+                " keep the whole text in the Secret"
+            )
+        return variable.text
+
+    # A text that repeats others could double with each variable; no workload is as large as this cut.
+    return _REFERENCE.sub(value, word.text())[: 1 << 16]
+
+
+def _addressed(draft: Draft, text: str, origin: Part) -> str:
+    """Return a text with the ports at which Services are reached; warn of names that are not found."""
+    namespace = draft.sources.namespace
+    for match in _SERVICE.finditer(text):
+        if match[1] != namespace.name:
+            origin.warn(f"{match[0]} is not found: a pod finds the Services of its own namespace alone")
+    for service in namespace.services:
+        if service.key.name not in text or not service.is_named_in(text):
+            continue
+        draft.sources.uses.add(service.key)
+        if namespace.why_not_found(service):
+            if service.type != "ClusterIP" and not service.selects(draft.pod):
+                origin.warn(f"the name {service.key.name} is not found: {namespace.why_not_found(service)}")
+        elif namespace.is_together(draft.pod):
+            text = service.redirected(text, namespace.selected(service)[0])
+        else:
+            reason = draft.pod.why_apart or SPREAD
+            origin.warn(f"the name {service.key.name} is not found: {draft.pod.key} {reason}")
+    return text

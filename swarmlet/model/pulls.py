@@ -1,0 +1,81 @@
+"""What the cluster knows about the tag of a workload's image, and what it tells while it fetches images."""
+
+# Annotations stay values here, as in ``spec.py``.
+from typing import Annotated, Final
+
+import msgspec
+
+from swarmlet.model.spec import limits
+
+#: When a deployment asks the registry, in the words of Compose's ``pull_policy``.
+PULL: Final = r"\A(always|never|daily|weekly|every_([0-9]{1,6}[wdhms]){1,5})\Z"
+
+_Digest = Annotated[str, limits(pattern=r"\A([0-9a-f]{64})?\Z", takes="a SHA-256 in hex")]
+
+
+class Pulled(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """The image that a tag meant, and when the cluster asks again.
+
+    Attributes:
+        digest: SHA-256 of the image's manifest, hex; without it each node runs what it has under the tag.
+        since_ms: Assignments from before this time go by the tag: their version got its digest while they
+            ran, and an assignment never changes.
+        checked_ms: When the registry was asked last.
+        tried: The digest of the last update from this version; the cluster does not try it again by itself.
+        trouble: Why the cluster's own last question had no answer.
+        every: The times at which the cluster asks by itself, as cron has them.
+        timezone: The time zone of these times.
+    """
+
+    digest: str = ""
+    since_ms: int = 0
+    checked_ms: int = 0
+    tried: str = ""
+    trouble: str = ""
+    every: str = ""
+    timezone: str = "UTC"
+
+    def name_for(self, image: str) -> str:
+        """Return the name of the image with this digest in the repository of ``image``."""
+        from swarmlet.model.oci import untagged  # noqa: PLC0415 - agents without containers never need it
+
+        return f"{untagged(image)}@sha256:{self.digest}"
+
+    def holds_for(self, created_ms: int) -> bool:
+        """Return whether an assignment from this time names its image by the digest."""
+        return bool(self.digest) and created_ms >= self.since_ms
+
+
+class Finding(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """What the registry said about the image of one workload.
+
+    Attributes:
+        name: The workload.
+        image: The name of its image.
+        digest: The image that this name means now.
+        is_new: Whether the workload has another image so far, or none.
+        before: The digest of the image that it runs by the name alone.
+    """
+
+    name: Annotated[str, limits(max_length=63)]
+    image: Annotated[str, limits(max_length=512)]
+    digest: _Digest
+    is_new: bool = False
+    before: _Digest = ""
+
+
+class Arriving(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """An image that a node is fetching, with the bytes that have arrived and those that are known so far."""
+
+    image: str
+    node: str
+    done: int = 0
+    total: int = 0
+
+
+class FetchLine(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """One line of ``POST /v1/deployments/images``; the last one has ``found``."""
+
+    arriving: tuple[Arriving, ...] = ()
+    warnings: tuple[str, ...] = ()
+    found: tuple[Finding, ...] | None = None

@@ -1,0 +1,101 @@
+"""Steps that run before each start of a replica, and what a step runs as. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.model.oci import registry_of
+from swarmlet.model.paths import from_root
+from swarmlet.model.spec import REGISTRY, ContainerOptions, Secret, Step, Together
+from swarmlet.model.workload import Kind, WorkloadFields, WorkloadSpec, secret_files_of
+
+
+def steps_of(spec: WorkloadFields) -> tuple[Step, ...]:
+    """Return the steps of a workload, in their order."""
+    return spec.before or ()
+
+
+def spec_of_step(spec: WorkloadSpec, number: int) -> WorkloadSpec:
+    """Return the specification that a step runs by, counted from 1; for 0 that of the workload's program."""
+    if not number:
+        return spec
+    step = steps_of(spec)[number - 1]
+    inherited = {name: secret for name, secret in (spec.secret_env or {}).items() if name not in step.env}
+    variables, files = inherited | step.secret_env, secret_files_of(spec)
+    own = replace(
+        spec,
+        command=step.command,
+        env={**spec.env, **step.env, "SWARM_STEP": step.name},
+        secret_env=variables,
+        secret_files=files,
+        secrets=tuple(
+            secret
+            for secret in spec.secrets
+            if not secret.version or secret.name in {*variables.values(), *files.values()}
+        ),
+        health=None,
+        ports=(),
+    )
+    if spec.kind.needs_engine:
+        return _with_mounts(_as_container(own, step), step)
+    if spec.kind is Kind.PYTHON and step.command[0] == "python":
+        return replace(own, command=step.command[1:])
+    return replace(own, kind=Kind.PROCESS)
+
+
+def _as_container(spec: WorkloadSpec, step: Step) -> WorkloadSpec:
+    """Return a specification with the image and the start of a step; nobody finds a step by a name."""
+    options = spec.container or ContainerOptions()
+    if step.image is not None:
+        spec = replace(spec, image=step.image, pushed=step.pushed, user=None, stop_signal=None)
+        options = replace(options, directory=None)
+    return replace(
+        spec,
+        user=step.user or spec.user,
+        container=replace(
+            options, entrypoint=step.entrypoint, init=None, directory=step.directory or options.directory
+        ),
+        together=Together(network_of=spec.together.network_of) if spec.together else UNSET,
+    )
+
+
+def _with_mounts(spec: WorkloadSpec, step: Step) -> WorkloadSpec:
+    """Return a specification with the volumes, folders and scratch directories that a step chose."""
+    if step.mounts is UNSET:
+        return spec
+    mounts = [(path, from_root(source)) for path, source in step.mounts.items()]
+    volumes = {from_root(volume.path): volume for volume in spec.volumes}
+    folders = {from_root(folder.path): folder for folder in spec.folders or ()}
+    return replace(
+        spec,
+        volumes=tuple(replace(volumes[source], path=path) for path, source in mounts if source in volumes),
+        folders=tuple(replace(folders[source], path=path) for path, source in mounts if source in folders),
+        scratch=tuple(path for path, source in mounts if source in map(from_root, spec.scratch)),
+    )
+
+
+def login_of(spec: WorkloadSpec) -> Secret | None:
+    """Return the login for the registry of a specification's image; steps may bring those of others."""
+    logins = (secret for secret in spec.secrets if not secret.version)
+    if spec.before:
+        logins = (secret for secret in logins if secret.name == REGISTRY + registry_of(spec.image or ""))
+    return next(logins, None)
+
+
+def all_env(spec: WorkloadFields) -> dict[str, str]:
+    """Return the variables of a workload and of its steps, the latter as ``STEP=NAME``: no name has a =."""
+    of_steps = {f"{step.name}={name}": text for step in steps_of(spec) for name, text in step.env.items()}
+    return spec.env | of_steps
+
+
+def with_env(spec: WorkloadSpec, env: Mapping[str, str]) -> WorkloadSpec:
+    """Return a specification with these variables in place of its own, named as by :func:`all_env`."""
+    parts: dict[str, dict[str, str]] = {}
+    for key, text in env.items():
+        step, _, name = key.rpartition("=") if spec.before else ("", "", key)
+        parts.setdefault(step, {})[name] = text
+    steps = tuple(replace(step, env=parts.get(step.name, {})) for step in steps_of(spec))
+    return replace(spec, env=parts.get("", {}), before=steps or spec.before)

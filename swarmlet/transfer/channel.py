@@ -1,0 +1,146 @@
+"""Sends and receives the messages of a transfer over a socket, each behind its length."""
+
+from __future__ import annotations
+
+import contextlib
+import select
+import socket
+import struct
+from collections.abc import Callable, Iterator
+from typing import Final, TypeVar
+
+import msgspec
+
+from swarmlet.errors import SwarmletError, error, retold
+from swarmlet.transfer.messages import AnyMessage, Failed, Message
+
+#: The longest message: the digests of a terabyte.
+MOST_BYTES: Final = 64 * 1024 * 1024
+_LENGTH: Final = struct.Struct(">I")
+#: Seconds in which the other side may read a failure.
+_PARTING_S: Final = 10.0
+_DECODER: Final = msgspec.msgpack.Decoder(AnyMessage)
+
+_Expected = TypeVar("_Expected", bound=Message)
+
+
+def packed(message: Message) -> bytes:
+    """Return a message behind its length."""
+    data = msgspec.msgpack.encode(message)
+    return _LENGTH.pack(len(data)) + data
+
+
+def read_message(read: Callable[[int], bytes]) -> AnyMessage | None:
+    """Return the next message that ``read`` gives; ``None`` if its bytes end before the message does.
+
+    Raises:
+        SwarmletError: ``SWL-576``: the bytes are no message.
+    """
+    head = read(_LENGTH.size)
+    if len(head) < _LENGTH.size:
+        return None
+    (length,) = _LENGTH.unpack(head)
+    if length > MOST_BYTES:
+        raise error("SWL-576", detail="it has more than a terabyte, or more than four million files")
+    data = read(length)
+    try:
+        return None if len(data) < length else _DECODER.decode(data)
+    except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
+        raise error("SWL-576", detail=f"a message is damaged ({failure})") from failure
+
+
+def interrupted() -> SwarmletError:
+    """Return the error of a transfer whose connection ended."""
+    return error("SWL-570")
+
+
+class Channel:
+    """One end of a transfer. One thread uses it; another may :meth:`abort` it."""
+
+    def __init__(self, connection: socket.socket, received: bytes = b"") -> None:
+        """Use ``connection``, from which ``received`` was read already; the caller closes it."""
+        connection.settimeout(None)
+        self._connection = connection
+        self._received = bytearray(received)
+        self._poll = select.poll()
+        self._poll.register(connection, select.POLLIN)
+        self._is_aborted = False
+
+    def send(self, data: bytes) -> None:
+        """Send packed messages.
+
+        Raises:
+            SwarmletError: The failure of the other side; ``SWL-570``: the connection ended.
+        """
+        try:
+            self._connection.sendall(data)
+        except OSError:
+            self.check()
+            raise interrupted() from None
+
+    def check(self) -> None:
+        """Return at once, unless the other side has failed or gone while it should only read.
+
+        Raises:
+            SwarmletError: As :meth:`send`.
+        """
+        if self._is_aborted:
+            raise interrupted()
+        if self._poll.poll(0):
+            self.expect(Failed)
+
+    def receive(self) -> AnyMessage:
+        """Return the next message.
+
+        Raises:
+            SwarmletError: As :meth:`send`.
+        """
+        message = read_message(self._read)
+        if message is None:
+            raise interrupted()
+        if isinstance(message, Failed):
+            raise retold(message.code, message.fields)
+        return message
+
+    def expect(self, kind: type[_Expected]) -> _Expected:
+        """Return the next message, which has to be of ``kind``.
+
+        Raises:
+            SwarmletError: As :meth:`send`; ``SWL-576`` for another message.
+        """
+        message = self.receive()
+        if not isinstance(message, kind):
+            raise error("SWL-576", detail=f"{type(message).__name__} came in the place of {kind.__name__}")
+        return message
+
+    def fail(self, failure: SwarmletError) -> None:
+        """Send a failure, and discard what arrives until the other side has read it."""
+        with contextlib.suppress(OSError):
+            self._connection.settimeout(_PARTING_S)
+            self._connection.sendall(packed(Failed(failure.code, failure.fields)))
+            self._connection.shutdown(socket.SHUT_WR)
+            while self._connection.recv(1 << 20):
+                pass
+
+    @contextlib.contextmanager
+    def reporting(self) -> Iterator[None]:
+        """Send the failure of a block to the other side, and raise it."""
+        try:
+            yield
+        except SwarmletError as failure:
+            self.fail(failure)
+            raise
+
+    def abort(self) -> None:
+        """End the transfer: the thread that uses this channel fails at its next step."""
+        self._is_aborted = True
+        with contextlib.suppress(OSError):
+            self._connection.shutdown(socket.SHUT_RDWR)
+
+    def _read(self, count: int) -> bytes:
+        with contextlib.suppress(OSError):
+            while len(self._received) < count and (data := self._connection.recv(1 << 20)):
+                self._received += data
+        data = bytes(self._received[:count])
+        del self._received[:count]
+        return data

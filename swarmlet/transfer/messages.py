@@ -1,0 +1,131 @@
+"""The messages between the sender and the receiver of a transfer, and the digests in them. Pure.
+
+The sender begins each pass with :class:`Offer`, and the receiver answers with :class:`Have`. Then follow the
+chunks that the receiver lacks, in the last pass also trees and their entries. :class:`Done` is answered by
+:class:`Stored`. Either side may end with :class:`Failed`.
+"""
+
+from __future__ import annotations
+
+import bisect
+import enum
+import hashlib
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+#: Bytes of a chunk; the last one of a file may be shorter.
+CHUNK: Final = 256 * 1024
+#: Bytes of a chunk's digest.
+DIGEST: Final = 16
+
+
+class Message(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """Base of all messages; listings on a receiver's disk consist of them too."""
+
+
+class Offer(Message, frozen=True, tag="offer"):
+    """Begins a pass of the sender named ``source``, whose trees have about ``size`` bytes."""
+
+    source: str
+    size: int
+
+
+class Have(Message, frozen=True, tag="have"):
+    """The digests of the chunks that the receiver has, sorted and joined."""
+
+    digests: bytes
+
+    def __contains__(self, digest: bytes) -> bool:
+        index = bisect.bisect_left(range(len(self.digests) // DIGEST), digest, key=self._digest)
+        return self._digest(index) == digest
+
+    def _digest(self, index: int) -> bytes:
+        return self.digests[index * DIGEST : (index + 1) * DIGEST]
+
+
+class Chunk(Message, frozen=True, tag="chunk"):
+    """A part of a file."""
+
+    data: bytes
+
+
+class Tree(Message, frozen=True, tag="tree"):
+    """Begins the entries of a directory tree.
+
+    Attributes:
+        name: Its path in a backup.
+        in_engine: Whether it is a volume of a container engine.
+        held: Whether it belongs to a container that did not begin as root (``workloads/volumes.py``).
+    """
+
+    name: str
+    in_engine: bool = False
+    held: bool = False
+
+
+class EntryKind(enum.StrEnum):
+    """The kind of an entry, as tar writes it."""
+
+    FILE = "0"
+    HARD_LINK = "1"
+    SYMLINK = "2"
+    DIRECTORY = "5"
+    FIFO = "6"
+
+
+class Entry(Message, frozen=True, tag="entry"):
+    """A file of a tree, after the directory that holds it.
+
+    Attributes:
+        path: The path in the tree; empty for the tree's own directory.
+        kind: The kind of file.
+        mode: The permission bits.
+        uid: The owner.
+        gid: The group.
+        mtime: The time of the last change, in Unix seconds.
+        link: The target of a symbolic link, or the earlier path of a hard link's file.
+        size: The bytes of the content.
+        chunks: The digests of the content's chunks, joined.
+    """
+
+    path: bytes
+    kind: EntryKind
+    mode: int
+    uid: int = 0
+    gid: int = 0
+    mtime: int = 0
+    link: bytes = b""
+    size: int = 0
+    chunks: bytes = b""
+
+
+class Done(Message, frozen=True, tag="done"):
+    """Ends a transfer; with ``whole`` the trees were listed, else only chunks were sent ahead."""
+
+    whole: bool
+
+
+class Stored(Message, frozen=True, tag="stored"):
+    """The receiver has all that was sent."""
+
+
+class Failed(Message, frozen=True, tag="failed"):
+    """An error of the catalogue, which ends the transfer."""
+
+    code: str
+    fields: dict[str, str]
+
+
+AnyMessage = Offer | Have | Chunk | Tree | Entry | Done | Stored | Failed
+
+
+def digest_of(data: bytes) -> bytes:
+    """Return the digest of a chunk."""
+    return hashlib.sha256(data).digest()[:DIGEST]
+
+
+def split(digests: bytes) -> Iterator[bytes]:
+    """Yield each of some joined digests."""
+    return (digests[start : start + DIGEST] for start in range(0, len(digests), DIGEST))

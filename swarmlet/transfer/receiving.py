@@ -1,0 +1,110 @@
+"""Receives a transfer into a staging directory, and refuses listings that would lead out of their tree."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from typing import Final
+
+from swarmlet.errors import error
+from swarmlet.model.sizes import amount
+from swarmlet.transfer.channel import Channel, packed
+from swarmlet.transfer.messages import Chunk, Done, Entry, EntryKind, Offer, Stored, Tree
+from swarmlet.transfer.staging import Staging, listing_name
+
+#: Bytes that stay free for the chunks in use, and for other programs; beside a small copy, its size and more.
+SPARE, _LEAST_SPARE = 96 * 1024 * 1024, 1024 * 1024
+_UNFINISHED: Final = "unfinished"
+
+
+def receive(
+    channel: Channel,
+    staged: Staging,
+    *,
+    most: int | None = None,
+    on_progress: Callable[[int, int], None] = lambda _stored, _size: None,
+) -> None:
+    """Store what a sender sends, until it is done.
+
+    Args:
+        channel: The connection to the sender.
+        staged: The directory for it.
+        most: The most bytes that may be stored beside those that are, whatever the disk has room for.
+        on_progress: Called with the stored bytes and the size that the sender names.
+
+    Raises:
+        SwarmletError: ``SWL-571``: there is no room; else as :meth:`Channel.expect`.
+        OSError: The disk cannot be written.
+    """
+    offer, paths = channel.expect(Offer), _Paths()
+    _check_room(staged, offer.size, most)
+    staged.delete(listing_name(offer.source))
+    channel.send(packed(staged.have()))
+    with staged.create(_UNFINISHED) as listing:
+        while not isinstance(message := channel.receive(), Done):
+            if isinstance(message, Chunk):
+                staged.add(message.data)
+                on_progress(staged.size, offer.size)
+            elif isinstance(message, Tree | Entry):
+                paths.add(message)
+                listing.write(packed(message))
+            else:  # the next pass begins
+                channel.send(packed(staged.have()))
+    staged.close()
+    if message.whole:
+        staged.rename(_UNFINISHED, listing_name(offer.source))
+    channel.send(packed(Stored()))
+
+
+def _check_room(staged: Staging, size: int, most: int | None) -> None:
+    spare = min(SPARE, size + _LEAST_SPARE)
+    missing, free = size - staged.size, max(0, staged.free - spare)
+    room = free if most is None else min(free, most)
+    if missing > room:
+        if room == free:
+            there = amount(staged.free + staged.size)
+            detail = f"it needs {amount(size)} and {amount(spare)} to spare, and there is room for {there}"
+        else:
+            there = amount(max(0, room + staged.size))
+            detail = f"it needs {amount(size)}, and there is room for {there} within SWARM_MAX_STORAGE_GB"
+        if staged.size < SPARE:  # so little is not worth going on with
+            staged.discard()
+        raise error("SWL-571", path=os.path.dirname(staged.path), detail=detail)  # noqa: PTH120 - a text
+
+
+class _Paths:
+    """Checks that each entry lies in a directory that was listed before it, and so behind no link."""
+
+    def __init__(self) -> None:
+        self._folders: set[bytes] | None = None
+
+    def add(self, message: Tree | Entry) -> None:
+        """Accept the next part of a listing.
+
+        Raises:
+            SwarmletError: ``SWL-576``: its path leads elsewhere.
+        """
+        if isinstance(message, Tree):
+            path, self._folders = message.name.encode(), set()
+            is_valid = all(map(_is_name, path.split(b"/")))
+        else:
+            path, is_valid = message.path, self._add_entry(message)
+        if not is_valid:
+            raise error("SWL-576", detail=f"{os.fsdecode(path)[:200]!r} lies outside its volume")
+
+    def _add_entry(self, entry: Entry) -> bool:
+        if self._folders is None or entry.path in self._folders:
+            return False
+        is_folder = entry.kind is EntryKind.DIRECTORY
+        is_inside = self._is_inside(entry.path) if entry.path else is_folder
+        if is_folder:
+            self._folders.add(entry.path)
+        return is_inside and (entry.kind is not EntryKind.HARD_LINK or self._is_inside(entry.link))
+
+    def _is_inside(self, path: bytes) -> bool:
+        folder, _, name = path.rpartition(b"/")
+        return _is_name(name) and not path.startswith(b"/") and folder in (self._folders or ())
+
+
+def _is_name(name: bytes) -> bool:
+    return name not in {b"", b".", b".."} and b"\0" not in name

@@ -1,0 +1,245 @@
+"""Keeps the chunks and listings that a receiver got, in a directory of their own, until they are used.
+
+The directory outlives an interrupted transfer, so that the next one continues. It may lie in a folder to
+which workloads write: no link in it is followed, and each chunk that is read is checked against its digest.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import fcntl
+import os
+import struct
+import time
+from collections.abc import Iterable, Iterator
+from typing import IO, Final
+
+from swarmlet.errors import SwarmletError, error
+from swarmlet.transfer.channel import read_message
+from swarmlet.transfer.messages import DIGEST, Entry, Have, Tree, digest_of, split
+
+#: Bytes of a file of chunks. Each is deleted after its last use, so using the chunks takes little more room.
+_SEGMENT_BYTES: Final = 16 * 1024 * 1024
+#: Precedes each chunk: its digest and its length.
+_HEAD: Final = struct.Struct(f">{DIGEST}sI")
+_CHUNKS: Final = ".chunks"
+#: Seconds to wait for an interrupted transfer to end, and between two tries.
+_LOCK_S, _LOOK_S = 5.0, 0.05
+
+
+@contextlib.contextmanager
+def staging(path: str) -> Iterator[Staging]:
+    """Open or create the directory ``path`` for the length of a block; one transfer uses it at a time.
+
+    Raises:
+        SwarmletError: ``SWL-571``: the disk is full; ``SWL-576``: it cannot be written; ``SWL-572``: another
+            transfer uses it.
+    """
+    try:
+        with contextlib.suppress(FileExistsError):
+            os.mkdir(path, 0o700)  # noqa: PTH102 - as all here
+        folder = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
+        try:
+            _lock(folder, path)
+            with contextlib.closing(Staging(path, folder)) as opened:
+                try:
+                    yield opened
+                finally:
+                    with contextlib.suppress(OSError):  # it stays unless it is empty
+                        os.rmdir(path)  # noqa: PTH106 - as above
+        finally:
+            os.close(folder)
+    except OSError as failure:
+        raise unwritable(os.path.dirname(path), failure) from failure  # noqa: PTH120 - as above
+
+
+def unwritable(path: str, failure: OSError) -> SwarmletError:
+    """Return the error for a failure to write below ``path``."""
+    if failure.errno in {errno.ENOSPC, errno.EDQUOT}:
+        return error("SWL-571", path=path, detail="it became full")
+    return error("SWL-576", detail=f"{path} cannot be written: {(failure.strerror or str(failure)).lower()}")
+
+
+def _lock(folder: int, path: str) -> None:
+    until = time.monotonic() + _LOCK_S
+    while True:
+        try:
+            return fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            if time.monotonic() >= until:
+                raise error("SWL-572", detail=f"another copy is being written to {path}") from None
+        except OSError:
+            return None  # some network file systems have no locks
+        time.sleep(_LOOK_S)
+
+
+class Staging:
+    """The chunks and listings in one directory."""
+
+    def __init__(self, path: str, folder: int) -> None:
+        self.path = path
+        self._folder = folder
+        #: The place of each chunk's head: its segment times 2**32, plus its offset there.
+        self._places: dict[bytes, int] = {}
+        self._writing: IO[bytes] | None = None
+        #: Bytes of all chunks.
+        self.size = 0
+        names = (name.removesuffix(_CHUNKS) for name in os.listdir(folder) if name.endswith(_CHUNKS))
+        self._segments = sorted(int(name) for name in names if name.isdecimal())
+        for segment in self._segments:
+            self._index(segment)
+
+    def _index(self, segment: int) -> None:
+        """Add the chunks of a segment; its last one may be cut off."""
+        with self.open(f"{segment}{_CHUNKS}") as file:
+            size, offset = os.fstat(file.fileno()).st_size, 0
+            while len(head := os.pread(file.fileno(), _HEAD.size, offset)) == _HEAD.size:
+                digest, length = _HEAD.unpack(head)
+                if not length or offset + _HEAD.size + length > size:
+                    break
+                self._places[digest] = segment << 32 | offset
+                self.size += length
+                offset += _HEAD.size + length
+
+    def open(self, name: str) -> IO[bytes]:
+        """Open a file of the directory to read."""
+        flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
+        return os.fdopen(os.open(name, flags, dir_fd=self._folder), "rb")
+
+    def create(self, name: str) -> IO[bytes]:
+        """Create a file that only its owner may read, in the place of an earlier one."""
+        self.delete(name)
+        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
+        return os.fdopen(os.open(name, flags, 0o600, dir_fd=self._folder), "wb")
+
+    def rename(self, name: str, path: str) -> None:
+        """Rename a file of the directory; ``path`` is absolute, or another name in the directory."""
+        os.rename(name, path, src_dir_fd=self._folder, dst_dir_fd=self._folder)
+
+    def delete(self, name: str) -> None:
+        """Delete a file of the directory, if it exists."""
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(name, dir_fd=self._folder)
+
+    @property
+    def free(self) -> int:
+        """The bytes that are free on its disk."""
+        status = os.statvfs(self._folder)
+        return status.f_bavail * status.f_frsize
+
+    # ---- chunks
+
+    def have(self) -> Have:
+        """Return the digests of all chunks."""
+        return Have(b"".join(sorted(self._places)))
+
+    def add(self, data: bytes) -> None:
+        """Store a chunk, unless it is stored."""
+        digest = digest_of(data)
+        if digest in self._places or not data:
+            return
+        if self._writing is None or self._writing.tell() >= _SEGMENT_BYTES:
+            self.close()
+            self._segments.append(self._segments[-1] + 1 if self._segments else 0)
+            self._writing = self.create(f"{self._segments[-1]}{_CHUNKS}")
+        self._places[digest] = self._segments[-1] << 32 | self._writing.tell()
+        self._writing.write(_HEAD.pack(digest, len(data)) + data)
+        self.size += len(data)
+
+    def close(self) -> None:
+        """Write the chunks that were added."""
+        writing, self._writing = self._writing, None
+        if writing is not None:
+            writing.close()
+
+    def discard(self) -> None:
+        """Delete all files of the directory."""
+        with contextlib.suppress(OSError):
+            self.close()
+        for name in os.listdir(self._folder):  # noqa: PTH208 - by its descriptor
+            self.delete(name)
+
+    # ---- listings
+
+    def listing(self, sources: Iterable[str]) -> Iterator[Tree | Entry]:
+        """Yield the trees that some senders listed, each followed by its entries.
+
+        Raises:
+            SwarmletError: ``SWL-570``: one of them has not finished.
+        """
+        for source in sources:
+            try:
+                file = self.open(listing_name(source))
+            except FileNotFoundError:
+                raise error("SWL-570") from None
+            with file:
+                while isinstance(message := read_message(file.read), Tree | Entry):
+                    yield message
+
+    def contents(self, sources: Iterable[str]) -> Contents:
+        """Return a reader for the content of all entries that some senders listed, in their order.
+
+        Raises:
+            SwarmletError: As :meth:`listing`; ``SWL-576``: a chunk is missing.
+        """
+        uses, total = dict.fromkeys(self._segments, 0), 0
+        for entry in self.listing(sources):
+            if isinstance(entry, Entry):
+                total += entry.size
+                for digest in split(entry.chunks):
+                    if digest not in self._places:
+                        raise error("SWL-576", detail="a part of a file is missing")
+                    uses[self._places[digest] >> 32] += 1
+        return Contents(self, self._places, uses, frees=self.free < 2 * total + _SEGMENT_BYTES)
+
+
+def listing_name(source: str) -> str:
+    """Return the name of the file with a sender's listing."""
+    return f"{digest_of(source.encode()).hex()}.listing"
+
+
+class Contents:
+    """Reads the content of each listed entry once; where room is short, chunks go after their last use."""
+
+    def __init__(
+        self, staged: Staging, places: dict[bytes, int], uses: dict[int, int], *, frees: bool
+    ) -> None:
+        self._staged = staged
+        self._places = places
+        self._uses = uses
+        self._frees = frees
+        for segment in uses:
+            self._free(segment)
+
+    def of(self, entry: Entry) -> Iterator[bytes]:
+        """Yield the content of an entry.
+
+        Raises:
+            SwarmletError: ``SWL-576``: it is damaged. The next transfer sends the damaged part again.
+        """
+        size = 0
+        for digest in split(entry.chunks):
+            data = self._read(digest)
+            size += len(data)
+            if size > entry.size:
+                break
+            yield data
+        if size != entry.size:
+            raise error("SWL-576", detail=f"{os.fsdecode(entry.path)} does not have its size")
+
+    def _read(self, digest: bytes) -> bytes:
+        segment, offset = divmod(self._places[digest], 1 << 32)
+        with self._staged.open(f"{segment}{_CHUNKS}") as file:
+            head = os.pread(file.fileno(), _HEAD.size, offset).ljust(_HEAD.size, b"\0")
+            data = os.pread(file.fileno(), min(_HEAD.unpack(head)[1], _SEGMENT_BYTES), offset + _HEAD.size)
+        if digest_of(data) != digest:
+            self._staged.delete(f"{segment}{_CHUNKS}")
+            raise error("SWL-576", detail=f"what was received is damaged on the disk, in {self._staged.path}")
+        self._uses[segment] -= 1
+        self._free(segment)
+        return data
+
+    def _free(self, segment: int) -> None:
+        if self._frees and not self._uses[segment]:
+            self._staged.delete(f"{segment}{_CHUNKS}")

@@ -1,0 +1,42 @@
+"""Finds the reason why an agent or a coordinator takes no update at all."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Collection
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from swarmlet.config import installation
+
+
+class Wording(NamedTuple):
+    """The prefix of a program's settings, and the advice for an installation by pip."""
+
+    prefix: str
+    by_pip: str
+
+
+AGENT: Final = Wording("SWARM", "pip installed its agent; update it there by  pip install --upgrade swarmlet")
+COORDINATOR: Final = Wording(
+    "STRATOSWARM",
+    "pip installed it; stop it, run  pip install --upgrade 'swarmlet[coordinator]'  there,"
+    " and start it again",
+)
+
+
+def obstacle(wording: Wording, data_dir: str | Path, keys: Collection[str], *, is_allowed: bool) -> str:
+    """Return why this program takes no update, with the way out; empty when it takes them."""
+    if installation.launcher() is None:
+        return wording.by_pip
+    if not is_allowed:
+        return f"its owner has set {wording.prefix}_UPDATES=false"
+    if not keys:
+        return f"it knows no key that signs updates; set {wording.prefix}_UPDATE_KEYS there"
+    with contextlib.suppress(OSError):
+        flags = os.statvfs(data_dir).f_flag
+        for flag, word in ((os.ST_RDONLY, "read-only"), (os.ST_NOEXEC, "noexec")):
+            if flags & flag:
+                return f"its data directory {data_dir} is mounted {word}; mount it otherwise"
+    return ""

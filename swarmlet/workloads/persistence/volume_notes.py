@@ -1,0 +1,117 @@
+"""Reads and writes the descriptions of this node's volumes. Blocks on the disk.
+
+Each description lies in the directory of its volume, and once more apart from all volumes. So the node still
+knows a volume whose directory was deleted, or whose disk is not mounted.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from swarmlet.config import saving
+from swarmlet.model.volumes import Key
+
+_ABOUT: Final = "about"
+
+
+class About(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The description of a volume: its last use by a replica, its name in the engine, and ``held``.
+
+    It is held while it belongs to a container that did not begin as root, as all did before ``held`` came.
+    While it is ``empty``, no replica could write to it, and its first content may be there in part; once that
+    is whole, replicas can ``read`` it.
+    """
+
+    used_ms: int = 0
+    engine: str = ""
+    held: bool = True
+    empty: bool = False
+    read: bool = False
+    backed_up_ms: int = 0
+
+    @property
+    def has_data(self) -> bool:
+        """Whether a replica may have written to the volume."""
+        return bool(self.used_ms) and not self.empty
+
+
+class Notes:
+    """The descriptions of the volumes in ``root``, which is ``volumes/CLUSTER`` in the data directory."""
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+        self._apart = Path(f"{root.parent}-known", root.name)
+
+    def read(self) -> dict[Key, About]:
+        """Return all descriptions; one that is missing or damaged is written again at the next use."""
+        known = {key: _read(self._apart / name) for key, name in _listed(self._apart)}
+        for key, name in _listed(self._root):
+            about = _read(self._root / name / _ABOUT)
+            if about is not None and about != known.get(key):  # an earlier version wrote it
+                self._write_apart(key, about)
+            known[key] = about or known.get(key)
+        return {key: about or About() for key, about in known.items()}
+
+    def write(self, key: Key, about: About, *, sync: bool) -> None:
+        """Replace a description; with ``sync`` a power cut cannot bring the earlier one back.
+
+        Raises:
+            OSError: The directory of the volume cannot be written.
+        """
+        _replace(self._root / directory_name(key) / _ABOUT, about, sync=sync)
+        self._write_apart(key, about)
+
+    def forget(self, key: Key) -> None:
+        """Remove the description that lies apart; the other one goes with the directory of its volume."""
+        with contextlib.suppress(OSError):
+            (self._apart / directory_name(key)).unlink()
+
+    def _write_apart(self, key: Key, about: About) -> None:
+        with contextlib.suppress(OSError):  # a full disk must not stop a replica that has its volume
+            self._apart.parent.mkdir(mode=0o700, exist_ok=True)
+            self._apart.mkdir(exist_ok=True)
+            _replace(self._apart / directory_name(key), about, sync=False)
+
+
+def directory_name(key: Key) -> str:
+    """Return the name of a volume's directory; names of workloads have no dots."""
+    workload, replica, name = key
+    return f"{workload}.{replica}.{name}"
+
+
+def _listed(directory: Path) -> Iterator[tuple[Key, str]]:
+    """Yield the entries of a directory that are named after volumes."""
+    try:
+        entries = sorted(os.listdir(directory))  # noqa: PTH208 - names are all that is wanted
+    except OSError:
+        return
+    for entry in entries:
+        workload, _, rest = entry.partition(".")
+        replica, _, name = rest.partition(".")
+        if workload and name and replica.isdecimal():
+            yield (workload, int(replica), name), entry
+
+
+def _read(path: Path) -> About | None:
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=About)
+    except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
+        return None
+
+
+def _replace(path: Path, about: About, *, sync: bool) -> None:
+    new = path.with_name(f".{path.name}.new")
+    with new.open("wb") as file:
+        file.write(msgspec.json.encode(about))
+        if sync:
+            file.flush()
+            os.fsync(file.fileno())
+    new.replace(path)
+    if sync:
+        saving.sync(path.parent)

@@ -1,0 +1,67 @@
+"""A node fetches images on request, from a registry on loopback."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from pathlib import Path
+
+import docker
+import docker.errors
+import msgspec
+import pytest
+
+from swarmlet.link.stream_targets import ImageTarget
+from swarmlet.model.fetching import Fetched, NotFetched, Report
+from swarmlet.model.workload import Kind, WorkloadSpec
+from swarmlet.workloads.containers.emulators import is_emulated
+from tests.integration.registries import Registry
+from tests.integration.workload_node import WorkloadNode, workload_node
+
+pytestmark = [pytest.mark.docker, pytest.mark.timeout(180)]
+
+
+async def fetched(node: WorkloadNode, image: str, *, anew: bool = False) -> Report:
+    target = ImageTarget(WorkloadSpec(name="w", kind=Kind.CONTAINER, image=image), anew)
+    async with node.supervisor.join(target) as descriptors:
+        assert descriptors.source is not None
+        with os.fdopen(descriptors.source, "rb", closefd=False) as lines:
+            last = (await asyncio.to_thread(lines.readlines))[-1]
+    report: Report = msgspec.json.decode(last, type=Report)
+    return report
+
+
+def test_a_node_tells_what_it_fetched_or_why_not_and_a_tag_keeps_its_meaning(
+    tmp_path: Path, uid: str, hub: Registry, engine: docker.APIClient
+) -> None:
+    async def act() -> None:
+        async with workload_node(tmp_path / "data", uid=uid) as node:
+            name = hub.publish("latest", "out", f"old {uid}")
+            old = await fetched(node, name)
+            hub.publish("latest", "out", f"new {uid}")
+            assert await fetched(node, name) == old
+            new = await fetched(node, name, anew=True)
+            assert isinstance(old, Fetched)
+            assert isinstance(new, Fetched)
+            assert old.identity == engine.inspect_image(name)["Id"] != new.identity
+            assert engine.inspect_image(f"{name[:-7]}@sha256:{new.digests[0]}")["Id"] == new.identity
+
+            refusals = [await fetched(node, f"{name}-none")]
+            refusals += [await fetched(node, hub.publish("other", uid, processor="loong64"))]
+            assert isinstance(await fetched(node, hub.publish("other", uid)), Fetched)
+            hub.refusal = 503
+            refusals += [await fetched(node, name, anew=True)]
+            told = [(one.code, one.may_pass) for one in refusals if isinstance(one, NotFetched)]
+            assert told == [("SWL-502", False), ("SWL-514", False), ("SWL-502", True)]
+
+    asyncio.run(act())
+
+
+def test_an_emulator_counts_for_its_processor_while_it_is_enabled(tmp_path: Path) -> None:
+    head = "7f454c460201010000000000000000000200b700"
+    handler = f"enabled\ninterpreter /usr/bin/qemu\nflags: F\noffset 0\nmagic {head}\n"
+    (tmp_path / "qemu-aarch64").write_text(handler)
+    assert [is_emulated(processor, tmp_path) for processor in ("arm64", "arm", "?")] == [True, False, False]
+    (tmp_path / "qemu-aarch64").write_text(handler.replace("enabled", "disabled"))
+    assert not is_emulated("arm64", tmp_path)
+    assert not is_emulated("arm64", tmp_path / "none")

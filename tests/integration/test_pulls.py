@@ -1,0 +1,147 @@
+"""``deploy`` fetches images first, and with ``--pull`` what their tags mean now."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import docker
+import pytest
+
+from swarmlet.workloads.containers.identity import LABEL_NODE
+from tests.fakes.images import no_containers_left
+from tests.integration.harness import World, eventually
+from tests.integration.registries import Registry
+
+pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
+
+QUICK = {"stop_grace_period": "0s", "deploy": {"update_config": {"monitor": "1s"}}, "restart": "always"}
+
+
+@contextlib.contextmanager
+def one_node(world: World, engine: docker.APIClient) -> Iterator[None]:
+    """Start a cluster with a node that runs containers, of which the engine keeps nothing."""
+    world.start_coordinator()
+    agent = world.device("pi", token=world.token("--allow", "docker"))
+    label = f"{LABEL_NODE}={world.wait_state('pi', 'ready')['node_uid']}"
+    with no_containers_left(label):
+        yield
+        agent.kill()
+    for network in engine.networks(filters={"label": label}):
+        engine.remove_network(network["Id"])
+
+
+def compose(folder: Path, top: dict[str, Any] | None = None, **services: dict[str, Any]) -> str:
+    file = folder / "compose.yaml"
+    quick = {name: service | QUICK for name, service in services.items()}
+    file.write_text(json.dumps({"name": "shop", "services": quick, **(top or {})}))
+    return str(file)
+
+
+def version(hub: Registry, word: str, *, works: bool = True) -> str:
+    """Let ``latest`` mean an image that says ``word``."""
+    end = ("sleep", "forever") if works else ("exit", "3")
+    return hub.publish("latest", "out", word, "out", hub.image, *end)
+
+
+def runs(world: World, word: str) -> str:
+    """Wait until the one replica of ``web`` has said ``word`` and no update goes on; return its id."""
+
+    def replica() -> str | None:
+        web = world.workload("web")
+        current = web["assignments"][0]
+        if current["state"] != "running" or (web["update"] or {}).get("phase", "settled") != "settled":
+            return None
+        lines = world.stratoswarm("logs", "web").stdout.splitlines()
+        return str(current["assignment_id"]) if lines[-2:-1] == [word] else None
+
+    return eventually(replica, f"web running {word}")
+
+
+def test_missing_and_foreign_images_are_named_in_one_message_and_nothing_changes(
+    world: World, tmp_path: Path, hub: Registry, engine: docker.APIClient
+) -> None:
+    web, other = version(hub, "one"), hub.publish("other", processor="loong64")
+    hub.login = "Basic " + base64.b64encode(b"ana:made-up").decode()
+    (tmp_path / "login").write_text("ana:made-up")
+    login = f"registry/{web.partition('/')[0]}"
+    file = compose(
+        tmp_path,
+        {"secrets": {"key": {"file": "login"}}},
+        web={"image": web, "secrets": ["key"]},
+        db={"image": f"{web}-typo"},
+        cache={"image": other},
+    )
+    with one_node(world, engine):
+        world.stratoswarm_ok("secret", "set", login, "--file", str(tmp_path / "login"))
+        refused = world.stratoswarm("deploy", file)
+        assert refused.returncode == 1
+        assert refused.stderr.count("error SWL-") == 1
+        assert f"db: {web}-typo cannot be pulled: manifest" in refused.stderr
+        assert f"cache: the image {other} is for loong64 processors" in refused.stderr
+        assert "web:" not in refused.stderr
+        assert world.view("ps", "--all")["items"] == []
+        assert world.stratoswarm_ok("secret", "ls", "-o", "name").split() == [login]
+
+
+def test_a_pull_updates_what_changed_and_a_revert_brings_the_earlier_image_back(
+    world: World, tmp_path: Path, hub: Registry, engine: docker.APIClient
+) -> None:
+    name = version(hub, "one")
+    (tmp_path / "web.conf").write_text("colour = green")
+    file = compose(tmp_path, web={"image": name, "volumes": ["./web.conf:/web.conf:ro"]})
+
+    def change(*words: str) -> str:
+        return str(world.view("deploy", file, *words)["items"][0]["change"])
+
+    with one_node(world, engine):
+        assert change() == "create"
+        version(hub, "two")
+        engine.pull(name)  # somebody moves the tag on the node, too
+        assert change("--pull", "--dry-run") == "update"
+        assert change("--pull") == "update"
+        second = runs(world, "two")
+        assert world.workload("web")["spec"]["image"] == name
+        assert (change("--pull"), change(), runs(world, "two")) == ("unchanged", "unchanged", second)
+
+        world.stratoswarm_ok("update", "revert", "web")
+        runs(world, "one")
+        assert change() == "unchanged"
+
+        hub.refusal = 503
+        away = world.stratoswarm("deploy", file, "--pull")
+        assert (away.returncode, "deploy without --pull" in away.stderr) == (1, True)
+
+
+def test_the_status_of_the_cluster_warns_of_a_pull_that_went_back(
+    world: World, tmp_path: Path, hub: Registry, engine: docker.APIClient
+) -> None:
+    file = compose(tmp_path, web={"image": version(hub, "one")})
+    with one_node(world, engine):
+        world.stratoswarm_ok("deploy", file, "--every", "night")
+        version(hub, "two", works=False)
+        assert world.stratoswarm("deploy", file, "--pull").returncode == 1
+        assert "the last update of web failed" in world.stratoswarm("cluster", "status").stderr
+        version(hub, "three")
+        world.stratoswarm_ok("deploy", file, "--pull")
+        assert "failed" not in world.stratoswarm("cluster", "status").stderr
+
+
+def test_a_restored_copy_does_not_pull_by_itself(
+    world: World, tmp_path: Path, hub: Registry, engine: docker.APIClient
+) -> None:
+    web = {"image": version(hub, "one"), "volumes": ["data:/data"]}
+    file, backup = compose(tmp_path, {"volumes": {"data": {}}}, web=web), str(tmp_path / "shop.tar")
+    with one_node(world, engine):
+        world.stratoswarm_ok("deploy", file, "--every", "night")
+        world.stratoswarm_ok("volume", "backup", "shop", backup)
+        world.stratoswarm_ok("volume", "restore", backup, "--as", "copy")
+        pulls = ["at 0 4 * * *" in world.stratoswarm_ok("inspect", f"{app}/web") for app in ("shop", "copy")]
+        for app in ("shop", "copy"):
+            world.stratoswarm_ok("stop", "--app", app)
+            world.stratoswarm_ok("volume", "rm", f"{app}/web/data", "--yes")
+        assert pulls == [True, False]

@@ -1,0 +1,8 @@
+swarmlet release 1
+program swarmlet
+version 0.2.0
+processor arm64
+sha256 d69ea8cda2433733c1ce02de65da8f48e6a3dbba6bb18876a2062908e54ef7cb
+size 9
+key 56cdeaaae22e842d515f0834b6a96aff9f9a43c5ede755118bf4f349f3debae9
+signature ea0dcc9a7a5c9859bb7e75dece331ecbdd1c088e69f78280dce85caae8a66f9a678905684a660c249f9006e0a019fb30a3914b1ef2d6c41221a1c8e028b4170a

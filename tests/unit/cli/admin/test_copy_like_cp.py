@@ -1,0 +1,210 @@
+"""``stratoswarm cp`` leaves the same files as ``cp -rH``, in both directions and by each program there."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import shutil
+import socket
+import stat
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from typing import IO, Any, cast
+
+import pytest
+
+from swarmlet.cli.admin import copy, replicas, sending
+from swarmlet.cli.admin.client import Admin
+from swarmlet.cli.render import Renderer
+from swarmlet.errors import Exit, SwarmletError
+from swarmlet.model import parts
+from swarmlet.model.parts import Part
+from swarmlet.model.requests import FilesRequest
+from swarmlet.model.workload import Kind
+from swarmlet.workloads.copying import commands
+
+NAMES = ["a b", "-rf", "two\nlines\n", "caf\udce9", "\uef80", "n" * 255, "*", "back\\n", "..dots", "a:b"]
+#: Sources and target, as ``cp`` gets them.
+CASES = [
+    *([source, target] for source in ("file", "tree", "tree/.") for target in ("new", "new/", "new/.")),
+    *([source, target] for source in ("file", "tree", "tree/.") for target in ("old", "folder", "no/new")),
+    *([source, "folder/"] for source in ("tree/", "tree/sub/..", ".", "file/", "missing", "empty", "a.tar")),
+    *([source, "folder"] for source in ("to-file", "to-tree", "to-nothing", "clash")),
+    *(["file", target] for target in ("old/", "to-old", "to-folder", "n" * 256)),
+    ["a.tar", "new/"],
+    ["empty", "new/"],
+    ["file", "missing", "tree", "folder"],
+    ["file", "empty", "new"],
+    [*(f"names/{name}" for name in NAMES), "folder"],
+    ["names", "caf\udce9"],
+    ["names/-rf", "-new\n"],
+]
+
+
+def lay(root: Path) -> None:
+    """Make the files of both ends, ``from`` and ``to``."""
+    folders = "from/tree/sub from/tree/void from/names from/clash/file to/caf\udce9 to/folder/clash/folder"
+    for name in folders.split():
+        (root / name).mkdir(parents=True)
+    files = "from/file from/tree/sub/deep from/tree/locked from/tree/run to/old to/folder/clash/file"
+    for name in (*files.split(), *(f"from/names/{name}" for name in NAMES)):
+        (root / name).write_bytes(os.fsencode(name))
+    for name in ("folder", "file/inner", "kept", "rest"):
+        (root / "from/clash" / name).write_text("new")
+    (root / "to/folder/clash/kept").write_text("older")
+    (root / "from/empty").touch()
+    (root / "from/tree/large").write_bytes(bytes(range(251)) * 1000)
+    (root / "from/a.tar").write_bytes(b"".join(sending.archive([("/etc/passwd", "inner")], [])))
+    for name, mode in {
+        "from/tree/locked": 0o444, "from/tree/run": 0o750, "to/old": 0o600, "to/folder/clash": 0o700,
+    }.items():  # fmt: skip
+        (root / name).chmod(mode)
+    for name, end in {
+        "from/to-file": "file", "from/to-tree": "tree", "from/to-nothing": "nothing", "to/to-old": "old",
+        "to/to-folder": "folder", "from/tree/near": "sub/deep", "from/tree/up": "../file",
+        "from/tree/far": "/etc", "from/tree/long": "x/" * 200,
+    }.items():  # fmt: skip
+        (root / name).symlink_to(end)
+    os.link(root / "from/tree/run", root / "from/tree/second")
+    os.link(root / "to/folder/clash/kept", root / "to/second")
+    os.mkfifo(root / "from/tree/queue")
+
+
+def listing(root: Path) -> dict[str, object]:
+    found: dict[str, object] = {}
+    for path in root.rglob("*"):
+        status = path.lstat()
+        is_file = stat.S_ISREG(status.st_mode)
+        content = path.read_bytes() if is_file else path.is_symlink() and path.readlink()
+        found[str(path.relative_to(root))] = (oct(status.st_mode), is_file and status.st_nlink, content)
+    return found
+
+
+class Replica:
+    """Runs the commands of an agent in a folder, and passes their bytes on as a node does."""
+
+    def __init__(self, way: str, programs: str, folder: Path) -> None:
+        self.way, self.programs, self.folder = way, programs, folder
+        self.volumes: list[str] = []
+        self.threads: list[threading.Thread] = []
+
+    def join(self, _route: str, request: FilesRequest) -> tuple[socket.socket, bytes]:
+        request.path.encode()  # a message carries only text
+        both = commands(Kind.PROCESS, request.path, sys.executable, into=request.into, brought=self.volumes)
+        here, there = socket.socketpair()
+        self.threads.append(threading.Thread(target=self._run, args=(both[self.way != "python"], there)))
+        self.threads[-1].start()
+        return here, b""
+
+    def _run(self, command: tuple[str, ...], line: socket.socket) -> None:
+        pipes: dict[str, Any] = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        env = {"PATH": self.programs}
+        with line, subprocess.Popen(command, bufsize=0, cwd=self.folder, env=env, **pipes) as process:
+            feeding = threading.Thread(target=self._feed, args=(line, process.stdin))
+            feeding.start()
+            with contextlib.suppress(OSError):
+                for kind, pipe in ((Part.OUTPUT, process.stdout), (Part.ERRORS, process.stderr)):
+                    while pipe and (data := pipe.read(parts.MOST)):
+                        line.sendall(parts.packed(kind, data))
+                line.sendall(parts.packed_exit(process.wait()))
+            feeding.join()
+
+    def _feed(self, line: socket.socket, pipe: IO[bytes]) -> None:
+        reader = parts.Parts()
+        with contextlib.suppress(OSError), pipe:
+            while received := line.recv(65536):
+                for _, data in reader.feed(received):
+                    if not data:
+                        return
+                    pipe.write(data)
+
+
+@pytest.fixture(params=["python", "shell", "busybox"])
+def replica(
+    request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[Replica]:
+    programs = os.defpath
+    if request.param == "busybox":
+        busybox = shutil.which("busybox") or pytest.skip("busybox is not installed")
+        programs = str(tmp_path)
+        for name in ("sh", "tar", "cat", "mkdir", "mv", "rm"):
+            (tmp_path / name).symlink_to(busybox)
+    monkeypatch.setattr(replicas, "meant", lambda _admin, name, number: (name, number))
+    umask = os.umask(0o022)
+    yield Replica(request.param, programs, tmp_path)
+    os.umask(umask)
+
+
+def run(replica: Replica, root: Path, case: list[str], *, into: bool) -> Exit:
+    """Copy from the folder ``from`` to the folder ``to``, one of which is the replica's."""
+    *sources, target = case
+    paths = [*sources, f"web:{target}"] if into else [*(f"web:{source}" for source in sources), target]
+    replica.folder = root / ("to" if into else "from")
+    render = Renderer()
+    try:
+        with contextlib.chdir(root / ("from" if into else "to")):
+            return copy.copy(argparse.Namespace(paths=paths, replica=None), cast("Admin", replica), render)
+    except SwarmletError as failure:
+        return render.fail(failure)
+    finally:
+        for thread in replica.threads:
+            thread.join()
+
+
+@pytest.mark.parametrize("into", [True, False], ids=["into", "out"])
+def test_the_same_files_are_there_as_after_cp(replica: Replica, tmp_path: Path, *, into: bool) -> None:
+    for number, case in enumerate(CASES):
+        ours, theirs = tmp_path / f"ours{number}", tmp_path / f"theirs{number}"
+        lay(ours)
+        lay(theirs)
+        words = [*(f"../from/{source}" for source in case[:-1]), case[-1]]
+        real = subprocess.run(
+            ["cp", "-rH", "--", *words], cwd=theirs / "to", capture_output=True, check=False
+        )
+        code = run(replica, ours, case, into=into)
+        assert listing(ours) == listing(theirs), case
+        assert bool(code) == bool(real.returncode), case
+
+
+@pytest.mark.parametrize("into", [True, False], ids=["into", "out"])
+def test_a_socket_is_named_and_the_rest_comes(
+    replica: Replica, tmp_path: Path, capsys: pytest.CaptureFixture[str], *, into: bool
+) -> None:
+    lay(tmp_path)
+    rest = listing(tmp_path / "from/tree").keys()
+    os.mknod(tmp_path / "from/tree/a-plug", stat.S_IFSOCK)
+    assert run(replica, tmp_path, ["tree", "new"], into=into) is Exit.FAILED
+    assert "a-plug" in capsys.readouterr().err
+    assert listing(tmp_path / "to/new").keys() == rest
+
+
+def test_a_missing_folder_is_named_with_the_command_that_makes_it(
+    replica: Replica, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    lay(tmp_path)
+    for target in ("new/", "new/name"):
+        assert run(replica, tmp_path, ["a.tar", target], into=True) is Exit.FAILED
+        said = capsys.readouterr().err
+        assert "there is no folder new in web" in said
+        assert "stratoswarm exec web -- mkdir -p -- new" in said
+
+
+@pytest.mark.parametrize("path", [".", "home", "./home/"])
+def test_a_volume_of_a_process_comes_as_its_folder_and_another_link_as_a_link(
+    replica: Replica, tmp_path: Path, path: str
+) -> None:
+    for name in ("volume", "from/home", "to/new"):
+        (tmp_path / name).mkdir(parents=True)
+    (tmp_path / "volume/diary").write_text("1")
+    for name in ("data", "other"):
+        (tmp_path / "from/home" / name).symlink_to(tmp_path / "volume")
+    replica.volumes = ["/home/data"]
+    for _again in range(2):
+        assert run(replica, tmp_path, [path, "new"], into=False) is Exit.DONE
+        found = tmp_path / "to/new/home"
+        assert [(found / name).is_symlink() for name in ("data", "other")] == [False, True]
+        assert (found / "data/diary").read_text() == "1"

@@ -1,0 +1,71 @@
+"""Backups at set times: when one is due, and what is said when it fails."""
+
+from __future__ import annotations
+
+import pytest
+
+from swarmlet.coordinator.members.keeping import volumes_command
+from swarmlet.coordinator.transfers import schedule
+from swarmlet.coordinator.transfers.applications import application_of
+from swarmlet.coordinator.transfers.schedule import is_due
+from swarmlet.model.spec import BackupPolicy
+from swarmlet.model.volumes import Kept
+from tests.fakes.mesh import QuietMesh
+from tests.fakes.waiting import until
+from tests.unit.coordinator.api.test_api import api, services_of
+from tests.unit.coordinator.api.test_deploying import deploy, placed
+from tests.unit.coordinator.api.test_volumes import DB, ready
+
+HOUR_MS, DAY_MS = 3_600_000, 86_400_000
+
+
+@pytest.mark.parametrize(
+    ("backed_up_h", "now_h", "zone", "due"),
+    [
+        (2, 2.9, "UTC", False),
+        (2, 3, "UTC", True),
+        (3, 26.9, "UTC", False),
+        (3, 200, "UTC", True),  # it was missed
+        (2, 3, "Asia/Tokyo", False),
+        (2, 18, "Asia/Tokyo", True),
+        (None, 3, "UTC", True),
+    ],
+)
+async def test_a_backup_is_due_once_a_time_has_passed_since_the_last(tmp_path, backed_up_h, now_h, zone, due):
+    async with api(tmp_path) as client:
+        await ready(client, "a")
+        await deploy(client, DB)
+        await placed(client, "db", 1)
+        cluster, policy = client.parts.cluster, BackupPolicy(schedule="0 3 * * *", timezone=zone, folder="f")
+        (node,), (row,) = cluster.nodes.values(), cluster.workloads.values()
+        midnight_ms = (row.created_ms // DAY_MS + 1) * DAY_MS
+        now_ms = midnight_ms + int(now_h * HOUR_MS)
+        assert not is_due(cluster, application_of(cluster, row), policy, now_ms), "it has no volume yet"
+        backed_up_ms = 0 if backed_up_h is None else midnight_ms + backed_up_h * HOUR_MS
+        kept = (Kept("db", 0, "data", 1, 0, backed_up_ms),)
+        await client.parts.state_writer.apply(volumes_command(node, kept, now_ms))
+        assert is_due(cluster, application_of(cluster, row), policy, now_ms) is due
+
+
+async def test_a_scheduled_backup_that_fails_is_told_and_not_tried_again_at_once(tmp_path, monkeypatch):
+    async with api(tmp_path) as client:
+        parts = client.parts
+        await ready(client, "a")
+        await deploy(client, {**DB, "backup": {"schedule": "* * * * *", "folder": "shelf"}})
+        await placed(client, "db", 1)
+        (node,) = parts.cluster.nodes.values()
+        await parts.state_writer.apply(
+            volumes_command(node, (Kept("db", 0, "data", 1, 0, 1),), parts.clock.wall_ms())
+        )
+        transfers = services_of(parts, client.nodes, QuietMesh()).transfers
+        transfers.look()
+        (note,) = await until(transfers.notes)
+        assert "failed, and is tried again" in note
+        assert "no node lends a folder named shelf" in note
+        transfers.look()
+        assert len(transfers.jobs.views()) == 1
+        monkeypatch.setattr(schedule, "_RETRY_S", 0.0)
+        await until(lambda: transfers.look() or len(transfers.jobs.views()) > 1)
+        assert transfers.notes() == (note,)
+        await deploy(client, DB)
+        await until(lambda: transfers.look() or not transfers.notes())

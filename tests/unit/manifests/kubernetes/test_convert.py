@@ -1,0 +1,272 @@
+"""Objects of Kubernetes become workloads, wait for other objects, or are refused by path."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from swarmlet.manifests.kubernetes.convert import convert_all, deployment
+from swarmlet.manifests.kubernetes.names import Key, key_of
+from swarmlet.manifests.shared_volumes import sharing_faults
+from swarmlet.model.spec import HealthCheck, Port, Together, Volume
+from swarmlet.model.workload import Resources
+from swarmlet.model.workload_requests import SubmitRequest
+from tests.unit.manifests.kubernetes.objects import Object, converted, made, service, workload
+
+CONFIG = made("ConfigMap", "conf", "data: {LEVEL: info, run.sh: 'echo hi'}")
+SECRET = made("Secret", "db", "data: {PASSWORD: c2VjcmV0}, stringData: {empty: ''}")
+CLAIM = made("PersistentVolumeClaim", "data", "spec: {resources: {requests: {storage: 1Gi}}}")
+WITH_CLAIM = {
+    "container": "volumeMounts: [{name: v, mountPath: /data}]",
+    "pod": "volumes: [{name: v, persistentVolumeClaim: {claimName: data}}]",
+}
+FULL = workload(
+    container="""
+    command: [run], args: ['--level=$(LEVEL)', '$$(LEVEL)', '$(date)'],
+    ports: [{name: http, containerPort: 8000}],
+    envFrom: [{configMapRef: {name: conf}}],
+    env: [{name: PW, valueFrom: {secretKeyRef: {name: db, key: PASSWORD}}},
+          {name: NS, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}],
+    resources: {limits: {cpu: 250m, memory: 128Mi}}, securityContext: {runAsUser: 1000, runAsGroup: 5},
+    readinessProbe: {httpGet: {path: /ready, port: http}, periodSeconds: 2},
+    volumeMounts: [{name: c, mountPath: /etc/run.sh, subPath: run.sh}, {name: s, mountPath: /etc/db},
+                   {name: v, mountPath: /data}, {name: e, mountPath: /cache}]""",
+    pod="""
+    nodeSelector: {kubernetes.io/os: linux, kubernetes.io/arch: arm64, zone: garden},
+    initContainers: [{name: fill, image: tool, command: [cp], volumeMounts: [{name: e, mountPath: /out}]}],
+    volumes: [{name: c, configMap: {name: conf, defaultMode: 0755}}, {name: s, secret: {secretName: db}},
+              {name: v, persistentVolumeClaim: {claimName: data}}, {name: e, emptyDir: {}}]""",
+    spec="strategy: {rollingUpdate: {maxUnavailable: 25%}}",
+)
+
+
+def only(first: Object, *others: Object, **options: Any) -> SubmitRequest:
+    result = converted(first, *others, **options)
+    assert (result.refusals, result.waits) == ((), ())
+    (request,) = result.workloads
+    return request
+
+
+def warnings(first: Object, *others: Object, **options: Any) -> str:
+    return "\n".join(map(str, converted(first, *others, **options).warnings))
+
+
+def test_a_pod_template_becomes_the_fields_of_a_workload() -> None:
+    web = only(FULL, CONFIG, SECRET, CLAIM)
+    assert (web.container.entrypoint, web.command) == (("run",), ("--level=info", "$(LEVEL)", "$(date)"))
+    assert web.env == {"LEVEL": "info", "run.sh": "echo hi", "NS": "shop"}
+    assert web.secret_env == {"PW": "shop.db.password"}
+    assert web.secret_files == {"/etc/db/PASSWORD": "shop.db.password"}
+    assert (web.resources, web.user, web.port) == (Resources(0.25, 135), "1000:5", 8000)
+    assert web.health == HealthCheck("/ready", port=8000, every_s=2, timeout_s=1, start_s=6, restart=False)
+    assert web.constraints == ("arch==arm64", "label.zone==garden")
+    assert (web.volumes, web.scratch) == ((Volume("data", "/data", 1074),), ("/cache",))
+    assert [(file.path, file.executable) for file in web.files] == [("etc/run.sh", True)]
+    assert converted(FULL, CONFIG, SECRET, CLAIM).contents == {web.files[0].digest: b"echo hi"}
+    assert [(step.image, step.mounts) for step in web.before] == [("tool", {"/out": "/cache"})]
+    assert web.update.max_unavailable == 1, "with a volume the old copy has to end first"
+
+
+def test_a_workload_waits_for_each_missing_object_and_is_not_refused() -> None:
+    result = converted(FULL)
+    assert (result.refusals, result.workloads, result.is_ready) == ((), (), False)
+    assert result.uses == set(map(key_of, (CONFIG, SECRET, CLAIM)))
+    assert "waits for ConfigMap conf" in {wait.text for wait in result.waits}
+    assert [wait.missing for wait in converted(FULL, CONFIG, SECRET).waits] == ["PersistentVolumeClaim data"]
+
+
+def test_a_secret_of_the_cluster_stands_in_for_a_value_that_is_not_at_hand() -> None:
+    web = workload(container="env: [{name: PW, valueFrom: {secretKeyRef: {name: db, key: PASSWORD}}}]")
+    for others in ((), (made("Secret", "db", "data: {PASSWORD: ''}"),)):
+        assert only(web, *others, stored_secrets={"shop.db.password"}).secret_env == {
+            "PW": "shop.db.password"
+        }
+    assert converted(SECRET).secrets == {"shop.db.password": b"secret"}
+
+
+def test_an_optional_object_is_used_but_not_waited_for() -> None:
+    result = converted(workload(container="envFrom: [{configMapRef: {name: conf, optional: true}}]"))
+    assert (result.is_ready, result.uses) == (True, {Key("ConfigMap", "shop", "conf")})
+
+
+def test_jobs_run_to_their_end_and_no_replicas_mean_idle() -> None:
+    job = only(workload(kind="Job", spec="completions: 5, parallelism: 2, backoffLimit: 0"))
+    assert (job.mode, job.replicas, job.parallel, job.retries) == ("batch", 5, 2, 0)
+    assert converted(workload(spec="replicas: 0")).is_idle
+    assert not converted(workload()).is_idle
+
+
+def test_a_process_has_its_command_and_no_network_of_its_own() -> None:
+    web = only(
+        workload(container="command: [a], args: [b]", pod="runtimeClassName: swarmlet-process"),
+        service("web"),
+    )
+    assert (web.kind, web.image, web.command, bool(web.together)) == ("process", None, ("a", "b"), False)
+
+
+def test_a_check_by_grpc_has_the_time_of_the_startup_probe() -> None:
+    probes = "livenessProbe: {grpc: {port: 9}}, startupProbe: {tcpSocket: {port: 9}, failureThreshold: 30}"
+    health = only(workload(container=probes)).health
+    assert (health.grpc, health.port, health.start_s, health.only_tells) == (True, 9, 300, False)
+
+
+def test_the_containers_of_a_pod_share_network_and_empty_directories() -> None:
+    mount = "volumeMounts: [{name: e, mountPath: /%s}]"
+    pod = workload(
+        container=f"{mount % 'in'}}}, {{name: log, image: l, {mount % 'out'}", pod="volumes: [{name: e}]"
+    )
+    first, second = converted(pod, together=False).workloads
+    assert (first.together, first.volumes) == (Together(), (Volume("e", "/in"),))
+    assert (second.together.network_of, second.volumes) == ("web", (Volume("e", "/out", of="web"),))
+
+
+def test_workloads_that_mount_one_claim_have_one_volume() -> None:
+    objects = [workload("a", **WITH_CLAIM), workload("b", **WITH_CLAIM), CLAIM]
+    request = deployment("shop", convert_all({key_of(item): item for item in objects}).values())
+    assert [item.volumes[0].of or "" for item in request.workloads] == ["", "a"]
+    assert (request.app, request.app_volumes) == ("shop", ("data",))
+    assert not list(sharing_faults(request.workloads, "shop"))
+
+
+# ---- Services
+
+
+def test_a_service_of_the_default_type_lets_its_namespace_run_together() -> None:
+    others = (workload("db"), service("store", selects="db"))
+    names = only(*others).together.names
+    assert names == ("store", "store.shop", "store.shop.svc", "store.shop.svc.cluster.local")
+    assert only(workload(), *others).together == Together()
+
+
+def test_a_published_service_lets_pods_spread_unless_another_one_names_it() -> None:
+    published = service("web", "{port: 8080, targetPort: 80}", "type: LoadBalancer")
+    web = only(workload(), published, workload("other"))
+    assert (bool(web.together), web.ports) == (False, (Port(80, 8080),))
+    assert only(workload(), published, workload("other", "args: ['http://web:8080']")).together
+    assert 30000 <= only(workload(), service("web", spec="type: NodePort")).ports[0].publish < 32768
+
+
+def test_a_workload_outranks_the_option_and_that_the_namespace() -> None:
+    annotations = "metadata: {annotations: {swarmlet/together: 'false'}}"
+    namespace, web = made("Namespace", "shop", annotations), workload()
+    assert not only(web, service("web"), namespace).together
+    assert only(web, service("web"), namespace, together=True).together
+    assert not only(web | made("Deployment", "web", annotations), together=True).together
+    assert "the name web is not found: Deployment web is spread" in warnings(service("web"), web, namespace)
+
+
+@pytest.mark.parametrize(
+    ("written", "given"),
+    [
+        ("mail:80", "mail:8080"),
+        ("http://mail/send", "http://mail:8080/send"),
+        ("a:80,mail.shop.svc.cluster.local:80", "a:80,mail.shop.svc.cluster.local:8080"),
+        *(
+            (same, same)
+            for same in ("mail", "mail:81", "email:80", "http://mail.org", "x://mail:80@db", "r/mail:80")
+        ),
+    ],
+)
+def test_addresses_in_variables_get_the_port_at_which_the_pod_listens(written: str, given: str) -> None:
+    others = (workload("mail"), service("mail", "{port: 80, targetPort: 8080}"))
+    assert only(workload(container=f"env: [{{name: A, value: '{written}'}}]"), *others).env == {"A": given}
+    assert "at mail:8080, not at mail:80" in warnings(*reversed(others))
+
+
+def test_names_that_will_not_be_found_get_a_warning() -> None:
+    db = (workload("db"), service("db"))
+    assert "db.other.svc is not found" in warnings(workload(container="args: [db.other.svc]"))
+    assert "DaemonSet web runs on every node" in warnings(
+        workload(container="args: [db]", kind="DaemonSet"), *db
+    )
+    assert "it selects no workload" in warnings(service("db"))
+    several = workload("db", kind="StatefulSet", spec="serviceName: db, replicas: 2")
+    assert "db-0.db are not found" in warnings(several, service("db"))
+    assert "db-0.db" in only(workload("db", kind="StatefulSet", spec="serviceName: db"), db[1]).together.names
+
+
+# ---- refusals
+
+POD, FIRST = "spec.template.spec", "spec.template.spec.containers[0]"
+
+
+@pytest.mark.parametrize(
+    ("manifest", "start"),
+    [
+        (workload(container="imge: x"), f"{FIRST}.imge: there is no such field here; did you mean image?"),
+        (workload(container="env: {A: b}"), f"{FIRST}.env: it has to be a list"),
+        (
+            workload(container="resources: {limits: {memory: 1GB}}"),
+            f"{FIRST}.resources.limits.memory: '1GB' is no",
+        ),
+        (
+            workload(container="resources: {limits: {memory: 1Mi}}"),
+            f"{FIRST}.resources.limits.memory: memory_mb",
+        ),
+        (workload(spec="replicas: 99999"), "spec.replicas: replicas is 99999"),
+        (workload(container="}, {name: b, image: b", spec="replicas: 2"), f"{POD}.containers: 2 containers"),
+        (
+            workload(spec="replicas: 2", **WITH_CLAIM),
+            f"{POD}.volumes[0].persistentVolumeClaim: a volume stays",
+        ),
+        (workload("Web"), "metadata.name: 'Web' is no name"),
+        (made("Secret", "s", "data: {a: 'not base64!'}"), "data.a: it is not base64"),
+        (made("Ingress", "web"), "kind: Swarmlet passes connections on"),
+        (
+            made("Service", "web") | {"apiVersion": "serving.knative.dev/v1"},
+            "kind: Service is a custom resource",
+        ),
+    ],
+)
+def test_a_refusal_names_its_path(manifest: Object, start: str) -> None:
+    (refusal,) = converted(manifest, CLAIM).refusals
+    assert str(refusal).startswith(start)
+
+
+def test_all_refusals_come_at_once_and_users_can_leave_them_out() -> None:
+    web = workload(
+        container="securityContext: {privileged: true}, volumeMounts: [{name: h, mountPath: /h}]",
+        pod="hostPID: true, hostIPC: false, volumes: [{name: h, hostPath: {path: /}}]",
+    )
+    words = {refusal.without for refusal in converted(web).refusals}
+    assert words == {"privileged", "hostPID", "hostPath"}
+    assert only(web, without=words) == only(workload())
+
+
+def test_without_limits_a_pod_keeps_only_its_gpus() -> None:
+    web = workload(container="resources: {limits: {cpu: 8, memory: 1Gi, nvidia.com/gpu: 1}}")
+    assert only(web, without=["limits"]).resources == Resources(gpus=1)
+
+
+def test_a_pod_that_gets_another_name_than_kubectl_shows_is_warned_of() -> None:
+    named = "env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]"
+    (warning,) = converted(workload(container=named)).warnings
+    assert warning.text.startswith("is web in all pods, without a number")
+    assert only(workload(container=named, kind="StatefulSet")).env["POD"] == "web-0"
+
+
+def test_two_kinds_cannot_have_one_name() -> None:
+    (refusal,) = converted(workload(), workload(kind="Job")).refusals
+    assert refusal.text == "Job web is the workload web too: rename one of them"
+
+
+def damaged(value: Any, wrong: Any) -> Iterator[Any]:
+    """Yield copies of a value, each with ``wrong`` at another place."""
+    for key in range(len(value)) if isinstance(value, list) else value if isinstance(value, dict) else ():
+        for inner in (wrong, *damaged(value[key], wrong)):
+            changed = copy.copy(value)
+            changed[key] = inner
+            yield changed
+
+
+@pytest.mark.parametrize("wrong", [None, "²", -1, [None, 1], {1: {"a": []}}])
+def test_a_wrong_value_at_any_place_gives_workloads_or_remarks(wrong: Any) -> None:
+    web = service("web", "{port: 80, targetPort: http}", "type: NodePort")
+    for objects in damaged([FULL, CONFIG, SECRET, CLAIM, web], wrong):
+        results = convert_all({key_of(item): item for item in objects if isinstance(item, dict)})
+        assert all(
+            item.workloads or not item.is_ready for key, item in results.items() if key.kind == "Deployment"
+        )
