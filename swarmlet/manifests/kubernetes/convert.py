@@ -7,7 +7,7 @@ own faults, and it waits while a ConfigMap, a Secret or a claim that it needs is
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
@@ -71,10 +71,13 @@ def convert(key: Key, objects: Mapping[Key, Manifest], options: Options = _NO_OP
     return _converted(key, objects[key], Namespace(key.namespace, objects, options))
 
 
-def convert_all(objects: Mapping[Key, Manifest], options: Options = _NO_OPTIONS) -> dict[Key, Converted]:
-    """Return the result for each object."""
-    namespaces = {name: Namespace(name, objects, options) for name in {key.namespace for key in objects}}
-    return {key: _converted(key, manifest, namespaces[key.namespace]) for key, manifest in objects.items()}
+def convert_all(
+    objects: Mapping[Key, Manifest], options: Options = _NO_OPTIONS, only: Collection[Key] | None = None
+) -> dict[Key, Converted]:
+    """Return the result for each object, or for ``only`` some of them."""
+    keys = objects if only is None else only
+    namespaces = {name: Namespace(name, objects, options) for name in {key.namespace for key in keys}}
+    return {key: _converted(key, objects[key], namespaces[key.namespace]) for key in keys}
 
 
 def deployment(namespace: str, results: Iterable[Converted]) -> DeployRequest:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
@@ -18,6 +19,7 @@ _ACTION: Final = re.compile(
     rb"(?:\$?\.(?:Values|Release|Chart)\b|(?:include|template|if|range|with|toYaml) )"
 )
 _OF_CHART: Final = re.compile(r"\{\{-? *(?:\$?\.(?:Values|Release|Chart)\b|include \")")
+_LITERAL: Final = re.compile(r"(?:true|false|0|-?[1-9][0-9]{0,17})\Z")
 _NOT_RENDERED: Final = (
     "this is a template of a Helm chart: render it,  helm template NAME CHART | stratoswarm deploy -"
 )
@@ -79,6 +81,10 @@ class Objects:
             )
             self.faults.append(self.fault(key, Remark("metadata.namespace", text)))
 
+    def typed(self, key: Key) -> dict[str, Any]:
+        """Return an object with numbers and truth values, where these read exactly as they were written."""
+        return dict(_plain(self._values[key], is_typed=True))
+
     def fault(self, key: Key, remark: Remark) -> Fault:
         """Return a remark with the line of its value, or of the nearest one above it that the file has."""
         value = self._values[key]
@@ -135,8 +141,12 @@ def _children(value: Value) -> Iterator[Value]:
         yield from value.content
 
 
-def _plain(value: Value) -> Any:
-    """Return a value as JSON has it, with texts for numbers and truth values."""
+def _plain(value: Value, *, is_typed: bool = False) -> Any:
+    """Return a value as JSON has it; numbers and truth values are texts unless it ``is_typed``."""
     if isinstance(value.content, dict):
-        return {name: _plain(entry) for name, entry in value.content.items()}
-    return [_plain(entry) for entry in value.content] if isinstance(value.content, list) else value.content
+        return {name: _plain(entry, is_typed=is_typed) for name, entry in value.content.items()}
+    if isinstance(value.content, list):
+        return [_plain(entry, is_typed=is_typed) for entry in value.content]
+    if is_typed and value.content and not value.quoted and _LITERAL.match(value.content):
+        return json.loads(value.content)
+    return value.content
