@@ -10,7 +10,7 @@ from swarmlet.model.address import is_ip
 from swarmlet.model.cron import read
 from swarmlet.model.names import is_node_name
 from swarmlet.model.paths import from_root, is_in
-from swarmlet.model.spec import BackupPolicy, Isolation, Mode, Network, Overlap, Volume, is_root
+from swarmlet.model.spec import BackupPolicy, Isolation, Mode, Network, Overlap, Together, Volume, is_root
 from swarmlet.model.update_policy import Order
 from swarmlet.model.workload import Kind, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest
@@ -86,6 +86,19 @@ def _together(request: SubmitRequest) -> Iterator[FieldFault]:
     if request.isolation is Isolation.STRICT:
         detail = "isolation is strict, and nothing in the network of its application could reach it"
         yield FieldFault("isolation", detail, "leave isolation or together out")
+    if request.together.sidecar_of:
+        yield from _sidecar(request, request.together)
+
+
+def _sidecar(request: SubmitRequest, together: Together) -> Iterator[FieldFault]:
+    if together.sidecar_of == request.name:
+        yield FieldFault("together", "it is its own sidecar", "name another workload in sidecar_of")
+    if together.network_of:
+        detail = f"a sidecar has the network of {together.sidecar_of}, and network_of names one too"
+        yield FieldFault("together", detail, "leave network_of out")
+    if request.mode not in {None, Mode.SERVICE}:
+        detail = f"mode is {request.mode}, and a sidecar runs as long as {together.sidecar_of} does"
+        yield FieldFault("mode", detail, "mode: service")
 
 
 def _devices(request: SubmitRequest) -> Iterator[FieldFault]:
@@ -248,7 +261,7 @@ def _wrong_place(place: str, volume: Volume, kind: Kind) -> str:
         return ""
     if place == "/tmp":  # noqa: S108 - in its own directory
         return f"the volume {volume.name} is at tmp, which a process has for temporary files"
-    for name in ("of", "read_only", "initial"):
+    for name in ("of", "read_only", "initial", "per_replica"):
         if getattr(volume, name):
             return f"{name} of the volume {volume.name} is for containers, and this is a {kind}"
     return ""

@@ -152,6 +152,10 @@ def _decides_restarts(spec: WorkloadSpec) -> bool:
     return spec.health is not None and spec.health.restart is not UNSET
 
 
+def _pairs_replicas(spec: WorkloadSpec) -> bool:
+    return bool(spec.sidecar_of) or any(volume.per_replica for volume in spec.volumes)
+
+
 def _needs_mounts(spec: WorkloadSpec) -> bool:
     """Return whether a workload shares volumes, only reads them, or has them begin with a folder.
 
@@ -190,6 +194,7 @@ FEATURES: tuple[Feature, ...] = (
         _limits_processes,
     ),
     Feature("together", "networks for applications", lambda spec: spec.together is not UNSET),
+    Feature("sidecars", "sidecars, or shared volumes for each replica", _pairs_replicas),
     Feature(
         "network-rights",
         "way to give containers more of the network",

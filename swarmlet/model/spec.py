@@ -230,6 +230,8 @@ class Volume(msgspec.Struct, frozen=True, gc=False):
         of: The workload that the volume belongs to, if that is another one.
         read_only: Whether the workload may only read.
         initial: The folder whose content the volume begins with when it is new.
+        per_replica: Whether each replica uses the volume of the owner's replica with its number, and not that
+            of the first.
     """
 
     name: Called
@@ -240,6 +242,7 @@ class Volume(msgspec.Struct, frozen=True, gc=False):
     )
     read_only: bool | UnsetType = UNSET
     initial: File | UnsetType = UNSET
+    per_replica: bool | UnsetType = UNSET
 
 
 class Folder(msgspec.Struct, frozen=True, gc=False):
@@ -429,6 +432,7 @@ class Together(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         names: The host names under which the other containers of the application find it.
         after: What it waits for before its first start, by the names of the others.
         network_of: The name of the container whose network it has, instead of an address of its own.
+        sidecar_of: The workload beside each of whose replicas it has one, in the network of that replica.
     """
 
     names: Annotated[
@@ -436,6 +440,7 @@ class Together(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     ] = ()
     after: Annotated[dict[str, Condition], limits(max_length=64)] = msgspec.field(default_factory=dict)
     network_of: Annotated[str | None, limits(pattern=HOSTNAME, takes="the name of another workload")] = None
+    sidecar_of: Annotated[str | None, limits(pattern=HOSTNAME, takes="the name of another workload")] = None
 
 
 class LogsPolicy(msgspec.Struct, frozen=True, gc=False):

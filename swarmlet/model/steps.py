@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from swarmlet.model.oci import registry_of
 from swarmlet.model.paths import from_root
-from swarmlet.model.spec import REGISTRY, ContainerOptions, Secret, Step, Together
+from swarmlet.model.spec import REGISTRY, ContainerOptions, Secret, Step
 from swarmlet.model.workload import Kind, WorkloadFields, WorkloadSpec, secret_files_of
 
 
@@ -58,7 +58,7 @@ def _as_container(spec: WorkloadSpec, step: Step) -> WorkloadSpec:
         container=replace(
             options, entrypoint=step.entrypoint, init=None, directory=step.directory or options.directory
         ),
-        together=Together(network_of=spec.together.network_of) if spec.together else UNSET,
+        together=replace(spec.together, names=(), after={}) if spec.together else UNSET,
     )
 
 

@@ -76,10 +76,10 @@ def plain(volumes: Iterable[Kept], now_ms: int) -> tuple[Kept, ...]:
 def key_of(spec: WorkloadSpec, replica: int, volume: Volume) -> Key:
     """Return the key of a replica's volume; a daemon has one replica on each node.
 
-    A volume of another workload is that of its first replica.
+    A volume of another workload is that of its first replica, unless it is ``per_replica``.
     """
     if volume.of and volume.of != spec.name:
-        return volume.of, 0, volume.name
+        return volume.of, replica if volume.per_replica else 0, volume.name
     return spec.name, 0 if spec.mode is Mode.DAEMON else replica, volume.name
 
 

@@ -273,6 +273,11 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
         """Whether nodes may keep volumes for it: its own, or those that the image of a service declares."""
         return bool(self.volumes or self.together)
 
+    @property
+    def sidecar_of(self) -> str:
+        """The own name of its main workload, if it is a sidecar; else empty."""
+        return (self.together.sidecar_of or "") if self.together else ""
+
     def __repr__(self) -> str:
         """Return the name without values of the environment: tracebacks and logs may hold this."""
         return f"WorkloadSpec({self.name!r}, {self.kind.value}, env={list(self.env)})"

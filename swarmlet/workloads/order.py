@@ -28,7 +28,8 @@ def waits_for(replica: Replica, replicas: Iterable[Replica]) -> str | None:
         together = other.assignment.spec.together
         if together and other.assignment.spec.app == spec.app and not other.leaving:
             for name in together.names:
-                newest.setdefault(name, []).append(other)
+                if name != spec.sidecar_of or other.assignment.replica == replica.assignment.replica:
+                    newest.setdefault(name, []).append(other)
     reasons = (
         _missing(name, condition, newest.get(name, ())) for name, condition in spec.together.after.items()
     )

@@ -43,7 +43,7 @@ def in_application(
     """
     if not app:
         return list(specs)
-    requested = list(specs)
+    requested = _with_replicas_of_mains(list(specs))
     names = {spec.name: unique_name(cluster.whole, app, spec.name) for spec in requested}
     named = _named(cluster, app, requested, names)
     if taken := project_volumes.heirs(cluster.whole, named, volumes):
@@ -51,6 +51,12 @@ def in_application(
     project_volumes.refuse_orphans(cluster.whole, named, volumes)
     project_volumes.refuse_running(cluster.whole, names, taken)
     return named
+
+
+def _with_replicas_of_mains(specs: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
+    """Return workloads in which each sidecar has as many replicas as its main workload."""
+    counts = {spec.name: spec.replicas for spec in specs}
+    return [replace(spec, replicas=counts.get(spec.sidecar_of, spec.replicas)) for spec in specs]
 
 
 def _named(

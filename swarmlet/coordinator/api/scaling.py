@@ -15,6 +15,7 @@ from swarmlet.coordinator.fitting.facts import demand_of, facts_of
 from swarmlet.coordinator.fitting.filters import refuse
 from swarmlet.coordinator.scheduling.rebalance import crowded_out, moving
 from swarmlet.coordinator.scheduling.rollout import go_back
+from swarmlet.coordinator.scheduling.sidecars import main_of
 from swarmlet.coordinator.scheduling.update_window import begin, give_up
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, stays
 from swarmlet.coordinator.state.names import shown_name
@@ -79,6 +80,10 @@ async def scale(call: Call) -> WorkloadView:
     if row.spec.mode in {Mode.DAEMON, Mode.SINGLETON, Mode.CRON}:
         limit = "one on every node that fits" if row.spec.mode is Mode.DAEMON else "never more than one"
         raise invalid_request(f"{row.spec.name} has {limit}", "stratoswarm stop ends it")
+    if main := main_of(call.services.cluster, row):
+        name = shown_name(call.services.cluster, main.spec)
+        detail = f"{row.spec.own_name} is a sidecar, with a replica beside each of {name}"
+        raise invalid_request(detail, f"stratoswarm scale {name}={request.replicas}")
     return await _apply_decision(
         call, lambda row: (sized(row.rollout, row.numbers, request.replicas), row.version), row
     )

@@ -65,6 +65,7 @@ class Now(NamedTuple):
         closing: Whether to finish replicas under way and start no other exchange.
         has_data: Whether a replica may migrate data when it starts, its own or that of its application.
         served_ms: Since when the workloads that this one depends on are healthy; ``None`` while one is not.
+        unhealthy_sidecars: The replicas whose sidecars are not all healthy, each with the name of one.
     """
 
     latest: Mapping[int, AssignmentRecord]
@@ -78,6 +79,7 @@ class Now(NamedTuple):
     closing: bool = False
     has_data: bool = False
     served_ms: int | None = 0
+    unhealthy_sidecars: Mapping[int, str] = {}
 
 
 class Copy(NamedTuple):
@@ -92,6 +94,7 @@ class Copy(NamedTuple):
     busy: bool = False  # a cron job runs, and may finish
     well: bool = False
     since_ms: int = 0  # start of ``well``
+    sidecar: str = ""  # the sidecar that alone keeps a new copy from being well
 
     @property
     def away(self) -> bool:

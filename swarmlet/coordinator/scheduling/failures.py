@@ -87,6 +87,8 @@ def unhealthy_reason(copy: Copy) -> str:
     record = copy.record
     if record is None:
         return f"{copy.name}: no node takes it"
+    if copy.sidecar:
+        return f"{copy.name}: its sidecar {copy.sidecar} is not healthy"
     is_running = record.state is AssignmentState.RUNNING
     silent = "it has not answered its health check well" if is_running else f"it is {record.state}"
     return f"{copy.name}: {_AGAIN.sub('', record.reason) or silent}"

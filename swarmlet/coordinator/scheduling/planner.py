@@ -12,6 +12,7 @@ the nodes that cannot run it, and :mod:`.scoring` ranks the others. Laws, tested
   lapsed: a removed node that is unreachable runs it until then;
 * a replica with volumes is placed on the node that has them, and waits for it (:mod:`.volume_affinity`);
 * no replica is placed while the newest copy of one of its volumes is lost (``state/losses.py``);
+* a replica of a sidecar is placed only beside that of its main workload (:mod:`.sidecars`);
 * a cron workload that its node runs without the cluster stays there until the node is removed;
 * while reassignment is suspended (N6) no replica is declared lost and no lost replica is placed again.
 
@@ -31,6 +32,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swarmlet.coordinator.fitting.facts import demand_of, own_ports
+from swarmlet.coordinator.scheduling import sidecars
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.choices import (
     SHOWN,
@@ -125,7 +127,7 @@ def plan(
         judgements: Rough limit on the judgements in this plan; ``None`` is no limit.
     """
     planner = _Planner(cluster, context, changed_nodes)
-    turns = Turns(cluster, dirty, planner.pool)
+    turns = Turns(cluster, sidecars.with_pods(cluster, dirty), planner.pool)
     decided: set[str] = set()
     while judgements is None or not decided or planner.judged < judgements:
         workload_id = turns.next()
@@ -199,6 +201,9 @@ class _Planner:
         if hold := self._cluster.holds.get(workload.workload_id):
             self._set_reason(workload, hold)
             return
+        if renumbered := sidecars.renumbered(self._cluster, workload):
+            self._steer.append(Steer(workload.workload_id, workload.version, renumbered))
+            return
         placed = len(self._place)
         self._successors.release(workload)
         if workload.spec.mode is Mode.DAEMON:
@@ -227,12 +232,13 @@ class _Planner:
         """Plan every replica that is not settled; return why some wait, or an empty text."""
         singleton = workload.spec.on_partition is OnPartition.STOP or workload.spec.mode is Mode.CRON
         homeless: dict[int, Step] = {}
-        waiting: list[str] = []
+        alone = sidecars.without_main(self._cluster, workload)
+        waiting = [f"it waits for {workload.spec.sidecar_of}, whose sidecar it is"] * len(alone)
         exchange = workload.changing or bool(workload.rollout.kept) or workload.rollout.waits
         self.judged += len(replicas.unsettled)
-        for replica in sorted(replicas.unsettled):
+        for replica in sorted(alone.union(replicas.unsettled)):
             record = replicas.latest.get(replica)
-            if replica not in replicas.numbers:
+            if replica not in replicas.numbers or replica in alone:
                 if record is not None:
                     self._stop_or_lose(record)
                 continue

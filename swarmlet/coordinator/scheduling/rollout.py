@@ -58,6 +58,8 @@ def starts_first(spec: WorkloadSpec) -> bool:
     """Return whether a new copy of a replica may start while the old one still runs."""
     # Two copies cannot share a port of a node, a device or a volume.
     alone = bool(own_ports(spec) or spec.devices or spec.folders or spec.volumes)
+    if spec.sidecar_of:  # it has the numbers of its main workload
+        return False
     # In an application the new copy takes the address of the old one, which others may know, and the volumes
     # that its image may declare.
     if spec.together and spec.update.order is Order.AUTO and spec.update.max_unavailable:
@@ -68,11 +70,19 @@ def starts_first(spec: WorkloadSpec) -> bool:
 def advance(workload: WorkloadRecord, observed: Now) -> Next:
     """Return the next step of the exchange; its ``rollout`` is ``None`` if nothing changes now."""
     copies = copies_of(workload, observed)
+    if observed.unhealthy_sidecars and workload.rollout.phase in _ON_TRIAL:
+        copies = [_with_sidecars(copy, observed) for copy in copies]
     if ended := _failure_step(workload, copies, observed):
         return ended
     if workload.rollout.phase is Phase.PAUSED and not any(copy.stale for copy in copies):
         return Next(None, workload.version)
     return _Exchange(workload, copies, observed).step()
+
+
+def _with_sidecars(copy: Copy, observed: Now) -> Copy:
+    """Return a copy that, if it is new, is well only together with its sidecars."""
+    sidecar = observed.unhealthy_sidecars.get(copy.number)
+    return copy._replace(well=False, sidecar=sidecar) if sidecar and copy.well and not copy.stale else copy
 
 
 class _Exchange:

@@ -316,6 +316,7 @@ class ClusterState:
         needs_plan = record.workload_id in self.waiting or record.workload_id in self.rolling
         # A replica that was allowed to finish on a drained node may have ended.
         needs_plan = needs_plan or self._is_on_draining_node(record) or lacks_volume(record)
+        needs_plan = needs_plan or self._may_hold_up_update(record)
         if not continues or record.state not in _EXPECTED or needs_plan or self._has_next_version(record):
             self._dirty_workloads.add(record.workload_id)
 
@@ -323,6 +324,11 @@ class ClusterState:
         """Return whether a replica has the version that waits for its next window, and can still fail it."""
         workload = self.workloads.get(record.workload_id)
         return workload is not None and workload.rollout.next == record.version
+
+    def _may_hold_up_update(self, record: AssignmentRecord) -> bool:
+        """Return whether a replica is a sidecar, for which an update of its main workload may wait."""
+        workload = self.workloads.get(record.workload_id) if self.rolling else None
+        return workload is not None and bool(workload.spec.sidecar_of)
 
     def _is_on_draining_node(self, record: AssignmentRecord) -> bool:
         node = self.nodes.get(record.node_uid)

@@ -85,11 +85,13 @@ def deployment(namespace: str, results: Iterable[Converted]) -> DeployRequest:
     owners: dict[str, str] = {}
     workloads = []
     for result in results:
+        names = {workload.name for workload in result.workloads}
         for workload in result.workloads:
             volumes = []
             for volume in workload.volumes:
-                owner = owners.setdefault(volume.name, workload.name) if volume.name in result.claims else ""
-                volumes.append(replace(volume, of=owner) if owner not in {"", workload.name} else volume)
+                is_claim = volume.name in result.claims
+                owner = owners.setdefault(volume.name, workload.name) if is_claim else workload.name
+                volumes.append(volume if owner in names else replace(volume, of=owner, per_replica=UNSET))
             workloads.append(replace(workload, volumes=tuple(volumes)))
     return DeployRequest(
         app=app_of(namespace), workloads=tuple(workloads), app_volumes=tuple(owners) or UNSET

@@ -55,9 +55,8 @@ def workload_name(name: str, container: str = "") -> str:
 
 def pod_of(spec: WorkloadSpec) -> tuple[str, str]:
     """Return the name of a workload's object, and its container; that is empty for the first of a pod."""
-    first = spec.together.network_of if spec.together else None
-    if first and spec.own_name.startswith(f"{first}-"):
-        return first, spec.own_name.removeprefix(f"{first}-")
+    if spec.sidecar_of:
+        return spec.sidecar_of, spec.own_name.removeprefix(f"{spec.sidecar_of}-")
     return spec.own_name, ""
 
 

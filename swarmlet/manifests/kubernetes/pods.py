@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
+from typing import Any, Final
 
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.containers import set_container
@@ -42,7 +42,7 @@ def drafts_of(pod: Pod, sources: Sources) -> list[Draft]:
     set_steps(drafts[0])
     _set_network(drafts[0])
     _set_ports(drafts[0])
-    _join(drafts[0], drafts[1:])
+    _set_sidecars(drafts[0], drafts[1:])
     for draft in drafts:
         _set_update(draft)
     return drafts
@@ -223,25 +223,37 @@ def _set_ports(draft: Draft) -> None:
                 draft.add("ports", entry, pod.template.at("metadata", "labels"))
 
 
-def _join(first: Draft, others: list[Draft]) -> None:
-    """Put the further containers of a pod into the network of its first one, and share their volumes."""
+def _set_sidecars(first: Draft, others: list[Draft]) -> None:
+    """Make the further containers of a pod the sidecars of its first one."""
     pod, name = first.pod, first.fields["name"]
-    if others and (reason := _why_not_joined(pod)):
-        pod.spec.at("containers").refuse(
-            f"{len(others) + 1} containers: a pod of several {reason}; give the others a Deployment each"
-        )
+    if others and (reason := _why_no_sidecars(pod)):
+        pod.spec.at("containers").refuse(f"{len(others) + 1} containers: a pod of several {reason}")
         return
-    owners = {volume["name"]: name for volume in first.fields.get("volumes", ())}
     for draft in others:
-        draft.put("together", {"network_of": name, "after": {name: "started"}}, draft.container)
-        for volume in draft.fields.get("volumes", ()):
-            if owners.setdefault(volume["name"], draft.fields["name"]) != draft.fields["name"]:
-                volume["of"] = owners[volume["name"]]
+        draft.put("together", {"sidecar_of": name, "after": {name: "started"}}, draft.container)
+    _share_volumes([first, *others])
 
 
-def _why_not_joined(pod: Pod) -> str:
+def _why_no_sidecars(pod: Pod) -> str:
     if pod.why_apart:
-        return f"runs on one node in a network of its own, and this one {pod.why_apart}"
+        return (
+            f"runs on one node in a network of its own, and this one {pod.why_apart}; give the others a"
+            f" {'DaemonSet' if pod.key.kind == 'DaemonSet' else 'Deployment'} each"
+        )
     if _mode(pod) != "service":
-        return "runs all the time, and this one ends"
-    return f"has one replica, and this one has {pod.replicas}" if pod.replicas > 1 else ""
+        return (
+            "runs all the time, and this one ends; make initContainers of those that end, and a Deployment"
+            " with a Service of each other"
+        )
+    return ""
+
+
+def _share_volumes(drafts: list[Draft]) -> None:
+    """Give a volume of several containers to the first of them; each replica of the pod has its own."""
+    owners: dict[str, tuple[str, dict[str, Any]]] = {}
+    for draft in drafts:
+        for volume in draft.fields.get("volumes", ()):
+            owner, owned = owners.setdefault(volume["name"], (draft.fields["name"], volume))
+            if owner != draft.fields["name"]:
+                volume["of"] = owner
+                volume["per_replica"] = owned["per_replica"] = True

@@ -147,7 +147,7 @@ CONTROLLERS: Final[Mapping[str, Mapping[str, Row]]] = {
 _ALONE: Final = _refused("a container sees only itself: leave it out")
 _SPREAD: Final = _warned("replicas are spread by themselves")
 POD: Final[Mapping[str, Row]] = {
-    "containers": _kept("a workload each: `NAME`, and `NAME-CONTAINER` in the network of the first"),
+    "containers": _kept("a workload each: `NAME`, and its sidecars `NAME-CONTAINER`"),
     "initContainers": _kept(
         "`before`, at each start of the first container; with `restartPolicy: Always` a further container"
     ),

@@ -226,7 +226,7 @@ class ContainerDriver:
         name, spec = identity.name_of(assignment, self._node), assignment.spec
         if not spec.together or spec.network is not Network.DEFAULT:
             return await self._engine.create(body, name)
-        if spec.together.network_of is not None:
+        if spec.together.network_of or spec.sidecar_of:
             return await self._engine.create(await self._in_network_of(assignment, body), name)
         async with self._networks.joined(assignment, spec.together) as network:
             body["HostConfig"]["NetworkMode"] = self._networks.name_of(spec.app)
@@ -235,8 +235,9 @@ class ContainerDriver:
     async def _in_network_of(self, assignment: Assignment, body: dict[str, Any]) -> dict[str, Any]:
         """Return the request for a container that has the network of another one of its application."""
         spec = assignment.spec
-        other = spec.together.network_of if spec.together else ""
-        container_id = await self._networks.container_of(spec.app, other or "")
+        other = spec.sidecar_of or (spec.together and spec.together.network_of) or ""
+        replica = assignment.replica if spec.sidecar_of else None
+        container_id = await self._networks.container_of(spec.app, other, replica)
         if container_id is None:
             raise NotYetError(
                 error("SWL-507", detail=f"it has the network of {other}, which does not run now")

@@ -76,12 +76,13 @@ class ApplicationNetworks:
             fixed = {"IPAMConfig": {"IPv4Address": address}} if address else {}
             yield {"EndpointsConfig": {name: {"Aliases": list(together.names), **fixed}}}
 
-    async def container_of(self, app: str, name: str) -> str | None:
-        """Return the id of the running container of an application that has a name there."""
+    async def container_of(self, app: str, name: str, replica: int | None = None) -> str | None:
+        """Return the id of a running container that has a name in an application; by default any replica."""
         labels = [f"{LABEL_NODE}={self._node.node_uid}", f"{LABEL_APP}={app}"]
         filters = _filters(label=labels, status=["running"])
         found = await self._engine.ask(f"/containers/json?filters={filters}")
-        return next((str(one["Id"]) for one in found if name in one["Labels"][LABEL_NAMES].split()), None)
+        named = (one for one in found if name in one["Labels"][LABEL_NAMES].split())
+        return next((str(one["Id"]) for one in named if replica in {None, _replica_of(one["Labels"])}), None)
 
     async def tidy(self, apps: Iterable[str]) -> None:
         """Remove the networks of these applications, where no container is in them."""
@@ -171,6 +172,12 @@ def free_subnet(ranges: Iterable[str], taken: Iterable[str]) -> Part | None:
             if not any(part.overlaps(other) for other in subnets):
                 return Part(str(part), whole)
     return None
+
+
+def _replica_of(labels: Mapping[str, str]) -> int | None:
+    """Return the number of a container's replica: the id of its assignment is ``WORKLOAD.REPLICA.EPOCH``."""
+    number = labels.get(LABEL_ASSIGNMENT, "").rpartition(".")[0].rpartition(".")[2]
+    return int(number) if number.isdecimal() else None
 
 
 def _is_of(labels: Mapping[str, str], assignment: Assignment) -> bool:

@@ -31,7 +31,7 @@ class Owner:
         self, cluster: ClusterState, key: Key, rows: Iterable[WorkloadRecord], record: Record | None = None
     ) -> None:
         self.cluster, self.key, self.record = cluster, key, record
-        self.rows = tuple(sorted(rows, key=lambda row: len(row.spec.own_name)))
+        self.rows = tuple(sorted(rows, key=lambda row: (bool(row.spec.sidecar_of), row.spec.own_name)))
         self.created_ms = record.created_ms if record else self.rows[0].created_ms
         self._templates: dict[int | None, Object] = {}
 

@@ -110,7 +110,9 @@ class Staging:
         await changes.stop(self._call(Nothing(), {"ref": row.workload_id}))
 
     async def scale(self, row: WorkloadRecord, replicas: int) -> None:
-        """Set the number of a workload's replicas."""
+        """Set the number of a workload's replicas; a sidecar follows its main workload by itself."""
+        if row.spec.sidecar_of:
+            return
         request = body.read(ScaleRequest, b'{"replicas": %d}' % replicas)
         await scaling.scale(self._call(request, {"ref": row.workload_id}))
 

@@ -116,11 +116,14 @@ def test_a_check_by_grpc_has_the_time_of_the_startup_probe() -> None:
 def test_the_containers_of_a_pod_share_network_and_empty_directories() -> None:
     mount = "volumeMounts: [{name: e, mountPath: /%s}]"
     pod = workload(
-        container=f"{mount % 'in'}}}, {{name: log, image: l, {mount % 'out'}", pod="volumes: [{name: e}]"
+        container=f"{mount % 'in'}}}, {{name: log, image: l, {mount % 'out'}",
+        pod="volumes: [{name: e}]",
+        spec="replicas: 3",
     )
     first, second = converted(pod, together=False).workloads
-    assert (first.together, first.volumes) == (Together(), (Volume("e", "/in"),))
-    assert (second.together.network_of, second.volumes) == ("web", (Volume("e", "/out", of="web"),))
+    assert (first.together, first.volumes) == (Together(), (Volume("e", "/in", per_replica=True),))
+    assert second.volumes == (Volume("e", "/out", of="web", per_replica=True),)
+    assert (second.together.sidecar_of, second.replicas) == ("web", 3)
 
 
 def test_workloads_that_mount_one_claim_have_one_volume() -> None:
@@ -207,7 +210,7 @@ POD, FIRST = "spec.template.spec", "spec.template.spec.containers[0]"
             f"{FIRST}.resources.limits.memory: memory_mb",
         ),
         (workload(spec="replicas: 99999"), "spec.replicas: replicas is 99999"),
-        (workload(container="}, {name: b, image: b", spec="replicas: 2"), f"{POD}.containers: 2 containers"),
+        (workload(container="}, {name: b, image: b", kind="Job"), f"{POD}.containers: 2 containers"),
         (
             workload(spec="replicas: 2", **WITH_CLAIM),
             f"{POD}.volumes[0].persistentVolumeClaim: a volume stays",

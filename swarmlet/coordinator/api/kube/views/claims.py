@@ -33,7 +33,8 @@ def claim_views(cluster: ClusterState, owners: Owners, applied: Collection[Key])
         if (owner.key.kind if owner else kind_of(row.spec)) != "StatefulSet":
             continue
         for volume in row.spec.volumes:
-            if volume.of or (namespace_of(row.spec.app), volume.name) in claimed:
+            is_own = not volume.of or volume.of == row.spec.name
+            if not is_own or (namespace_of(row.spec.app), volume.name) in claimed:
                 continue
             bound = stored[row.spec.name, volume.name]
             for number in bound.union(() if row.stopping else row.numbers):

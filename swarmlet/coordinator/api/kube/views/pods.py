@@ -74,17 +74,12 @@ class Replica(NamedTuple):
         return all(not record or record.version == (row.rollout.next or row.version) for row, record in pairs)
 
     def assignment_of(self, row: WorkloadRecord) -> AssignmentRecord | None:
-        """Return the assignment of one of the pod's workloads: on the pod's node, with its number if any."""
+        """Return the assignment of one of the pod's workloads, if it has one on the pod's node."""
         first = self.assignment
         if first is None or row.workload_id == first.workload_id:
             return first
-        latest = self.owner.cluster.latest(row.workload_id)
-        same = latest.get(self.number)
-        if same is not None and same.node_uid == first.node_uid and _is_shown(same):
-            return same
-        return next(
-            (other for other in latest.values() if other.node_uid == first.node_uid and is_live(other)), None
-        )
+        same = self.owner.cluster.latest(row.workload_id).get(self.number)
+        return same if same is not None and same.node_uid == first.node_uid and _is_shown(same) else None
 
 
 def _is_shown(record: AssignmentRecord) -> bool:

@@ -411,8 +411,10 @@ async def test_a_container_that_leaves_a_pod_stops_and_a_suspended_schedule_rest
         job = {"schedule": "@daily", "jobTemplate": {"spec": workload("nightly")["spec"]}}
         await kube.create(pod, thing("CronJob", "nightly", spec=job))
         await kube.ok("PATCH", "Deployment/web", of_container("side", image="busybox"))
-        assert kube.spec("web-side").together.network_of == "web"
-        assert (await kube.send("PATCH", "Deployment/web/scale", {"spec": {"replicas": 2}})).status == 422
+        assert kube.spec("web-side").sidecar_of == "web"
+        for replicas in (2, 1):
+            await kube.ok("PATCH", "Deployment/web/scale", {"spec": {"replicas": replicas}})
+            assert kube.rows()["web"].wanted == replicas
         await kube.ok("PATCH", "Deployment/web", of_container("side", **{"$patch": "delete"}))
         for is_suspended in (True, False):
             await kube.ok("PATCH", "CronJob/nightly", {"spec": {"suspend": is_suspended}})

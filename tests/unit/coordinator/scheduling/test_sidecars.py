@@ -1,0 +1,84 @@
+"""A sidecar has a replica beside each replica of its main workload, and no other."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.api.applications import in_application
+from swarmlet.coordinator.scheduling.planner import plan
+from swarmlet.coordinator.scheduling.replica_steps import PlanContext
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.model import features
+from swarmlet.model.rollout import Phase, Rollout
+from swarmlet.model.spec import Together, Volume
+from swarmlet.model.volumes import key_of
+from swarmlet.model.workload import AssignmentState
+from tests.fakes.judging import apply
+from tests.fakes.records import assignment
+from tests.unit.coordinator.scheduling.test_together import cluster, host, service
+
+WEB = service("web", replicas=2)
+SIDE = service("side", replicas=2, together=Together(("side",), sidecar_of="web"))
+
+
+def running(*workloads) -> ClusterState:
+    records = [assignment(row.workload_id, number) for row in workloads for number in row.numbers]
+    return cluster([host("n")], workloads, records)
+
+
+def settle(made: ClusterState, changed: str = "web") -> dict[str, list[int]]:
+    """Plan after a change of one workload until nothing changes; return the replicas that go on."""
+    while not (decided := plan(made, [changed], PlanContext(1000))).empty:
+        apply(made, decided)
+    return {
+        name: sorted(number for number, one in made.latest(name).items() if is_live(one) and not one.stop)
+        for name in made.workloads
+    }
+
+
+def test_a_sidecar_gets_the_numbers_of_its_main_workload() -> None:
+    made = running(WEB, SIDE)
+    made.put_workload(replace(WEB, rollout=Rollout(count=3, numbers="1-3")))
+    assert settle(made) == {"web": [1, 2, 3], "side": [1, 2, 3]}
+    assert made.workloads["side"].wanted == 3
+
+
+def test_a_replica_of_a_sidecar_ends_with_its_main_replica_and_starts_after_it() -> None:
+    made = running(WEB, SIDE)
+    made.put_assignment(assignment("web", 1, stop=True))
+    assert settle(made) == {"web": [0], "side": [0]}
+    made.put_assignment(assignment("side", 1, stop=True, state=AssignmentState.STOPPED))
+    assert settle(made, "side") == {"web": [0], "side": [0]}
+    assert "1 of 2 replicas wait: it waits for web" in made.workloads["side"].pending_reason
+    made.put_assignment(assignment("web", 1, stop=True, state=AssignmentState.STOPPED))
+    assert settle(made) == {"web": [0, 1], "side": [0, 1]}
+    assert not made.workloads["side"].pending_reason
+
+
+def test_an_update_waits_for_the_sidecars_and_fails_with_the_name_of_one() -> None:
+    made = running(replace(WEB, rollout=Rollout(phase=Phase.ROLLING)), SIDE)
+    made.put_assignment(assignment("side", 1, state=AssignmentState.PREPARING))
+    assert not plan(made, ["side"], PlanContext(60_000)).steer
+    (late,) = plan(made, ["side"], PlanContext(10**9)).steer
+    assert late.rollout.reason.endswith("replica 1 on n: its sidecar side is not healthy")
+    made.put_assignment(assignment("side", 1))
+    assert plan(made, ["side"], PlanContext(60_000)).steer[0].rollout.phase is Phase.SETTLED
+
+
+def test_a_pod_goes_to_no_agent_without_sidecars() -> None:
+    made = cluster([host("n")], [WEB, SIDE])
+    made.put_features("uid-n", tuple(name for name in features.names() if name != "sidecars"))
+    assert settle(made) == {"web": [], "side": []}
+    assert "sidecars" in made.workloads["web"].pending_reason
+
+
+def test_a_deployed_sidecar_has_as_many_replicas_as_its_main_workload() -> None:
+    specs = in_application(cluster(), "shop", [replace(WEB.spec, replicas=5), SIDE.spec])
+    assert [spec.replicas for spec in specs] == [5, 5]
+
+
+def test_a_shared_volume_is_that_of_the_same_replica_only_on_request() -> None:
+    shared = Volume("logs", "/logs", of="web")
+    assert key_of(SIDE.spec, 2, shared) == ("web", 0, "logs")
+    assert key_of(SIDE.spec, 2, replace(shared, per_replica=True)) == ("web", 2, "logs")
