@@ -100,6 +100,8 @@ def cell() -> Iterator[Cell]:
         yield made
     finally:
         made.end()
+        with contextlib.suppress(FileNotFoundError):  # for a test that fails
+            print(f"---- the engine's log\n{(place / 'log').read_text()[-3000:]}")
         shutil.rmtree(place, ignore_errors=True)
 
 
@@ -149,6 +151,8 @@ def podman(made: Cell, *, rootless: bool = False) -> Path:
     (place / "containers.conf").write_text(
         f"[containers]\ndefault_ulimits = {[f'{name}={most[name]}:{most[name]}' for name in most]}\n"
         f'[engine]\nevents_logger = "file"\ncgroup_manager = "cgroupfs"\nruntime = "{_runtime()}"\n'
+        # Otherwise all cells share 2,048 locks in /dev/shm, and each keeps those of what it leaves behind.
+        'lock_type = "file"\n'
     )
     env = f"env CONTAINERS_CONF={place}/containers.conf XDG_RUNTIME_DIR={place}/run HOME={place}/home"
     (place / "run").mkdir(mode=0o700)

@@ -154,7 +154,11 @@ def test_a_compose_file_gives_what_docker_compose_gives(world: World, tmp_path: 
         return world.stratoswarm("logs", f"{apps[case]}/{service}").stdout.splitlines()
 
     for (case, service), text in PRINTED.items():
-        eventually(lambda: lines(case, service) == text.split("|"), f"{service} of {case} printing {text}")  # noqa: B023
+        try:
+            eventually(lambda: lines(case, service) == text.split("|"))  # noqa: B023
+        except AssertionError:
+            why = world.stratoswarm("ps", "-a", "--app", apps[case]).stdout
+            pytest.fail(f"{service} of {case} printed {lines(case, service)}, not {text}:\n{why}")
     eventually(lambda: lines("order", "shop"), "the shop opening")
     times = [float(lines("order", service)[0].split()[0]) for service in ("store", "move", "shop")]
     assert times == sorted(times)

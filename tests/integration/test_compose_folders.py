@@ -79,7 +79,7 @@ services:
     image: {image}
     init: true
     user: "2000:2000"
-    command: [sleep, "3", read, /menu/new, write, /menu/new, sleep, forever]
+    command: [read, /menu/new, write, /menu/new, sleep, forever]
     volumes: ["./soups:/menu:ro"]
 """)
     deploy = ("deploy", str(tmp_path / "compose.yaml"), "--detach")
@@ -87,6 +87,8 @@ services:
     assert "To bring later changes:  stratoswarm cp " in told
     assert "/cook:/soups" in told
     says(home, "cook", "read leek\nwrite: done\nwrite: done\n")
+    says(home, "guest", "write: Read-only file system\n")
+    home.stratoswarm_ok("restart", "guest")  # it may have looked before the cook wrote
     says(home, "guest", "read x\nwrite: Read-only file system\n")
     (listed,) = home.ask("/v1/volumes")["items"]
     assert (listed["workload"], listed["name"]) == ("cook", "soups")

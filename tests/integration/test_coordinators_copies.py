@@ -35,6 +35,7 @@ def test_a_follower_that_is_to_accept_its_clock_takes_the_lead(three: Three) -> 
     three.members[follower] = three.start(words, f"{follower}.log", **three.env(follower))
     assert three.leader(leader) == follower
     three.settle()
+    three.hand_over("one")
 
 
 def test_one_that_was_removed_ends_and_its_machine_can_come_back(three: Three) -> None:
@@ -66,14 +67,7 @@ def test_one_that_was_away_for_long_gets_a_copy_of_the_database_and_newer_keys(t
     eventually(lambda: three.behind("three") == 0, "the one that was away having everything")
     eventually(lambda: keys["three"].read_bytes() == keys["one"].read_bytes(), "the new key being there")
     assert "fetches a copy of the database" in three.members["three"].output
-    chosen = three.named("three")
-
-    def takes_over() -> bool:
-        """Say whether it takes the lead; while it lacks what was recorded last, it is refused."""
-        return three.stratoswarm("cluster", "members", "handover", chosen).stdout.strip() == chosen
-
-    eventually(takes_over, "the chosen one taking over")
-    eventually(lambda: three.parts("one").get(chosen) == "leads", "the chosen one deciding")
+    three.hand_over("three")
     three.stratoswarm_ok("secret", "set", "small", "--file", str(keys["one"]))
 
 

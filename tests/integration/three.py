@@ -131,6 +131,17 @@ class Three(World):
         self.cluster_dir = self.places[leads]
         return leads
 
+    def hand_over(self, name: str) -> None:
+        """Let one of them lead; the handover is refused while it lacks what was recorded last."""
+        chosen = self.named(name)
+
+        def leads() -> bool:
+            if self.leader() != name:
+                self.stratoswarm("cluster", "members", "handover", chosen)
+            return self.parts("one").get(chosen) == "leads"
+
+        eventually(leads, f"{name} deciding")
+
     def settle(self) -> None:
         """Start those that do not run, and wait until three vote and all coordinators have everything."""
         for name, member in self.members.items():

@@ -84,9 +84,13 @@ class WorkloadNode:
         return b"".join(parts).decode()
 
     async def until_said(self, words: str, name: str = "w.0.1") -> str:
-        async with asyncio.timeout(DEADLINE_S):
-            while words not in (text := await self.output(name)):
-                await asyncio.sleep(0.005)
+        text = ""
+        try:
+            async with asyncio.timeout(DEADLINE_S):
+                while words not in (text := await self.output(name)):
+                    await asyncio.sleep(0.005)
+        except TimeoutError:
+            raise AssertionError(f"{name} said {text!r}, not {words!r}; seen: {self.seen(name)}") from None
         return text
 
 
