@@ -960,6 +960,12 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         NOTHING,
         "{hint};  with  --leave-volumes  the work begins elsewhere with empty volumes",
     ),
+    "SWL-594": CatalogueEntry(
+        "scratch-full", WorkError, Exit.FAILED,
+        "it wrote more than its scratch directories may hold: {size} of {limit}",
+        "its volumes stay",
+        "deploy it with more in  container: {{scratch: SIZE}},  or in an emptyDir's sizeLimit",
+    ),
     # ---- 6xx coordinator and store
     "SWL-600": CatalogueEntry(
         "cluster-exists", UsageError, Exit.USAGE,

@@ -25,6 +25,7 @@ class Pulled(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         trouble: Why the cluster's own last question had no answer.
         every: The times at which the cluster asks by itself, as cron has them.
         timezone: The time zone of these times.
+        steps: The digests of the other images that its steps name, by their names.
     """
 
     digest: str = ""
@@ -34,6 +35,7 @@ class Pulled(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     trouble: str = ""
     every: str = ""
     timezone: str = "UTC"
+    steps: dict[str, str] = {}
 
     def name_for(self, image: str) -> str:
         """Return the name of the image with this digest in the repository of ``image``."""
@@ -51,7 +53,7 @@ class Finding(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     Attributes:
         name: The workload.
-        image: The name of its image.
+        image: The name of its image, or of that of a step.
         digest: The image that this name means now.
         is_new: Whether the workload has another image so far, or none.
         before: The digest of the image that it runs by the name alone.

@@ -158,7 +158,7 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     pull: Annotated[bool, limits(flag="--pull")] | UnsetType = UNSET
     every: Annotated[str, limits(max_length=256, flag="--every")] | UnsetType = UNSET
     timezone: Annotated[str, limits(min_length=1, max_length=64, flag="--timezone")] | UnsetType = UNSET
-    found: Annotated[tuple[Finding, ...], limits(max_length=MOST_WORKLOADS)] | UnsetType = UNSET
+    found: Annotated[tuple[Finding, ...], limits(max_length=6400)] | UnsetType = UNSET
     app_volumes: Annotated[tuple[Called, ...], limits(max_length=6400)] | UnsetType = UNSET
 
 

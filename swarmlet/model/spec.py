@@ -334,6 +334,10 @@ class Ulimit(enum.StrEnum):
     STACK = "stack"
 
 
+#: The default of ``ContainerOptions.scratch_mb``.
+SCRATCH_MB: Final = 1000
+
+
 class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """How a container starts where that is not left to its image.
 
@@ -350,6 +354,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         sysctls: Settings of the kernel for its own network, which need the same permission.
         ulimits: Limits of each process, such as that of open files; -1 stands for none.
         pids: The most processes and threads, if a fixed number does not suit it.
+        scratch_mb: The most megabytes in all its scratch directories, where steps put these on the disk.
     """
 
     entrypoint: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
@@ -384,6 +389,9 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         limits(max_length=len(Ulimit)),
     ] = msgspec.field(default_factory=dict)
     pids: Annotated[int | None, limits(ge=1, le=MOST_PIDS)] = None
+    scratch_mb: Annotated[
+        int | None, limits(ge=1, le=64_000_000, takes="1 to 64000000 megabytes (1m to 64000g)")
+    ] = None
 
 
 class Step(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

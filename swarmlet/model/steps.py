@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from swarmlet.model.oci import registry_of
 from swarmlet.model.paths import from_root
+from swarmlet.model.pulls import Pulled
 from swarmlet.model.spec import REGISTRY, ContainerOptions, Secret, Step
 from swarmlet.model.workload import Kind, WorkloadFields, WorkloadSpec, secret_files_of
 
@@ -75,6 +76,26 @@ def _with_mounts(spec: WorkloadSpec, step: Step) -> WorkloadSpec:
         folders=tuple(replace(folders[source], path=path) for path, source in mounts if source in folders),
         scratch=tuple(path for path, source in mounts if source in map(from_root, spec.scratch)),
     )
+
+
+def step_images(spec: WorkloadSpec) -> dict[str, WorkloadSpec]:
+    """Return the other images that steps name, each with the workload as if that were its own image."""
+    pulled = spec.pulled or Pulled()
+    return {
+        step.image: replace(
+            spec,
+            image=step.image,
+            pushed=step.pushed,
+            pulled=Pulled(pulled.steps.get(step.image, ""), checked_ms=pulled.checked_ms),
+        )
+        for step in steps_of(spec)
+        if step.image and step.image != spec.image
+    }
+
+
+def all_images(spec: WorkloadSpec) -> tuple[WorkloadSpec, ...]:
+    """Return a workload, and the same for each further image of its steps."""
+    return spec, *step_images(spec).values()
 
 
 def login_of(spec: WorkloadSpec) -> Secret | None:

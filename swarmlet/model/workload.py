@@ -286,8 +286,7 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
 def for_node(spec: WorkloadSpec) -> WorkloadSpec:
     """Return the part of a specification that a node needs; the dispatcher adds a digest that came later."""
     trimmed = msgspec.structs.replace(
-        spec,
-        image=spec.image if spec.pulled and spec.pulled.since_ms else pinned_image(spec),
+        with_digests(spec, spec.pulled, own=not spec.pulled.since_ms) if spec.pulled else spec,
         pull=UNSET,
         pulled=UNSET,
         mode=spec.mode if _depends_on_mode(spec) else None,
@@ -303,6 +302,15 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
         backup=UNSET,
     )
     return spec if trimmed == spec else trimmed  # thousands are equal, and share one value
+
+
+def with_digests(spec: WorkloadSpec, pulled: Pulled, *, own: bool) -> WorkloadSpec:
+    """Return a specification that names its steps' pulled images by digest; with ``own`` its own too."""
+    digests = pulled.steps | ({spec.image: pulled.digest} if own and spec.image and pulled.digest else {})
+    names: dict[str | None, str] = {name: Pulled(digest).name_for(name) for name, digest in digests.items()}
+    replace = msgspec.structs.replace
+    steps = tuple(replace(step, image=names.get(step.image, step.image)) for step in spec.before or ())
+    return replace(spec, image=names.get(spec.image, spec.image), before=steps or spec.before)
 
 
 def pinned_image(spec: WorkloadSpec) -> str | None:

@@ -29,7 +29,7 @@ _REST: Final = 1000
 
 
 class StorageWatch:
-    """Ends a workload when all together use more disk than is lent, or when it overfills a volume."""
+    """Ends a workload when all together use more disk than is lent, or it overfills a volume or scratch."""
 
     def __init__(  # noqa: PLR0913, PLR0917 - its tools
         self,
@@ -90,15 +90,18 @@ class StorageWatch:
 
     def _may_fill(self) -> bool:
         """Return whether a running replica may write more than it is allowed to."""
-        return (self._limits.storage_gb is not None or self._volumes.limited) and bool(self._running())
+        layers = self._layers()
+        is_limited = self._limits.storage_gb is not None or self._volumes.limited
+        return bool((is_limited or (layers and layers.scratch)) and self._running())
 
     async def _judge(self, usage: Mapping[str, int], before: Mapping[str, int]) -> float:
         """End workloads that use too much; return the bytes that may be written until the next check."""
-        running = self._running()
-        for overfull in self._volumes.too_full():
+        running, layers = self._running(), self._layers()
+        spaces = (self._volumes,) if layers is None else (self._volumes, layers.scratch)
+        for overfull in (overfull for space in spaces for overfull in space.too_full()):
             if overfull.assignment_id in running:
                 self._end(running[overfull.assignment_id], overfull.why)
-        spare = self._volumes.left()
+        spare = min(space.left() for space in spaces)
         if self._limits.storage_gb is None:
             return spare
         lent = int(self._limits.storage_gb * 1e9)

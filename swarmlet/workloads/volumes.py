@@ -436,7 +436,7 @@ class Volumes:
         """Yield assignments that have written more than a volume may hold, as last counted."""
         for name, key, limit in list(self._limits()):
             if self._size(key) > limit:
-                failure = error("SWL-590", name=key[2], size=_amount(self._size(key)), limit=_amount(limit))
+                failure = error("SWL-590", name=key[2], size=amount(self._size(key)), limit=amount(limit))
                 yield TooFull(name, str(failure))
 
     def _limits(self) -> Iterator[tuple[str, Key, int]]:
@@ -446,5 +446,6 @@ class Volumes:
                     yield name, key, limit
 
 
-def _amount(size: int) -> str:
+def amount(size: int) -> str:
+    """Return a number of bytes in megabytes or gigabytes."""
     return f"{size / 1e9:.3g} GB" if size >= 1e9 else f"{size / 1e6:.3g} MB"

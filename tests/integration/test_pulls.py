@@ -145,3 +145,33 @@ def test_a_restored_copy_does_not_pull_by_itself(
             world.stratoswarm_ok("stop", "--app", app)
             world.stratoswarm_ok("volume", "rm", f"{app}/web/data", "--yes")
         assert pulls == [True, False]
+
+
+def test_the_image_of_a_step_is_fetched_first_and_pulled_with_that_of_its_workload(
+    world: World, tmp_path: Path, hub: Registry, engine: docker.APIClient
+) -> None:
+    file, step = tmp_path / "shop.yaml", hub.publish("step", "out", "first")
+    web = {"image": version(hub, "one"), "stop_grace": "0s", "update": {"healthy_for": "1s"}}
+
+    def write(image: str) -> str:
+        workloads = {"web": web | {"before": [{"image": image}]}}
+        file.write_text(json.dumps({"app": "shop", "together": True, "workloads": workloads}))
+        return str(file)
+
+    def change(*words: str) -> str:
+        return str(world.view("deploy", write(step), *words)["items"][0]["change"])
+
+    def step_said() -> str:
+        runs(world, "one")
+        return world.stratoswarm_ok("logs", "web").splitlines()[-3]
+
+    with one_node(world, engine):
+        assert (
+            f"web: {step}-typo cannot be pulled" in world.stratoswarm("deploy", write(f"{step}-typo")).stderr
+        )
+        assert (change(), change("--pull"), step_said()) == ("create", "unchanged", "first")
+        hub.publish("step", "out", "second")
+        assert (change("--pull"), step_said()) == ("update", "second")
+        assert (change(), change("--pull")) == ("unchanged", "unchanged")
+        world.stratoswarm_ok("update", "revert", "web")
+        assert step_said() == "first"

@@ -186,3 +186,22 @@ def test_a_deploy_file_gives_secrets_and_steps_to_a_process_and_a_container_and_
         for image in world.ask("/v1/images")["items"]:
             for delivered in engine.images(f"localhost/swarmlet/swarmlet-test-shell:{image['digest']}"):
                 engine.remove_image(delivered["Id"], force=True)
+
+
+def test_a_replica_ends_when_its_step_overfills_its_scratch(tmp_path: Path, uid: str, shell: str) -> None:
+    work = assignment(
+        image=shell,
+        command=("true",),
+        scratch=("/work",),
+        container=ContainerOptions(scratch_mb=1),
+        before=(Step("fill", sh("head -c 3000000 /dev/zero > /work/large; sleep 600")),),
+        stop_grace_s=0,
+    )
+
+    async def overfill() -> None:
+        async with workload_node(tmp_path, uid=uid) as node:
+            await node.run(work)
+            assert "SWL-594" in (await node.until_state(State.FAILED)).reason
+            await node.supervisor.stop_all("the test is over")
+
+    asyncio.run(overfill())

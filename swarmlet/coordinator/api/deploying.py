@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections import Counter
-from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
 from contextlib import aclosing
 from typing import NamedTuple
 
@@ -63,11 +63,11 @@ async def deploy(call: Call) -> DeploymentView:
     ids = [secrets.token_hex(8) for _ in request.workloads]
     requested = _specs(request, ids)
     zones.refuse_unknown(requested)
-    found = {finding.name: finding for finding in await _found(call, request, requested)}
+    found = await _found(call, request, requested)
     for tries_left in reversed(range(TRIES)):
         now_ms = call.services.clock.wall_ms()
         completed = await _completed(call, request, requested, is_trial=request.dry_run)
-        specs = [pull_rules.with_finding(spec, found.get(spec.name), now_ms) for spec in completed]
+        specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
         diffs = differences(call.services.cluster, request.app, specs, prune=request.prune)
         if request.dry_run:
             return await _dry_run_view(call, request, diffs)
@@ -91,18 +91,20 @@ async def enact(
     request: DeployRequest,
     diffs: Sequence[Difference],
     ids: dict[str, str],
-    found: Mapping[str, Finding],
+    found: Iterable[Finding],
 ) -> None:
     """Make the changes of a deployment; new workloads get ``ids``, and ``found`` is what registries said.
 
     A version that is replaced gets its digest first, so that it never waits for a revert without one.
     """
     now_ms = call.services.clock.wall_ms()
+    findings = {(finding.name, finding.image): finding for finding in found}
 
     def noted(*changes: Change) -> Iterator[tuple[WorkloadRecord, WorkloadSpec]]:
         for change, spec, row, _ in diffs:
-            if row is not None and change in changes and (change is Change.UPDATE or spec.name in found):
-                yield row, pull_rules.noted(row.spec, spec, found.get(spec.name), now_ms)
+            finding = findings.get((spec.name, spec.image or ""))
+            if row is not None and change in changes and (change is Change.UPDATE or finding):
+                yield row, pull_rules.noted(row.spec, spec, finding, now_ms)
 
     await note(call, request.app, noted(Change.UPDATE))
     if _changes(diffs):

@@ -20,6 +20,7 @@ from swarmlet.errors import SwarmletError, error
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.pulls import FetchLine
 from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.steps import all_images
 from swarmlet.model.workload import WorkloadSpec
 
 #: Seconds between two lines of progress.
@@ -43,10 +44,11 @@ def errands_of(
     for change, spec, row, _ in diffs:
         if change in {Change.GONE, Change.REMOVE} or spec.image is None:
             continue
-        if (pull and pull_rules.may_pull(spec)) or pull_rules.is_stale(spec, now_ms):
-            yield errand_for(cluster, spec, row, seat)
-        elif change in NEW and spec.together and seat is not None:
-            yield Errand(spec, {seat.node_uid: ""})
+        for image in all_images(spec):
+            if (pull and pull_rules.may_pull(image)) or pull_rules.is_stale(image, now_ms):
+                yield errand_for(cluster, image, row, seat)
+            elif change in NEW and spec.together and seat is not None:
+                yield Errand(image, {seat.node_uid: ""})
 
 
 def errand_for(

@@ -155,7 +155,8 @@ def _pulled(before: WorkloadSpec, after: WorkloadSpec) -> str:
     image = _pushed(before, after) if old.digest != new.digest and after.pushed is None else ""
     times = f"pulls at {new.every} ({new.timezone})" if new.every else "pulls no more by itself"
     is_same = (old.every, old.timezone) == (new.every, new.timezone)
-    return ", ".join(filter(None, (image, "" if is_same else times)))
+    steps = (f"{name} is another image now" for name in new.steps if old.steps.get(name) != new.steps[name])
+    return ", ".join(filter(None, (image, *steps, "" if is_same else times)))
 
 
 _DESCRIBE: Final = {"pulled": _pulled, "env": _env, "files": _files, "volumes": _volumes, "pushed": _pushed}

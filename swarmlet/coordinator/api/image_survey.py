@@ -19,6 +19,7 @@ from swarmlet.model.fetching import Fetching
 from swarmlet.model.membership import NodeState
 from swarmlet.model.pulls import Arriving, Finding
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.steps import all_images
 from swarmlet.model.workload import WorkloadSpec, pinned_image
 
 #: Most nodes that are asked about one workload; the others get the image when their replicas start.
@@ -31,7 +32,7 @@ class Errand(NamedTuple):
     """The image of one workload, and where to fetch it.
 
     Attributes:
-        spec: The workload as it is deployed.
+        spec: The workload as it is deployed, or with the image of one of its steps.
         nodes: The nodes, each with an assignment of the workload's version there, or an empty text.
         anew: Whether to ask the registry what the tag means now.
         row: The workload that the cluster has under this name.
@@ -110,8 +111,9 @@ class Survey:
         """Return the image that each node has for the workload so far, if its name stays the same."""
         if not errand.anew or errand.row is None:
             return {}
-        before = latest_spec(self._services.cluster, errand.row)
-        if before.image != errand.spec.image or before.pushed is not None:
+        images = all_images(latest_spec(self._services.cluster, errand.row))
+        before = next((one for one in images if one.image == errand.spec.image), None)
+        if before is None or before.pushed is not None:
             return {}
         by_tag = pinned_image(before) == before.image == errand.row.spec.image
         spec = replace(errand.spec, pulled=before.pulled)

@@ -33,6 +33,7 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.spec import Mode, Schedule
+from swarmlet.model.steps import all_images
 from swarmlet.model.workload import WorkloadSpec
 
 logger = logging.getLogger(__name__)
@@ -136,7 +137,7 @@ class PullLoop:
         diffs = [diff for diff in differences(cluster, app, changed, prune=False) if diff.change in NEW]
         if diffs:
             logger.info("new images", extra={"workloads": ", ".join(diff.spec.name for diff in diffs)})
-            found = {outcome.finding.name: outcome.finding for outcome in outcomes if outcome.finding}
+            found = [outcome.finding for outcome in outcomes if outcome.finding]
             await enact(call, request, diffs, {diff.spec.name: secrets.token_hex(8) for diff in diffs}, found)
 
     def _report(self, row: WorkloadRecord, trouble: str) -> None:
@@ -166,15 +167,16 @@ class PullLoop:
     def _tidy(self, row: WorkloadRecord, tasks: asyncio.TaskGroup) -> None:
         """Tell the nodes of a workload once which of its images they still need."""
         cluster, pulled = self._services.cluster, row.spec.pulled
-        if not pulled or not pulled.digest:
+        if not pulled or not (pulled.digest or pulled.steps):
             return
         nodes = {
             record.node_uid for record in cluster.latest(row.workload_id).values()
         } & cluster.nodes.keys()
         state = row.version, pulled.tried
         nodes = {uid for uid in nodes if self._tidied.get((row.workload_id, uid)) != state}
-        if nodes := {uid for uid in nodes if can_fetch(cluster, uid)}:
-            digests, meant = pull_rules.needed(cluster, row.spec)
+        nodes = {uid for uid in nodes if can_fetch(cluster, uid)}
+        for image in (one for one in all_images(row.spec) if nodes and one.pulled and one.pulled.digest):
+            digests, meant = pull_rules.needed(cluster, image)
             for uid in nodes:
                 self._tidied[row.workload_id, uid] = state
-                tasks.create_task(tidy_images(self._services.members, uid, row.spec, digests, meant))
+                tasks.create_task(tidy_images(self._services.members, uid, image, digests, meant))

@@ -17,6 +17,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.oci import short_name, untagged
 from swarmlet.model.pulls import Finding, Pulled
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.steps import all_images, step_images
 from swarmlet.model.workload import WorkloadSpec
 
 _SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 7 * 86400}
@@ -70,12 +71,30 @@ def carried(
     for spec in specs:
         before = earlier.get(spec.name)
         pulled = shared if before is None else before.pulled or Pulled()
+        steps = {name: pulled.steps[name] for name in _tagged_steps(spec) if before and name in pulled.steps}
         if before is None or before.image != spec.image:
             pulled = Pulled(checked_ms=pulled.checked_ms, every=pulled.every, timezone=pulled.timezone)
         if every is not None or not may_pull(spec):
             at, zone = every if every and every[0] and may_pull(spec) else ("", "UTC")
             pulled = replace(pulled, every=at, timezone=zone)
-        yield replace(spec, pulled=pulled if has_tag(spec) and pulled != Pulled() else UNSET)
+        pulled = replace(pulled if has_tag(spec) else Pulled(), steps=steps)
+        yield replace(spec, pulled=UNSET if pulled == Pulled() else pulled)
+
+
+def _tagged_steps(spec: WorkloadSpec) -> list[str]:
+    return [name for name, image in step_images(spec).items() if has_tag(image)]
+
+
+def with_findings(spec: WorkloadSpec, findings: Iterable[Finding], now_ms: int) -> WorkloadSpec:
+    """Return a workload with the images that its tags and those of its steps mean now, if one is another."""
+    found = {finding.image: finding for finding in findings if finding.name == spec.name}
+    pinned = with_finding(spec, found.get(spec.image or ""), now_ms)
+    steps = [found[name] for name in _tagged_steps(spec) if name in found and spec.pull != "never"]
+    if not steps or not (pinned != spec or any(finding.is_new for finding in steps)):
+        return pinned
+    pulled = pinned.pulled or Pulled()
+    digests = {finding.image: finding.digest for finding in steps}
+    return replace(pinned, pulled=replace(pulled, steps=pulled.steps | digests))
 
 
 def with_finding(spec: WorkloadSpec, finding: Finding | None, now_ms: int) -> WorkloadSpec:
@@ -83,7 +102,7 @@ def with_finding(spec: WorkloadSpec, finding: Finding | None, now_ms: int) -> Wo
     if finding is None or finding.image != spec.image or not finding.is_new or not may_pull(spec):
         return spec
     before = spec.pulled or Pulled()
-    pulled = Pulled(digest=finding.digest, checked_ms=now_ms, every=before.every, timezone=before.timezone)
+    pulled = replace(before, digest=finding.digest, since_ms=0, checked_ms=now_ms, tried="", trouble="")
     return replace(spec, pulled=pulled)
 
 
@@ -126,8 +145,9 @@ def needed(cluster: ClusterState, spec: WorkloadSpec) -> Needed:
         records = [record for record in cluster.latest(row.workload_id).values() if not record.stop]
         rollout = row.rollout
         versions = {row.version, rollout.next, rollout.good, rollout.previous}
-        for version in versions | {record.version for record in records}:
-            other = cluster.version(row.workload_id, version).spec
+        versions |= {record.version for record in records}
+        specs = ((version, cluster.version(row.workload_id, version).spec) for version in versions)
+        for version, other in ((version, one) for version, whole in specs for one in all_images(whole)):
             if not has_tag(other) or short_name(untagged(other.image or "")) != untagged(image):
                 continue
             pulled = other.pulled or Pulled()

@@ -22,7 +22,6 @@ from types import MappingProxyType
 from typing import NamedTuple, TypeVar
 
 from msgspec import UNSET
-from msgspec.structs import replace
 
 from swarmlet.coordinator.fitting.filters import MOST_REPLICAS
 from swarmlet.coordinator.host.zones import scheduled
@@ -31,7 +30,7 @@ from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.assignment_size import PART_BYTES, size_of
 from swarmlet.model.features import FORWARDS, PARTS, in_first_words, lacking
 from swarmlet.model.records import AssignmentRecord
-from swarmlet.model.workload import TERMINAL, Assignment, AssignmentState, published_targets
+from swarmlet.model.workload import TERMINAL, Assignment, AssignmentState, published_targets, with_digests
 
 #: Most messages of a change; a larger one is sent as a snapshot, as a node writes its journal after each.
 MOST_CHANGES = 32
@@ -100,7 +99,7 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
     if spec.image is not None:
         pulled = cluster.version(record.workload_id, record.version).spec.pulled
         if pulled and pulled.since_ms and pulled.holds_for(record.created_ms):
-            spec = replace(spec, image=pulled.name_for(spec.image))
+            spec = with_digests(spec, pulled, own=True)
     if spec.schedule is not None:
         requested_s = cluster.workloads[record.workload_id].rollout.asked
         spec = scheduled(spec, now_ms, _since(cluster, record), requested_s)

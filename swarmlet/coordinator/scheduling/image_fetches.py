@@ -14,6 +14,7 @@ from typing import Final
 from swarmlet.coordinator.members.image_requests import FetchedImage
 from swarmlet.coordinator.scheduling.replica_steps import ImageKey, ImageNews
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.model.steps import all_images
 from swarmlet.model.workload import WorkloadSpec
 
 #: Seconds until a node is asked again after a failure that may pass; doubles with each one in a row.
@@ -64,7 +65,7 @@ class ImageFetches:
 
     async def _ask(self, key: ImageKey) -> None:
         try:
-            image = await self._fetch(key.node_uid, self._cluster.version(key.workload_id, key.version).spec)
+            image = await self._fetch_all(key)
             news = ImageNews(is_over=True, failure=str(image.failure or ""), may_pass=image.may_pass)
         except Exception as fault:
             # A fault of the coordinator must not leave an update waiting for ever.
@@ -76,6 +77,14 @@ class ImageFetches:
             await asyncio.sleep(min(RETRY_S * 2 ** min(self._failures[key], 16), RETRY_MOST_S))
             self._failures[key] += 1
             self._tell(key)
+
+    async def _fetch_all(self, key: ImageKey) -> FetchedImage:
+        """Let a node fetch the images of a version and of its steps; return the first failure, if any."""
+        for spec in all_images(self._cluster.version(key.workload_id, key.version).spec):
+            image = await self._fetch(key.node_uid, spec)
+            if image.failure is not None:
+                break
+        return image
 
     def _tell(self, key: ImageKey) -> None:
         self._cluster.mark_dirty([key.workload_id])

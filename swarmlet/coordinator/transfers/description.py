@@ -17,7 +17,7 @@ from swarmlet.coordinator.transfers.applications import Application
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import error
 from swarmlet.model.backups import APPLICATION, CONTENT, COORDINATOR, DEPLOYMENT, IMAGES
-from swarmlet.model.pulls import Finding
+from swarmlet.model.pulls import Finding, Pulled
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.redeploying import deployment_of
 from swarmlet.model.workload import AssignmentState, content_of, pushed_images
@@ -84,6 +84,11 @@ async def description_of(steps: Steps, application: Application) -> AsyncIterato
     images = [image for image in await steps.store.read(queries.images) if image.digest in pushed.values()]
     digests = frozenset().union(*map(content_of, specs), *(image.content for image in images))
     found = [await _running_image(steps, row) for row in application.workloads]
+    found += (
+        Finding(row.spec.own_name, image, digest, is_new=True)
+        for row in application.workloads
+        for image, digest in (row.spec.pulled or Pulled()).steps.items()
+    )
     deployment = deployment_of(specs, filter(None, found))
     texts = {
         name: msgspec.json.format(msgspec.json.encode(value)) + b"\n"

@@ -18,6 +18,8 @@ from swarmlet.model.paths import is_in
 
 #: The bytes that a directory of ``scratch`` holds.
 _SCRATCH_BYTES: Final = 64 * 1024 * 1024
+#: The megabytes of an emptyDir on the disk that has no ``sizeLimit``.
+_EMPTY_DIR_MB: Final = 10_000
 _FOR_DATA: Final = re.compile(r"data|/var/lib/")
 _TIME_ZONE: Final = ("/etc/localtime", "/etc/timezone", "/usr/share/zoneinfo")
 
@@ -226,6 +228,14 @@ def _empty_dir(mount: _Mount) -> None:
         _refuse_nested(mount, _sub_paths(draft.pod, mount.name))
         draft.add("scratch", mount.path, mount.entry)
         draft.mounted[mount.path] = mount.name, mount.sub_path
+
+
+def set_scratch_limit(draft: Draft) -> None:
+    """Limit the scratch directories of a container with steps to the sum of their ``sizeLimit``."""
+    names = {draft.mounted[path][0] for path in draft.fields.get("scratch", ())}
+    volumes = (volume for volume in draft.pod.spec.at("volumes").items() if volume.at("name").text() in names)
+    if sizes := [volume.at("emptyDir", "sizeLimit").megabytes() or _EMPTY_DIR_MB for volume in volumes]:
+        draft.put("container.scratch_mb", sum(sizes), draft.pod.spec.at("volumes"))
 
 
 def _host_path(mount: _Mount) -> None:

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from swarmlet.manifests.kubernetes.containers import set_container
 from swarmlet.manifests.kubernetes.drafts import Draft
+from swarmlet.manifests.kubernetes.mounts import set_scratch_limit
 from swarmlet.manifests.kubernetes.names import volume_name
 
 #: The folder in which a container has the volumes that only its steps mount.
@@ -28,6 +29,8 @@ def set_steps(first: Draft) -> None:
         _share_files(step, first)
         mounts = {path: _shared_path(step, path, first) for path in step.mounted}
         first.add("before", fields if first.pod.is_process else fields | {"mounts": mounts}, container)
+    if first.pod.steps:
+        set_scratch_limit(first)
 
 
 def _some(fields: dict[str, Any], *names: str) -> dict[str, Any]:

@@ -237,7 +237,8 @@ VOLUMES: Final[Mapping[str, Row]] = {
     "persistentVolumeClaim": _kept("a volume with the claim's size; several replicas cannot share it"),
     "ephemeral": _kept("a volume for each replica"),
     "emptyDir": _kept(
-        "`scratch`: 64 MiB in memory, or on disk beside `initContainers`. It is a volume if containers share"
+        "`scratch`: 64 MiB in memory, or beside `initContainers` on disk, up to its `sizeLimit` or 10 GB."
+        " It is a volume if containers share"
         " it, or if it needs the disk: by a larger `sizeLimit`, or `data` or `/var/lib` in its path"
     ),
     "hostPath": _kept("`devices` for a path below `/dev`; the time zone is left out; all else is refused"),

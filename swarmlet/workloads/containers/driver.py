@@ -74,7 +74,7 @@ class ContainerDriver:
         self._scratch = SharedScratch(engine, node)
         self._trouble: str | None = None
         #: Measures what containers write to their root file systems.
-        self.layers = Layers(engine)
+        self.layers = Layers(engine, self._scratch)
         #: Returns whether the owner of this device lets containers begin as root.
         self.allows_root: Callable[[], bool] = lambda: False
         #: The volumes of this node.
@@ -334,6 +334,7 @@ class ContainerDriver:
             self._cover(assignment)
             self._sharing.add(container.container_id, job)
             self._measure(container.container_id, assignment)
+            self._scratch.watch(job)
             await self._providers.recall(job, container.labels)
             if self._filling is not None and image is not None:
                 self._filling.remember(image, assignment)

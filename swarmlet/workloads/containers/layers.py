@@ -23,6 +23,7 @@ from swarmlet.workloads.persistence.room import used_below
 if TYPE_CHECKING:
     from swarmlet.workloads.containers.engine import Engine
     from swarmlet.workloads.containers.image_places import Folder
+    from swarmlet.workloads.containers.scratch import SharedScratch
 
 #: Seconds that an engine may take to measure its containers.
 _LONG_S: Final = 1800
@@ -31,11 +32,12 @@ _UNNAMED: Final = re.compile(r"[0-9a-f]{64}\Z")
 
 
 class Layers:
-    """The writable root file systems of this node's running containers."""
+    """The writable root file systems of this node's running containers, and their scratch on the disk."""
 
-    def __init__(self, engine: Engine) -> None:
+    def __init__(self, engine: Engine, scratch: SharedScratch) -> None:
         """Measure containers of ``engine``."""
         self._engine = engine
+        self.scratch = scratch
         self._assignments: dict[str, str] = {}
         #: The directories with what each container wrote; none if this agent cannot read them.
         self._directories: dict[str, tuple[str, ...]] = {}
@@ -51,12 +53,12 @@ class Layers:
             entries.pop(container_id, None)
 
     def __bool__(self) -> bool:
-        """Return whether a container runs that may write to its root file system."""
-        return bool(self._assignments)
+        """Return whether a container runs that may write to the engine's disk."""
+        return bool(self._assignments or self.scratch)
 
     def usage(self) -> dict[str, int]:
         """Return the bytes that the containers of each assignment wrote, as last counted."""
-        sizes: dict[str, int] = {}
+        sizes = self.scratch.usage()
         for container_id, assignment_id in list(self._assignments.items()):
             sizes[assignment_id] = sizes.get(assignment_id, 0) + self._sizes.get(container_id, 0)
         return sizes
@@ -68,6 +70,7 @@ class Layers:
         """
         sizes: dict[str, int] = {}
         with contextlib.suppress(SwarmletError):
+            await self.scratch.count()
             for container_id in list(self._assignments):
                 directories = self._directories.get(container_id)
                 if directories is None:

@@ -126,22 +126,27 @@ class EngineVolumes:
                 return
 
     async def sizes(self, names: Collection[str]) -> Mapping[str, int]:
-        """Return the bytes in each of these volumes, if they are known.
+        """Return the bytes in each of these volumes, if they are known."""
+        return await sizes_of(self._engine, names)
 
-        An engine is slow and measures all its volumes. So this agent measures every volume that it can read.
-        """
-        by_name: dict[str, int] = {}
-        for name in names:
-            place = (await ask_engine(self._engine, "GET", f"/volumes/{quote(name)}") or {}).get("Mountpoint")
-            if place and os.access(place, os.R_OK | os.X_OK):
-                by_name[name] = await asyncio.to_thread(used_below, Path(place))
-        if len(by_name) < len(names):
-            usage = await ask_engine(self._engine, "GET", "/system/df?type=volume") or {}
-            for volume in usage.get("Volumes") or ():
-                size = (volume.get("UsageData") or {}).get("Size", -1)
-                if volume.get("Name") in names and size >= 0:
-                    by_name.setdefault(str(volume["Name"]), int(size))
-        return by_name
+
+async def sizes_of(engine: Engine, names: Collection[str]) -> Mapping[str, int]:
+    """Return the bytes in each of these volumes, if they are known.
+
+    An engine is slow and measures all its volumes. So this agent measures every volume that it can read.
+    """
+    by_name: dict[str, int] = {}
+    for name in names:
+        place = (await ask_engine(engine, "GET", f"/volumes/{quote(name)}") or {}).get("Mountpoint")
+        if place and os.access(place, os.R_OK | os.X_OK):
+            by_name[name] = await asyncio.to_thread(used_below, Path(place))
+    if len(by_name) < len(names):
+        usage = await ask_engine(engine, "GET", "/system/df?type=volume") or {}
+        for volume in usage.get("Volumes") or ():
+            size = (volume.get("UsageData") or {}).get("Size", -1)
+            if volume.get("Name") in names and size >= 0:
+                by_name.setdefault(str(volume["Name"]), int(size))
+    return by_name
 
 
 def _helper(name: str) -> str:

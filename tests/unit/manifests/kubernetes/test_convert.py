@@ -126,6 +126,13 @@ def test_the_containers_of_a_pod_share_network_and_empty_directories() -> None:
     assert (second.together.sidecar_of, second.replicas) == ("web", 3)
 
 
+def test_the_scratch_of_init_containers_has_the_sum_of_the_size_limits() -> None:
+    mounts = "volumeMounts: [{name: a, mountPath: /a}, {name: b, mountPath: /b}]"
+    volumes = "volumes: [{name: a, emptyDir: {sizeLimit: 2G}}, {name: b, emptyDir: {}}]"
+    pod = workload(pod=f"{volumes}, initContainers: [{{name: fill, image: f, {mounts}}}]")
+    assert only(pod).container.scratch_mb == 12_000
+
+
 def test_workloads_that_mount_one_claim_have_one_volume() -> None:
     objects = [workload("a", **WITH_CLAIM), workload("b", **WITH_CLAIM), CLAIM]
     request = deployment("shop", convert_all({key_of(item): item for item in objects}).values())
