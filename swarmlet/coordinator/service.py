@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from msgspec import UNSET
 
 from swarmlet._native import ServerTls
-from swarmlet.coordinator.api import opening, sockets
+from swarmlet.coordinator.api import opening, pending_objects, sockets
 from swarmlet.coordinator.api.call import Services
 from swarmlet.coordinator.api.opening import ApiWish
 from swarmlet.coordinator.api.overview import FixedValues, overview
@@ -274,7 +274,7 @@ class Coordinator:
                 self._config.api, self._services(), self._api_authority, self._api_hosts
             )
             loops += [start(PullLoop(services).run()), start(self._transfers.run())]
-            loops.append(start(self._node_updates.run()))
+            loops += [start(self._node_updates.run()), start(pending_objects.run(services))]
             if self._group is not None:
                 self._group.on_changed = self._members.resettle
                 loops.append(start(self._group.lead(self._listening.endpoints, self._cluster)))

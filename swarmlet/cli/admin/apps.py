@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Final
 
-from swarmlet.cli.admin.client import Admin
+from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.parser import Parser
-from swarmlet.errors import usage_error
+from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model.names import few, to_node_name
-from swarmlet.model.views import WorkloadList, WorkloadView
+from swarmlet.model.views import View, WorkloadList, WorkloadView
+
+#: The answers of a coordinator that is too old to store objects, and to a user of a part of the cluster.
+NO_OBJECTS: Final = frozenset({"SWL-608", "SWL-716"})
 
 
 def add_app(parser: Parser, does: str) -> None:
@@ -35,3 +39,18 @@ def members(apps: Iterable[str], admin: Admin, *, ended: bool = False) -> list[W
             raise usage_error(f"no application {app[:63]!r} is running: {running}", "stratoswarm ps")
         found |= own
     return list(found.values())
+
+
+def objects_path(app: str) -> str:
+    """Return the route of the objects of Kubernetes that an application was deployed from."""
+    return f"/v1/namespaces/{part(app)}/objects"
+
+
+def remove_objects(apps: Iterable[str], admin: Admin) -> None:
+    """Remove the objects of stopped applications, if they have any, so that none starts a workload again."""
+    for app in apps:
+        try:
+            admin.change(View, "DELETE", objects_path(app))
+        except SwarmletError as refusal:
+            if refusal.code not in NO_OBJECTS:
+                raise

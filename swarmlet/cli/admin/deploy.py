@@ -170,7 +170,7 @@ def _deploy_manifests(
     kept_secrets.keep(admin, {} if args.dry_run else around.secrets)
     if trial:
         render.say(f"{'would set' if args.dry_run else 'has set'} the secrets {few(trial, 5)}")
-    views = [manifests.settled(_send(admin, request), admin, render) for request in requests]
+    views = manifests.send(requests, render)
     view = DeploymentView(
         app=views[0].app if len(views) == 1 else "",
         items=tuple(item for view in views for item in view.items),

@@ -5,13 +5,14 @@ from __future__ import annotations
 import argparse
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
 from swarmlet.cli.admin import awaiting
 from swarmlet.cli.admin.bringing import Around
 from swarmlet.cli.admin.client import Admin
+from swarmlet.cli.admin.manifest_store import ObjectStore
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.manifests.document import Fault
@@ -23,6 +24,7 @@ from swarmlet.manifests.kubernetes.parts import Remark, Wait, part_of
 from swarmlet.model.bringing import SecretList
 from swarmlet.model.deployment_view import Change, DeploymentView
 from swarmlet.model.names import few, is_node_name
+from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.views import WorkloadList, WorkloadView
 from swarmlet.model.workload_requests import MOST_WORKLOADS
@@ -46,7 +48,9 @@ class Manifests:
         if args.namespace is not None and not is_node_name(args.namespace):
             raise usage_error("--namespace may have a-z, digits and inner hyphens", "--namespace shop")
         self._objects = objects = Objects(files, args.namespace)
+        self._args = args
         self._running: list[WorkloadView] = []
+        self._store = ObjectStore(admin, {key.namespace for key in objects.manifests}, prune=args.prune)
         self._results = results = self._converted(args, admin) if objects.is_whole else {}
         refusals = [(key, remark) for key, result in results.items() for remark in result.refusals]
         self.faults = [*objects.faults, *(objects.fault(*pair) for pair in refusals), *self._conflicts()]
@@ -85,11 +89,12 @@ class Manifests:
             },
             without=args.without.split(","),
         )
-        results = convert_all(manifests, options)
+        among = {**self._store.manifests, **manifests}
+        results = convert_all(among, options, manifests)
         if any(
             key.kind == "Secret" and key not in manifests for item in results.values() for key in item.uses
         ):
-            return convert_all(manifests, options._replace(stored_secrets=self._stored_secrets(admin)))
+            return convert_all(among, options._replace(stored_secrets=self._stored_secrets(admin)), manifests)
         return results
 
     def _stored_secrets(self, admin: Admin) -> set[str]:
@@ -129,31 +134,51 @@ class Manifests:
                 namespace, (item for key, item in results if key.namespace == namespace and not item.is_idle)
             )
 
-    def settled(self, view: DeploymentView, admin: Admin, render: Renderer) -> DeploymentView:
-        """Stop the idle objects and the removed containers of a namespace; return its changes with these.
+    def send(self, requests: Sequence[DeployRequest], render: Renderer) -> list[DeploymentView]:
+        """Deploy the prepared :attr:`requests` and store the objects; return the changes of each request."""
+        used = {key for result in self._results.values() for key in result.uses} - self._results.keys()
+        if others := sorted(map(str, used & self._store.manifests.keys())):
+            render.say(f"uses {few(others, 5)} of the cluster; --prune removes what earlier files had")
+        for namespace in sorted({key.namespace for key in self._results} - {item.app for item in requests}):
+            if not self._args.dry_run:
+                self._store.deploy(self._whole(DeployRequest(app=namespace, workloads=())), render.warn)
+        return [self._send(self._whole(request), render) for request in requests]
 
-        Other workloads of the namespace come from other files, so they are only named.
-        """
-        results = {
-            key: item for key, item in self._results.items() if key.namespace == view.app and item.workloads
-        }
-        pods = {workload_name(key.name) for key in results}
-        ending = {item.workload_id for item in self._running if pod_of(item.spec)[0] in pods}
-        for key in (key for key, item in results.items() if item.is_idle):
+    def _send(self, request: ObjectsRequest, render: Renderer) -> DeploymentView:
+        """Deploy a namespace; its workloads that come from other files are only named."""
+        view = self._store.deploy(request, render.warn)
+        for key in (key for key, item in self._results.items() if key.namespace == view.app and item.is_idle):
             render.say(f"{key} has no replicas or is suspended: nothing of it runs")
         items, others = [], []
         for item in view.items:
             if item.change is not Change.GONE:
                 items.append(item)
-            elif item.workload_id in ending:
-                if not view.dry_run:
-                    admin.change(WorkloadView, "POST", f"/v1/workloads/{item.workload_id}/stop")
+            elif item.workload_id in request.stop:
                 items.append(replace(item, change=Change.REMOVE, detail=""))
             else:
                 others.append(item.name)
         if others:
             render.say(f"{view.app} also has {few(others, 5)}; --prune stops what is not in these files")
         return replace(view, items=tuple(items))
+
+    def _whole(self, request: DeployRequest) -> ObjectsRequest:
+        """Return a request with its objects; idle objects and removed containers stop."""
+        own = {key: item for key, item in self._results.items() if key.namespace == request.app}
+        pods = {workload_name(key.name) for key, item in own.items() if item.workloads}
+        staying = {workload.name for workload in request.workloads}
+        return ObjectsRequest(
+            objects=tuple(map(self._objects.typed, own)),
+            deployment=request,
+            stop=tuple(
+                item.workload_id
+                for item in self._running
+                if item.spec.app == request.app and pod_of(item.spec)[0] in pods
+                if item.spec.own_name not in staying
+            ),
+            together=self._args.together,
+            spread=self._args.spread,
+            without=tuple(filter(None, self._args.without.split(","))),
+        )
 
 
 def _missing(wait: Wait) -> Remark:

@@ -137,9 +137,11 @@ def stop(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         raise usage_error(
             "nothing says what to stop", "stratoswarm stop NAME,  or  stop --app APP  for all of it"
         )
-    members = [item.workload_id for item in apps.members(args.app, admin)]
+    items = apps.members(args.app, admin)
+    members = [item.workload_id for item in items]
     for workload_id in members:  # all at once: each may take its whole grace
         admin.change(WorkloadView, "POST", f"/v1/workloads/{part(workload_id)}/stop")
+    apps.remove_objects({item.spec.app for item in items}, admin)
     return with_each([*args.workload, *members], lambda name: _stop(name, args, admin, render), render)
 
 

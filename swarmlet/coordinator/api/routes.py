@@ -22,6 +22,7 @@ from swarmlet.coordinator.api import (
     interpreters,
     lists,
     live,
+    namespaces,
     node_lines,
     node_metrics,
     node_streams,
@@ -47,6 +48,7 @@ from swarmlet.model import people as accounts
 from swarmlet.model.coordinator_updates import ProgramRequest
 from swarmlet.model.coordinators import EnterRequest, LeadRequest, VoteRequest
 from swarmlet.model.node_updates import NodeUpdateRequest
+from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.workload_requests import SubmitRequest
 
 Handler = Callable[[Call], Awaitable[Answer | Listing[Any] | node_streams.Upgrade | live.Live]]
@@ -144,6 +146,9 @@ ROUTES: tuple[Route, ...] = (
     Route("POST", "/v1/workloads", _OPERATOR, changes.submit, SubmitRequest, part=True),
     Route("POST", "/v1/deployments", _OPERATOR, deploying.deploy, requests.DeployRequest, part=True),
     Route("POST", "/v1/deployments/images", _OPERATOR, deploying.fetch, requests.DeployRequest, part=True),
+    Route("GET", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.stored, None, frozenset({"prune"})),
+    Route("POST", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.deploy, ObjectsRequest),
+    Route("DELETE", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.prune, Nothing),
     Route("POST", "/v1/workloads/{ref}/scale", _OPERATOR, scaling.scale, requests.ScaleRequest, part=True),
     Route("POST", "/v1/workloads/{ref}/restart", _OPERATOR, scaling.restart, Nothing, part=True),
     Route("POST", "/v1/workloads/{ref}/update", _OPERATOR, scaling.steer, requests.SteerRequest, part=True),

@@ -66,6 +66,11 @@ def _totals(db: sqlite3.Connection) -> tuple[int, int]:
     return count, int(size)
 
 
+def has_any(db: sqlite3.Connection, namespace: str) -> bool:
+    """Return whether a namespace has an object."""
+    return db.execute("SELECT 1 FROM object WHERE namespace = ?", (namespace,)).fetchone() is not None
+
+
 def objects(db: sqlite3.Connection) -> list[StoredObject]:
     """Return all objects."""
     query = "SELECT kind, namespace, name, revision, value FROM object ORDER BY kind, namespace, name"

@@ -11,7 +11,7 @@ import msgspec
 
 from swarmlet.coordinator.api.kube import protobuf
 from swarmlet.coordinator.api.kube.edits import template_of
-from swarmlet.coordinator.api.kube.field_types import type_faults
+from swarmlet.coordinator.api.kube.field_types import type_faults, with_types
 from swarmlet.coordinator.api.kube.ownership import LAST_APPLIED
 from swarmlet.coordinator.api.kube.patches import PatchError, check_size
 from swarmlet.coordinator.api.kube.resources import BY_KIND
@@ -30,6 +30,7 @@ _SET_BY_SERVER: Final = frozenset(
 )
 _CONVERTED: Final = {"Node", *(kind for kind, known in KINDS.items() if known.row.effect is Effect.KEPT)}
 _MOST_FAULTS: Final = 100
+_AS_GO_WRITES: Final = {ord(letter): f"\\u{ord(letter):04x}" for letter in "<>&\u2028\u2029"}
 
 
 def decoded(raw: bytes, media_type: str) -> Any:
@@ -96,6 +97,33 @@ def manifest_of(key: Key, body: Object) -> Object:
         message = f"{key} is larger than {MOST_BYTES} bytes: split it, or put large files into the image"
         raise StatusError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, message)
     return manifest | {"apiVersion": resource.api_version, "kind": key.kind}
+
+
+def applied_manifest(key: Key, file: Object) -> Object:
+    """Return the manifest that ``kubectl apply`` would leave of an object of a file.
+
+    Raises:
+        StatusError: As :func:`manifest_of`; also for an object that is too deep.
+    """
+    try:
+        check_size(file)
+    except PatchError as fault:
+        raise bad_request(f"{key} is too large, as {fault}") from None
+    body = with_types(file) if key.kind in _CONVERTED else file | with_types({"metadata": metadata_of(file)})
+    manifest = manifest_of(key, body)
+    metadata = manifest["metadata"]
+    annotations = {
+        name: text for name, text in metadata.get("annotations", {}).items() if name != LAST_APPLIED
+    }
+    identity = {name: metadata[name] for name in ("name", "namespace") if name in metadata}
+    applied = body | {"metadata": body["metadata"] | identity | {"annotations": annotations}}
+    # kubectl says "unchanged" only for the very text that it would write.
+    text = msgspec.json.encode(applied, order="sorted").decode().translate(_AS_GO_WRITES) + "\n"
+    manifest["metadata"] = metadata | {"annotations": annotations | {LAST_APPLIED: text}}
+    if key.kind == "Secret":
+        return without_values(manifest)
+    # Later changes have to fit, too.
+    return manifest if len(text) < MOST_BYTES // 4 else manifest | {"metadata": metadata}
 
 
 def _without_nulls(value: Any) -> Any:

@@ -12,9 +12,10 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.coordinator.api.kube.bodies import invalid
+from swarmlet.coordinator.api.kube.conversion import SCALED
 from swarmlet.coordinator.api.kube.edits import carried_over, touched
+from swarmlet.coordinator.api.kube.reconciling import is_restarted
 from swarmlet.coordinator.api.kube.records import Record
-from swarmlet.coordinator.api.kube.settling import SCALED, is_restarted
 from swarmlet.coordinator.api.kube.staging import Staging
 from swarmlet.coordinator.api.kube.status import Object
 from swarmlet.coordinator.state.cluster_state import ClusterState

@@ -1,4 +1,4 @@
-"""Finds fields of a wrong type, such as ``value: 8080`` or ``name: no`` in YAML. Pure.
+"""Finds and corrects fields of a wrong type, such as ``value: 8080`` or ``name: no`` in YAML. Pure.
 
 The conversion reads those as they are meant, but clients cannot decode them: one such object would make every
 list of its kind fail. A field's name decides its type, wherever it stands.
@@ -7,10 +7,10 @@ list of its kind fail. A field's name decides its type, wherever it stands.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-from swarmlet.manifests.kubernetes.parts import Remark
+from swarmlet.manifests.kubernetes.parts import Part, Remark, Remarks
 
 _TEXT: Final = "a text: put it in quotes"
 _NUMBER: Final = "a whole number, without quotes"
@@ -48,12 +48,13 @@ _TYPES: Final = {
     **_all(
         _NUMBER,
         "replicas containerPort hostPort nodePort completions parallelism backoffLimit defaultMode runAsUser"
-        " runAsGroup fsGroup failureThreshold successThreshold revisionHistoryLimit",
+        " runAsGroup fsGroup failureThreshold successThreshold revisionHistoryLimit mode",
     ),
     **_all(
         _FLAG,
         "readOnly optional suspend paused privileged runAsNonRoot readOnlyRootFilesystem hostNetwork"
-        " stdin tty allowPrivilegeEscalation automountServiceAccountToken immutable",
+        " stdin tty allowPrivilegeEscalation automountServiceAccountToken immutable enableServiceLinks"
+        " hostPID hostIPC shareProcessNamespace publishNotReadyAddresses",
     ),
     **_all(_MAP, "metadata spec template jobTemplate selector resources securityContext"),
     **dict.fromkeys(("port", "targetPort", "maxUnavailable", "maxSurge"), _PORT),
@@ -64,16 +65,21 @@ _CLASSES: Final[dict[str, tuple[type, ...]]] = {
     _TEXT: (str,), _NUMBER: (int,), _FLAG: (bool,), _LIST: (list,), _MAP: (dict,), _PORT: (int, str),
     _QUANTITY: (int, float, str),
 }  # fmt: skip
+_READERS: Final[dict[str, Callable[[Part], object]]] = {
+    _TEXT: Part.text,
+    _NUMBER: Part.whole,
+    _FLAG: Part.flag,
+}
 
 
 def type_faults(holder: dict[str, Any], path: str = "") -> Iterator[Remark]:
     """Yield a remark for each field of an object that has a wrong type."""
     for name, value in holder.items():
         place = f"{path}.{name}" if path else name
-        wanted = _TYPES.get(name, _NUMBER if name.endswith("Seconds") else "")
+        wanted = _type_of(name)
         if not _fits(value, wanted):
             yield Remark(place, f"it has to be {wanted}")
-        elif name in _VALUES or (name == "selector" and not {"matchLabels", "matchExpressions"} & {*value}):
+        elif _has_any_keys(name, value):
             kind = _VALUES.get(name, _TEXT)
             faulty = (key for key, part in value.items() if not _fits(part, kind))
             yield from (Remark(f"{place}.{key}", f"it has to be {kind}") for key in faulty)
@@ -81,6 +87,44 @@ def type_faults(holder: dict[str, Any], path: str = "") -> Iterator[Remark]:
             yield from _item_faults(value, place, _ITEMS.get(name, ""))
         elif isinstance(value, dict) and name != "fieldsV1":
             yield from type_faults(value, place)
+
+
+def with_types(holder: dict[str, Any]) -> dict[str, Any]:
+    """Return an object whose single values have the types of their fields, where they can be read so."""
+    return {name: _with_type(name, value) for name, value in holder.items()}
+
+
+def _with_type(name: str, value: Any) -> Any:
+    if isinstance(value, list):
+        kind = _ITEMS.get(name, "")
+        return [with_types(item) if isinstance(item, dict) else _read_as(item, kind) for item in value]
+    if not isinstance(value, dict):
+        return _read_as(value, _type_of(name))
+    if _has_any_keys(name, value):
+        kind = _VALUES.get(name, _TEXT)
+        # An entry without a value is an empty text, and a null would remove it.
+        return {
+            key: _read_as("" if part is None and kind == _TEXT else part, kind) for key, part in value.items()
+        }
+    return with_types(value)
+
+
+def _read_as(value: Any, wanted: str) -> Any:
+    """Return a value as the conversion reads it; unchanged if that refuses it."""
+    part = Part(value, "", Remarks())
+    if wanted not in _READERS or value is None or _fits(value, wanted):
+        return value
+    result = _READERS[wanted](part) if part else None
+    return value if part.remarks.refusals else result
+
+
+def _type_of(name: str) -> str:
+    return _TYPES.get(name, _NUMBER if name.endswith("Seconds") else "")
+
+
+def _has_any_keys(name: str, value: dict[str, Any]) -> bool:
+    """Return whether the keys of a mapping are the user's, and no fields."""
+    return name in _VALUES or (name == "selector" and not {"matchLabels", "matchExpressions"} & {*value})
 
 
 def _item_faults(items: list[Any], path: str, wanted: str) -> Iterator[Remark]:

@@ -9,12 +9,13 @@ from typing import Any, Final, Self
 
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.kube import bodies, hiding, mirror, ownership, patches
+from swarmlet.coordinator.api.kube.conversion import SCALED
 from swarmlet.coordinator.api.kube.editing import Editing, note_metadata
 from swarmlet.coordinator.api.kube.edits import template_of
 from swarmlet.coordinator.api.kube.owners import Owner
+from swarmlet.coordinator.api.kube.reconciling import Reconciler
 from swarmlet.coordinator.api.kube.records import Record, RecordState, records_of, state_of
 from swarmlet.coordinator.api.kube.removal import remove
-from swarmlet.coordinator.api.kube.settling import SCALED, Settling
 from swarmlet.coordinator.api.kube.staging import Staging
 from swarmlet.coordinator.api.kube.status import Object, StatusError, bad_request, sentence_of
 from swarmlet.coordinator.api.kube.views.controllers import REVISION
@@ -25,7 +26,7 @@ from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
 from swarmlet.manifests.kubernetes.parts import Remark
 from swarmlet.model.records import WorkloadRecord
 
-#: The kinds as which the workloads of other kinds are shown after ``stratoswarm deploy``.
+#: The kinds as which the workloads of other kinds are shown after a ``deploy`` that stored no records.
 _SHOWN_AS: Final = {
     "Pod": ("Deployment", "Job"),
     "ReplicaSet": ("Deployment",),
@@ -188,7 +189,7 @@ class ObjectChange:
                 staging.warnings.append(
                     f"{key} was deployed by other means, and is what this manifest says now"
                 )
-            await Settling(staging, self._stored, key).store(manifest, self.rows)
+            await Reconciler(staging, self._stored, key).store(manifest, self.rows)
             await self._follow_service(manifest)
         self.result = self._foreseen(
             before, bodies.without_values(manifest) if key.kind == "Secret" else manifest

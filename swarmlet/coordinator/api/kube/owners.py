@@ -111,7 +111,10 @@ def grouped(cluster: ClusterState, records: Mapping[Key, Record]) -> Owners:
             rows = [active.pop(name) for name in record.marks if name in active]
             if rows or state_of(record, cluster) is not RecordState.GONE:
                 by_key[key] = Owner(cluster, key, rows, record)
-    for key, rows in _pods(active.values()).items():
+    # Earlier runs of an applied task have its name, and are no objects of their own.
+    since = {row.spec.name: row.created_ms for owner in by_key.values() for row in owner.rows}
+    others = (row for row in active.values() if row.created_ms >= since.get(row.spec.name, 0))
+    for key, rows in _pods(others).items():
         owner = by_key.get(key)
         # A workload without an application may have the name of one in ``default``.
         is_taken = owner is not None and owner.rows

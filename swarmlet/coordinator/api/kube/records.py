@@ -44,6 +44,9 @@ class Record(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         waits: Why the manifest is not deployed yet, as sentences.
         templates: Its pod templates, by the versions of its first workload; the last few.
         deployed: A digest of the requests that the manifest stood for when it was deployed last.
+        is_from_deploy: Whether ``stratoswarm deploy`` stored it, whose ``--prune`` then removes it.
+        together: What ``--together`` or ``--spread`` of that command chose.
+        without: The fields and kinds that its ``--without`` left out.
     """
 
     manifest: dict[str, Any]
@@ -54,6 +57,14 @@ class Record(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     waits: tuple[str, ...] = ()
     templates: dict[int, dict[str, Any]] = {}
     deployed: str = ""
+    is_from_deploy: bool = False
+    together: bool | None = None
+    without: tuple[str, ...] = ()
+
+    def with_manifest(self, manifest: dict[str, Any]) -> Record:
+        """Return the record of the object's next form."""
+        is_changed = not self.manifest or self.manifest.get("spec") != manifest.get("spec")
+        return replace(self, manifest=manifest, generation=self.generation + is_changed)
 
 
 class RecordState(enum.Enum):

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus
 
+from swarmlet.coordinator.api.kube.reconciling import Reconciler
 from swarmlet.coordinator.api.kube.records import Record
-from swarmlet.coordinator.api.kube.settling import Settling
 from swarmlet.coordinator.api.kube.staging import Staging
 from swarmlet.coordinator.api.kube.status import StatusError
 from swarmlet.coordinator.api.roles import Role
@@ -43,7 +43,7 @@ async def remove(
     if key.kind == "Secret":
         await _remove_secrets(staging, key, stored[key])
     if not staging.call.access.scope:
-        await Settling(staging, stored, key).remove()
+        await Reconciler(staging, stored, key).remove()
 
 
 async def _remove_namespace(staging: Staging, stored: Mapping[Key, Record], name: str) -> None:

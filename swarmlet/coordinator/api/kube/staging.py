@@ -8,12 +8,13 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 from collections.abc import Collection, Iterable, Mapping
-from typing import Any, cast
+from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
 from swarmlet.coordinator.api import changes, deploying, scaling, secrets
 from swarmlet.coordinator.api.call import Call, Nothing
+from swarmlet.coordinator.api.kube.edits import template_of
 from swarmlet.coordinator.api.kube.records import Record, mark_of, sealed
 from swarmlet.coordinator.scheduling.rollout import go_back
 from swarmlet.coordinator.sealing.environment import whole_spec
@@ -39,6 +40,11 @@ from swarmlet.model.rollout import sized
 from swarmlet.model.spec import Mode
 from swarmlet.model.steps import all_env, with_env
 from swarmlet.model.workload import WorkloadSpec
+
+#: Refusals of a commit after another change of the same workloads, so that the change is staged again.
+RACES: Final = frozenset({"SWL-504", "SWL-505", "SWL-546", "SWL-608"})
+#: Most earlier pod templates of an object.
+_TEMPLATES: Final = 4
 
 
 class Staging:
@@ -128,6 +134,20 @@ class Staging:
         """Let a workload go back to its version before."""
         await scaling.steer(self._call(SteerRequest(action=UpdateAction.REVERT), {"ref": row.workload_id}))
 
+    async def deploy_unchanged(self, request: DeployRequest) -> DeploymentView:
+        """Deploy a request as ``POST /v1/deployments`` does; the cluster has its files."""
+        first = len(self._steps)
+        view = await deploying.deploy(self._call(request, {}))
+        # The last step may note a registry's answer in workloads as they were before the steps ahead of it.
+        steps, changed = list[Deploy](), set[str]()
+        for step in cast("list[Deploy]", self._steps[first:]):
+            steps.append(
+                replace(step, adjust=tuple(part for part in step.adjust if part.workload_id not in changed))
+            )
+            changed |= {part.workload_id for part in step.adjust} | {part.workload_id for part in step.steer}
+        self._steps[first:] = [step for step in steps if _has_changes(step)]
+        return view
+
     async def deploy(
         self,
         request: DeployRequest,
@@ -200,22 +220,30 @@ class Staging:
         is_updated = any(part.workload_id == row.workload_id for part in updates)
         return row.rollout.newest + 1 if is_updated else self._reverted.get(row.workload_id)
 
+    def with_template(self, record: Record, first: WorkloadRecord | None) -> Record:
+        """Return a record that keeps its pod template for ``rollout undo``; ``first`` is its workload."""
+        if record.manifest["kind"] in {"Pod", "Job", "CronJob"}:
+            return record
+        version = 1 if first is None else self.version_of(first) or first.version
+        templates = (record.templates if first else {}) | {version: template_of(record.manifest)}
+        return replace(record, templates=dict(sorted(templates.items())[-_TEMPLATES:]))
+
     def marks(self, app: str, names: Collection[str], rows: Iterable[WorkloadRecord]) -> dict[str, str]:
         """Return the marks of the workloads with these own names after the change; ``rows`` are today's."""
         cluster, keys = self.call.services.cluster, self.call.services.keys
-        ids = {row.spec.own_name: row.workload_id for row in rows}
-        specs = {
-            name: (item, cluster.whole_spec(item, self._reverted.get(item))) for name, item in ids.items()
-        }
+        specs: dict[str, tuple[str, WorkloadSpec]] = {}
+        for row in (row for row in rows if row.spec.own_name in names):
+            version = self._reverted.get(row.workload_id, row.rollout.next)
+            specs[row.spec.own_name] = row.workload_id, cluster.whole_spec(row.workload_id, version)
         for step in self._steps:
             if isinstance(step, Deploy) and step.app == app:
-                for asked in (*step.submit, *step.update):
+                for asked in (part for part in (*step.submit, *step.update) if part.spec.own_name in names):
                     spec = whole_spec(keys, VersionRecord(asked.workload_id, 0, asked.spec, asked.env))
                     specs[spec.own_name] = asked.workload_id, spec
-                for adjusted in step.adjust:
+                for adjusted in (part for part in step.adjust if part.spec.own_name in names):
                     spec = with_env(adjusted.spec, all_env(cluster.whole_spec(adjusted.workload_id)))
                     specs[spec.own_name] = adjusted.workload_id, spec
-        return {workload_id: mark_of(spec) for name, (workload_id, spec) in specs.items() if name in names}
+        return {workload_id: mark_of(spec) for workload_id, spec in specs.values()}
 
     async def commit(self, subject: Key, stored: Mapping[Key, Record]) -> None:
         """Apply the change; ``stored`` has the records from which it was made.

@@ -10,12 +10,13 @@ import asyncio
 import contextlib
 import logging
 import weakref
+from collections.abc import Collection
 from typing import Final
 
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.kube.call import KubeCall
+from swarmlet.coordinator.api.kube.reconciling import HELD, Reconciler
 from swarmlet.coordinator.api.kube.records import lock_of, records_of
-from swarmlet.coordinator.api.kube.settling import HELD, Settling
 from swarmlet.coordinator.api.kube.staging import Staging
 from swarmlet.coordinator.api.roles import Role
 from swarmlet.coordinator.state.state_writer import StateWriter
@@ -75,7 +76,7 @@ class _Hold:
     async def _start(self) -> None:
         stored, staging = dict(await records_of(self._call)), Staging(self._call, is_dry_run=False)
         key = Key("Namespace", self._namespace, self._namespace)
-        await Settling(staging, stored, key).start()
+        await Reconciler(staging, stored, key).start()
         await staging.commit(key, stored)
 
 
@@ -83,18 +84,33 @@ _holds: Final[weakref.WeakKeyDictionary[StateWriter, dict[str, _Hold]]] = weakre
 
 
 async def follow(kube: KubeCall) -> None:
-    """Note a request, and plan the start of all held workloads, also those of an earlier coordinator."""
-    call = kube.call
-    if call.access.refusal(Role.OPERATOR) or call.access.scope:
-        return
-    records = await records_of(call)
+    """Note a request, which may put off the start of held workloads."""
+    if not kube.call.access.refusal(Role.OPERATOR):
+        await plan(kube.call)
+        for hold in _holds[kube.call.services.state_writer].values():
+            hold.extend(kube)
+
+
+async def plan(call: Call) -> None:
+    """Plan the start of all held workloads for which none is planned."""
+    _plan(call, {key.namespace for key, record in (await records_of(call)).items() if record.waits == HELD})
+
+
+async def resume(call: Call, namespaces: Collection[str]) -> None:
+    """Deploy the workloads of namespaces that are held, or wait for something that is there now."""
+    holds = _holds.get(call.services.state_writer, {})
+    # A start that is under way may have read the secrets already.
+    await asyncio.gather(*(hold.task for namespace, hold in holds.items() if namespace in namespaces))
+    await asyncio.gather(*_plan(call, namespaces))
+
+
+def _plan(call: Call, namespaces: Collection[str]) -> list[asyncio.Task[None]]:
     holds = _holds.setdefault(call.services.state_writer, {})
-    for namespace in {key.namespace for key, record in records.items() if record.waits == HELD}:
+    for namespace in namespaces:
         if namespace not in holds or holds[namespace].task.done():
             hold = holds[namespace] = _Hold(call, namespace)
             hold.task.add_done_callback(lambda _: _drop_ended(holds))
-    for hold in holds.values():
-        hold.extend(kube)
+    return [holds[namespace].task for namespace in namespaces]
 
 
 def _drop_ended(holds: dict[str, _Hold]) -> None:

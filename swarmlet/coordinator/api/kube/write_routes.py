@@ -6,7 +6,7 @@ from typing import Final
 
 from swarmlet.coordinator.api.kube import replica_changes, writing
 from swarmlet.coordinator.api.kube.call import KubeRoute
-from swarmlet.coordinator.api.kube.settling import SCALED
+from swarmlet.coordinator.api.kube.conversion import SCALED
 from swarmlet.coordinator.api.roles import Role
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
 from swarmlet.manifests.kubernetes.tables import KINDS

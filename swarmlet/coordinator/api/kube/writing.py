@@ -14,6 +14,7 @@ from swarmlet.coordinator.api.kube import bodies, hiding, mirror, ownership, pat
 from swarmlet.coordinator.api.kube.call import KubeCall, json_response
 from swarmlet.coordinator.api.kube.object_change import ObjectChange
 from swarmlet.coordinator.api.kube.records import lock_of
+from swarmlet.coordinator.api.kube.staging import RACES
 from swarmlet.coordinator.api.kube.status import Object, StatusError, bad_request, not_found, sentence_of
 from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.names import Key
@@ -70,7 +71,7 @@ async def _change(
             try:
                 await change.commit()
             except SwarmletError as refusal:
-                if refusal.code not in {"SWL-504", "SWL-505", "SWL-546", "SWL-608"} or not tries_left:
+                if refusal.code not in RACES or not tries_left:
                     raise
             else:
                 break

@@ -32,8 +32,8 @@ AS_JSON = {
 
 
 class EmptyCluster:
-    def get(self, kind: type, path: str) -> object:
-        assert path in {"/v1/workloads", "/v1/secrets"}
+    def get(self, kind: type, path: str, **_query: str) -> object:
+        assert path in {"/v1/workloads", "/v1/secrets"} or path.endswith("/objects")
         return kind(items=())
 
 

@@ -274,6 +274,7 @@ NEEDED = {
     ("POST", "/v1/workloads/{ref}/stop"): Role.OPERATOR,
     ("POST", "/v1/deployments"): Role.OPERATOR,
     ("POST", "/v1/deployments/images"): Role.OPERATOR,
+    **{(method, "/v1/namespaces/{name}/objects"): Role.OPERATOR for method in ("GET", "POST", "DELETE")},
     ("POST", "/v1/workloads/{ref}/scale"): Role.OPERATOR,
     ("POST", "/v1/workloads/{ref}/restart"): Role.OPERATOR,
     ("POST", "/v1/workloads/{ref}/update"): Role.OPERATOR,

@@ -14,6 +14,7 @@ from aiohttp import web
 
 from swarmlet.coordinator.api import exec_stream
 from swarmlet.coordinator.api.call import Call
+from swarmlet.coordinator.api.kube.status import sentence_of
 from swarmlet.coordinator.api.kube.streams import spdy_frames as spdy
 from swarmlet.coordinator.api.kube.streams.connections import (
     CLOSE_S,
@@ -25,7 +26,7 @@ from swarmlet.coordinator.api.kube.streams.connections import (
     send_or_drop,
     upgraded,
 )
-from swarmlet.coordinator.api.kube.streams.logs import ENDED_BY_STOP, new_output, sentence
+from swarmlet.coordinator.api.kube.streams.logs import ENDED_BY_STOP, new_output
 from swarmlet.coordinator.api.sockets import Connection
 from swarmlet.coordinator.host.tasks import wait_for_first
 from swarmlet.errors import SwarmletError, error, invalid_request
@@ -187,7 +188,7 @@ async def _converse(
                     await channels.send(channel, data)
             status = exit_status(0)
         except SwarmletError as failure:
-            status = _failure(sentence(failure))
+            status = _failure(sentence_of(failure))
 
     async def answer() -> None:
         async with asyncio.timeout(_OPEN_S):

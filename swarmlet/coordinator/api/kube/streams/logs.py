@@ -12,6 +12,7 @@ from aiohttp import web
 
 from swarmlet.coordinator.api import lookup, replica_text, workload_lines
 from swarmlet.coordinator.api.call import Call
+from swarmlet.coordinator.api.kube.status import sentence_of
 from swarmlet.coordinator.host.tasks import wait_for_first
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.lines import PARTS, Line, LineKind, Reader, beginning_of
@@ -19,11 +20,6 @@ from swarmlet.model.lines import PARTS, Line, LineKind, Reader, beginning_of
 ENDED_BY_STOP: Final = "the coordinator stops or hands over, and the pod runs on; run the command again"
 _MOST: Final = 1 << 40
 _REMARKS: Final = frozenset({LineKind.NOTE, LineKind.ASIDE})
-
-
-def sentence(failure: SwarmletError) -> str:
-    """Return an error as one line, with what to do."""
-    return f"{failure.what}; next: {failure.next}"
 
 
 def own_query(call: Call, query: Mapping[str, str]) -> dict[str, str]:
@@ -138,7 +134,7 @@ async def logs(request: web.Request, call: Call) -> web.StreamResponse:
     except SwarmletError as failure:
         if not response.prepared:
             raise
-        problem = sentence(failure)
+        problem = sentence_of(failure)
     await response.prepare(request)
     if problem and request.transport is not None:
         await response.write(formatter.remark(problem, call.services.clock.wall_ms()))

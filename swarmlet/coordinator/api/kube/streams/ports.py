@@ -17,6 +17,7 @@ from aiohttp import web
 
 from swarmlet.coordinator.api import node_streams
 from swarmlet.coordinator.api.call import Call
+from swarmlet.coordinator.api.kube.status import sentence_of
 from swarmlet.coordinator.api.kube.streams import spdy_frames as spdy
 from swarmlet.coordinator.api.kube.streams.connections import (
     PIECE,
@@ -26,7 +27,6 @@ from swarmlet.coordinator.api.kube.streams.connections import (
     send_or_drop,
     upgraded,
 )
-from swarmlet.coordinator.api.kube.streams.logs import sentence
 from swarmlet.coordinator.api.sockets import Connection
 from swarmlet.coordinator.host.tasks import cancel_all, wait_for_first
 from swarmlet.errors import SwarmletError, invalid_request
@@ -60,7 +60,7 @@ class _Forward:
             async with on_node(upgrade) as node:
                 await wait_for_first(self._pass_input(node), _pass_output(node, send))
         except SwarmletError as failure:
-            return sentence(failure)
+            return sentence_of(failure)
         finally:
             self._is_over = True
             while not self._waiting.empty():

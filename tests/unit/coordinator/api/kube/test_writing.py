@@ -6,13 +6,14 @@ import asyncio
 import base64
 import contextlib
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Coroutine
 from typing import Any, NamedTuple
 
 import msgspec
 import pytest
 from msgspec.structs import replace
 
+from swarmlet.coordinator.api import pending_objects
 from swarmlet.coordinator.api.kube import starting
 from swarmlet.coordinator.api.kube.ownership import LAST_APPLIED
 from swarmlet.coordinator.api.kube.resources import BY_KIND
@@ -112,6 +113,29 @@ class Kube(NamedTuple):
 async def kube_api(tmp_path, *, planning: bool = False) -> AsyncIterator[Kube]:
     async with outside(tmp_path, planning=planning) as far:
         yield Kube(far, await far.token("root", Granted.ADMIN))
+
+
+@contextlib.asynccontextmanager
+async def running(loop: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
+    async with asyncio.TaskGroup() as tasks:
+        task = tasks.create_task(loop)
+        yield
+        task.cancel()
+
+
+async def until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(60):
+        while not condition():
+            await asyncio.sleep(0.01)
+
+
+async def test_a_workload_that_waits_for_a_secret_starts_when_stratoswarm_sets_it(tmp_path) -> None:
+    async with kube_api(tmp_path) as kube, running(pending_objects.run(kube.far.services)):
+        assert "shop.pw.colour" in (await kube.create(workload(env=from_key("secret", "pw")))).warnings
+        value = {"value": base64.b64encode(b"red").decode()}
+        assert await kube.far.ask("PUT", "/v1/secrets/shop.pw.colour", kube.token, value) == (200, "")
+        await until(kube.rows)
+        assert [secret.name for secret in kube.spec().secrets] == ["shop.pw.colour"]
 
 
 async def test_a_workload_waits_for_its_configmap_starts_with_it_and_follows_it(tmp_path) -> None:
@@ -293,7 +317,8 @@ async def test_new_workloads_start_once_with_all_objects_of_their_folder(
     async with outside(tmp_path) as far:
         kube = Kube(far, await far.token("again", Granted.OPERATOR))
         far.parts.cluster.put_features(*far.parts.cluster.nodes, features.names())
-        await kube.send("GET", "Pod")
+        async with running(pending_objects.run(far.services)):
+            await until(kube.rows)
         check()
         assert "the data of duo/l stays" in (await kube.ok("DELETE", "Pod/duo")).warnings
 

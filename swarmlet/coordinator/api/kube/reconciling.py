@@ -1,47 +1,71 @@
 """Stages the change of one object, and what follows from it for the workloads of its namespace.
 
-The objects of the namespace are converted again. A workload is deployed only if its requests differ from the
-last ones, and keeps its number of replicas unless its own object changes. The first deployment of an object
-is only tried; ``starting.py`` makes it a moment later.
+The objects that it can affect are converted again. A workload is deployed only if its requests differ from
+the last ones, and keeps its number of replicas unless its own object changes. The first deployment of an
+object is only tried; ``starting.py`` makes it a moment later.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from http import HTTPStatus
 from typing import Final, NamedTuple
 
-import msgspec
 from msgspec.structs import replace
 
 from swarmlet.coordinator.api.kube.bodies import invalid, without_values
+from swarmlet.coordinator.api.kube.conversion import SCALED, affected, converted, digest_of, with_partners
 from swarmlet.coordinator.api.kube.edits import template_of
 from swarmlet.coordinator.api.kube.records import Record, RecordState, state_of
 from swarmlet.coordinator.api.kube.staging import Staging
 from swarmlet.coordinator.api.kube.status import Object, StatusError, sentence_of
+from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
-from swarmlet.manifests.kubernetes.convert import Converted, Options, convert, convert_all, deployment
+from swarmlet.manifests.kubernetes.convert import Converted, Options, deployment
 from swarmlet.manifests.kubernetes.names import Key, app_of, namespace_of, secret_name
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
 from swarmlet.manifests.kubernetes.parts import Remark
-from swarmlet.model.digest import sha256_hex
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.workload import ends_by_itself
 
-#: The kinds that ``kubectl scale`` changes.
-SCALED: Final = frozenset({"Deployment", "StatefulSet", "ReplicaSet", "ReplicationController"})
 #: Why an object waits whose first deployment was tried, and is still to be made.
 HELD: Final = ("starts in a moment, with the objects that follow it",)
-#: Most earlier pod templates of an object.
-_TEMPLATES: Final = 4
 
 
 def is_restarted(before: Object, after: Object) -> bool:
     """Return whether a change asks for new replicas by an annotation, as ``kubectl rollout restart`` does."""
     old, new = (template_of(item).get("metadata", {}).get("annotations") for item in (before, after))
     return after["kind"] not in {"Pod", "Job", "CronJob"} and (old or {}) != (new or {})
+
+
+def current_records(staging: Staging, stored: Mapping[Key, Record], namespace: str) -> dict[Key, Record]:
+    """Return the records of a namespace that still count, and stage the removal of those that are gone."""
+    records = {}
+    for key, record in stored.items():
+        state = state_of(record, staging.call.services.cluster) if key.namespace == namespace else None
+        if state is RecordState.CURRENT:
+            records[key] = record
+        elif state is RecordState.GONE:
+            staging.records[key] = None
+    return records
+
+
+async def options_for(
+    staging: Staging, namespace: str, records: Iterable[Record], changing: Collection[str]
+) -> Options:
+    """Return the facts around the records of a namespace; workloads with ids in ``changing`` do not count."""
+    others = _unrecorded(staging.call.services.cluster, namespace, records)
+    is_together = any(row.spec.together and row.spec.app for row in others if row.workload_id not in changing)
+    return Options(await staging.stored_secrets(), running_together=[namespace] * is_together)
+
+
+def _unrecorded(cluster: ClusterState, namespace: str, records: Iterable[Record]) -> list[WorkloadRecord]:
+    """Return the workloads of a namespace that belong to none of its records."""
+    marked = {item for record in records for item in record.marks}
+    rows = (row for item, row in cluster.workloads.items() if item not in marked and not row.stopping)
+    return [row for row in rows if namespace_of(row.spec.app) == namespace]
 
 
 class _Member(NamedTuple):
@@ -53,22 +77,17 @@ class _Member(NamedTuple):
     digest: str
 
 
-class Settling:
+class Reconciler:
     """The change of the object ``subject``; ``stored`` has all records as they are."""
 
     def __init__(self, staging: Staging, stored: Mapping[Key, Record], subject: Key) -> None:
         self._staging, self._stored, self._subject = staging, stored, subject
         self._cluster = staging.call.services.cluster
-        self._records: dict[Key, Record] = {}
+        self._before = current_records(staging, stored, subject.namespace)
+        self._records = dict(self._before)
         self._members: dict[Key, _Member] = {}
         self._options = Options()
         self._is_starting = False
-        for key, record in stored.items():
-            state = state_of(record, self._cluster) if key.namespace == subject.namespace else None
-            if state is RecordState.CURRENT:
-                self._records[key] = record
-            elif state is RecordState.GONE:
-                staging.records[key] = None
 
     async def store(self, manifest: Object, rows: Sequence[WorkloadRecord]) -> None:
         """Stage a new or changed object, whose workloads are ``rows`` so far.
@@ -82,22 +101,21 @@ class Settling:
         now_ms = min([row.created_ms for row in rows], default=staging.call.services.clock.wall_ms())
         marks = staging.marks("", {row.spec.own_name for row in rows}, rows)
         record = before or Record(manifest={}, created_ms=now_ms, generation=0, marks=marks)
-        is_changed = record.manifest.get("spec", 0) != manifest.get("spec")
-        earlier = {key: record.manifest for key, record in self._records.items()}
-        self._records[key] = replace(record, manifest=manifest, generation=record.generation + is_changed)
+        self._records[key] = record.with_manifest(manifest)
+        is_changed = self._records[key].generation != record.generation
         result = (await self._convert())[key]
         if result.refusals:
             raise invalid(key, result.refusals)
         known: tuple[Remark, ...] = ()
         if before is not None and result.warnings:
-            known = (await asyncio.to_thread(convert, key, earlier, self._options)).warnings
+            known = (await asyncio.to_thread(converted, self._before, [key], self._options))[key].warnings
         staging.warnings += map(
             str, (*result.waits, *(item for item in result.warnings if item not in known))
         )
         if key.kind == "Secret":
             await self._set_secrets(result, before)
         staging.records[key] = self._records[key]
-        await self._settle(is_changed=is_changed)
+        await self._reconcile(is_changed=is_changed)
         if key in self._members:
             await self._steer(before)
 
@@ -107,14 +125,14 @@ class Settling:
         if self._subject in self._stored:
             self._staging.records[self._subject] = None
         await self._convert()
-        await self._settle(is_changed=False)
+        await self._reconcile(is_changed=False)
 
     async def start(self) -> None:
-        """Stage the first deployment of the held objects; if it is refused, they wait and say why."""
+        """Stage the deployment of the objects that are held or wait; if it is refused, they say why."""
         self._is_starting = True
         await self._convert()
         try:
-            await self._settle(is_changed=False)
+            await self._reconcile(is_changed=False)
         except (UsageError, WorkError, NotFoundError, StatusError) as refusal:
             sentence = sentence_of(refusal) if isinstance(refusal, SwarmletError) else str(refusal)
             for key, member in self._members.items():
@@ -123,31 +141,27 @@ class Settling:
                     self._note(key, (sentence,))
 
     async def _convert(self) -> dict[Key, Converted]:
-        namespace, workloads = self._subject.namespace, self._cluster.workloads
-        manifests = {key: record.manifest for key, record in self._records.items()}
-        others = set(self._rows_of_namespace()) - {*self._marked(), *self._stored_marks()}
-        is_together = any(workloads[item].spec.together and workloads[item].spec.app for item in others)
-        secrets = await self._staging.stored_secrets()
-        self._options = Options(secrets, running_together=[namespace] * is_together)
-        results = await asyncio.to_thread(convert_all, manifests, self._options)
-        for key, record in self._records.items():
+        """Convert the subject, the objects that its change can affect, and those that wait."""
+        earlier = self._stored.get(self._subject)
+        self._options = await options_for(
+            self._staging, self._subject.namespace, self._records.values(), earlier.marks if earlier else ()
+        )
+        results = await asyncio.to_thread(self._converted)
+        for key in sorted(key for key in results if key.kind in WORKLOAD_KINDS):
+            record, workloads = self._records[key], self._cluster.workloads
             # Somebody may have stopped or deployed a workload during the conversion.
-            if key.kind in WORKLOAD_KINDS and state_of(record, self._cluster) is RecordState.CURRENT:
+            if state_of(record, self._cluster) is RecordState.CURRENT:
                 rows = [workloads[item] for item in record.marks if item in workloads]
-                self._members[key] = _Member(record, rows, results[key], _digest(key, results[key]))
+                self._members[key] = _Member(record, rows, results[key], digest_of(key, results[key]))
         return results
 
-    def _rows_of_namespace(self) -> Iterator[str]:
-        for row in self._cluster.workloads.values():
-            if not row.stopping and namespace_of(row.spec.app) == self._subject.namespace:
-                yield row.workload_id
-
-    def _marked(self) -> set[str]:
-        return {item for record in self._records.values() for item in record.marks}
-
-    def _stored_marks(self) -> Collection[str]:
-        record = self._stored.get(self._subject)
-        return () if record is None else record.marks
+    def _converted(self) -> dict[Key, Converted]:
+        records, options = self._records, self._options
+        keys = {key for key, record in records.items() if record.waits}
+        if not self._is_starting:
+            keys = {key for key in keys if records[key].waits != HELD} | (records.keys() & {self._subject})
+            keys |= affected([self._subject], self._before, records, options)
+        return converted(records, with_partners(keys, records), options)
 
     async def _set_secrets(self, result: Converted, before: Record | None) -> None:
         """Store the values of a Secret as the cluster's secrets, and keep only its keys in the record."""
@@ -162,13 +176,17 @@ class Settling:
 
     # ---- workloads
 
-    async def _settle(self, *, is_changed: bool) -> None:
+    async def _reconcile(self, *, is_changed: bool) -> None:
         """Deploy the members whose requests changed; one that was refused before blocks no other object."""
         changed: list[Key] = []
         for key, member in self._members.items():
             waits = self._waits(key, member)
             is_kept = self._has_begun(member) and not (key == self._subject and is_changed)
             self._note(key, () if is_kept else waits)
+            # An idle object of  stratoswarm deploy  has no workload, and gets one by a change of its own.
+            is_kept |= member.result.is_idle and not (
+                member.rows or member.record.waits or key == self._subject
+            )
             if not (waits or is_kept) and member.digest != member.record.deployed:
                 changed.append(key)
         needed = [key for key in changed if self._is_needed(key)]
@@ -262,7 +280,7 @@ class Settling:
 
     def _refuse_taken_names(self, members: Mapping[Key, _Member]) -> None:
         """Refuse a workload that has the name of another object's, which a deployment would replace."""
-        rows = [self._cluster.workloads[item] for item in set(self._rows_of_namespace()) - self._marked()]
+        rows = _unrecorded(self._cluster, self._subject.namespace, self._records.values())
         for key, member in members.items():
             new_names = set(_names(member)) - {row.spec.own_name for row in member.rows}
             for name in new_names & {row.spec.own_name for row in rows}:
@@ -288,14 +306,10 @@ class Settling:
         self._keep_template(key)
 
     def _keep_template(self, key: Key) -> None:
-        """Keep the pod template of a member that this change gives a new version, for ``rollout undo``."""
         member, record = self._members[key], self._staging.records[key]
         first = next((row for row in member.rows if [row.spec.own_name] == _names(member)[:1]), None)
-        if record is None or key.kind in {"Pod", "Job", "CronJob"}:
-            return
-        version = 1 if first is None else self._staging.version_of(first) or first.version
-        templates = record.templates | {version: template_of(record.manifest)}
-        self._staging.records[key] = replace(record, templates=dict(sorted(templates.items())[-_TEMPLATES:]))
+        if record is not None:
+            self._staging.records[key] = self._staging.with_template(record, first)
 
     async def _steer(self, before: Record | None) -> None:
         """Scale or restart the subject's workloads, unless this change deploys them."""
@@ -321,12 +335,3 @@ def _is_scalable(row: WorkloadRecord) -> bool:
 
 def _names(member: _Member) -> list[str]:
     return [request.name for request in member.result.workloads]
-
-
-def _digest(key: Key, result: Converted) -> str:
-    """Return a digest of an object's requests, without a number of replicas that scaling sets."""
-    requests = [
-        replace(request, replicas=1) if key.kind in SCALED else request for request in result.workloads
-    ]
-    is_suspended = result.is_idle and key.kind not in SCALED
-    return sha256_hex(msgspec.json.encode((requests, is_suspended), order="sorted"))[:32]
