@@ -334,6 +334,8 @@ class Ulimit(enum.StrEnum):
     STACK = "stack"
 
 
+#: The bytes of a scratch directory in memory.
+TMP_BYTES: Final = 64 * 1024 * 1024
 #: The default of ``ContainerOptions.scratch_mb``.
 SCRATCH_MB: Final = 1000
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.mounts import set_mounts
@@ -11,7 +13,7 @@ from swarmlet.manifests.kubernetes.variables import set_program
 from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES
 
 #: Capabilities that engines give by default, and that manifests add back after they have dropped all.
-_SELDOM_USED = frozenset({"AUDIT_WRITE", "FSETID", "MKNOD", "SETPCAP"})
+_SELDOM_USED: Final = frozenset({"AUDIT_WRITE", "FSETID", "MKNOD", "SETPCAP"})
 
 
 def set_container(draft: Draft) -> None:
@@ -59,6 +61,8 @@ def _set_security(draft: Draft) -> None:
     )
     if user.is_given:
         draft.put("user", f"{user.whole()}:{group.whole()}" if group.is_given else str(user.whole()), user)
+    elif group.is_given:
+        group.warn("is left out without runAsUser: the image decides the user and its group")
     if own.at("readOnlyRootFilesystem").flag():
         draft.put("container.read_only", value=True, origin=own)
     for capability in own.at("capabilities", "add").items():

@@ -20,7 +20,7 @@ from swarmlet.manifests.kubernetes.names import Key, Manifest, app_of, secret_na
 from swarmlet.manifests.kubernetes.namespaces import Namespace, Options
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
 from swarmlet.manifests.kubernetes.parts import Effect, Part, Remark, Wait, part_of
-from swarmlet.manifests.kubernetes.pods import drafts_of, is_idle
+from swarmlet.manifests.kubernetes.pods import drafts_of
 from swarmlet.manifests.kubernetes.services import Service
 from swarmlet.model.names import is_node_name
 from swarmlet.model.requests import MOST_SECRET, DeployRequest
@@ -68,7 +68,7 @@ def convert(key: Key, objects: Mapping[Key, Manifest], options: Options = _NO_OP
 
     A Secret among the others needs its keys alone: an empty value stands for the one in ``stored_secrets``.
     """
-    return _converted(key, objects[key], Namespace(key.namespace, objects, options))
+    return _convert_object(key, objects[key], Namespace(key.namespace, objects, options))
 
 
 def convert_all(
@@ -77,7 +77,7 @@ def convert_all(
     """Return the result for each object, or for ``only`` some of them."""
     keys = objects if only is None else only
     namespaces = {name: Namespace(name, objects, options) for name in {key.namespace for key in keys}}
-    return {key: _converted(key, objects[key], namespaces[key.namespace]) for key in keys}
+    return {key: _convert_object(key, objects[key], namespaces[key.namespace]) for key in keys}
 
 
 def deployment(namespace: str, results: Iterable[Converted]) -> DeployRequest:
@@ -98,7 +98,7 @@ def deployment(namespace: str, results: Iterable[Converted]) -> DeployRequest:
     )
 
 
-def _converted(key: Key, manifest: Manifest, namespace: Namespace) -> Converted:
+def _convert_object(key: Key, manifest: Manifest, namespace: Namespace) -> Converted:
     top, row, result = part_of(manifest), row_of(manifest), Converted()
     if row.effect is Effect.REFUSED:
         top.at("kind").refuse(row.text, key.kind)
@@ -106,7 +106,7 @@ def _converted(key: Key, manifest: Manifest, namespace: Namespace) -> Converted:
         top.at("kind").warn(f"is left out: {row.text}")
     else:
         _check_names(key, top)
-        result = _kept(key, top, namespace)
+        result = _convert_kind(key, top, namespace)
     without = namespace.options.without
     left_out = [remark for remark in top.remarks.refusals if remark.without and remark.without in without]
     warnings = [
@@ -133,9 +133,9 @@ def _check_names(key: Key, top: Part) -> None:
     metadata.at("annotations", tables.TOGETHER).flag()
 
 
-def _kept(key: Key, top: Part, namespace: Namespace) -> Converted:
+def _convert_kind(key: Key, top: Part, namespace: Namespace) -> Converted:
     if key.kind in WORKLOAD_KINDS:
-        return _workloads(pod_in(key, top), namespace)
+        return _convert_pod(pod_in(key, top), namespace)
     if key.kind == "Secret":
         return Converted(secrets=_secrets(key, top))
     if key.kind == "Service":
@@ -147,7 +147,7 @@ def _kept(key: Key, top: Part, namespace: Namespace) -> Converted:
     return Converted()
 
 
-def _workloads(pod: Pod, namespace: Namespace) -> Converted:
+def _convert_pod(pod: Pod, namespace: Namespace) -> Converted:
     sources = Sources(namespace)
     requests = [draft.request() for draft in drafts_of(pod, sources)]
     own = pod.workload_names
@@ -163,7 +163,7 @@ def _workloads(pod: Pod, namespace: Namespace) -> Converted:
         contents=sources.contents,
         uses=frozenset(sources.uses),
         claims=frozenset(sources.claims),
-        is_idle=is_idle(pod),
+        is_idle=pod.is_idle,
     )
 
 

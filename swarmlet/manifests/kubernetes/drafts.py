@@ -34,7 +34,7 @@ class Sources:
         """Return the object that ``name`` names; wait for a missing one unless it is ``optional``."""
         key = Key(kind, self.namespace.name, name.required().text())
         self.uses.add(key)
-        top = self.namespace.objects.get(key)
+        top = self.namespace.find(kind, key.name)
         if top is None and name and not optional:
             name.wait(str(key))
         return top

@@ -15,9 +15,8 @@ from swarmlet.manifests.kubernetes.parts import Part
 from swarmlet.manifests.kubernetes.variables import downward
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.paths import is_in
+from swarmlet.model.spec import TMP_BYTES
 
-#: The bytes that a directory of ``scratch`` holds.
-_SCRATCH_BYTES: Final = 64 * 1024 * 1024
 #: The megabytes of an emptyDir on the disk that has no ``sizeLimit``.
 _EMPTY_DIR_MB: Final = 10_000
 _FOR_DATA: Final = re.compile(r"data|/var/lib/")
@@ -64,15 +63,16 @@ def set_mounts(draft: Draft) -> None:
     for entry in draft.container.at("volumeMounts").items():
         name = entry.check(tables.MOUNT).at("name").required().text()
         if name in claims:
-            _own_claim(_Mount(draft, entry, claims[name]), claims[name])
+            _claim_template(_Mount(draft, entry, claims[name]), claims[name])
         elif name in volumes:
-            kind = next((kind for kind in volumes[name].entries() if kind != "name"), "emptyDir")
-            _SOURCES.get(kind, _other)(_Mount(draft, entry, volumes[name].at(kind)))
+            given = (kind for kind, source in volumes[name].entries().items() if source.is_given)
+            kind = next((kind for kind in given if kind != "name"), "emptyDir")
+            _SOURCES.get(kind, _refuse_source)(_Mount(draft, entry, volumes[name].at(kind)))
         elif name:
             entry.at("name").refuse(f"the pod has no volume {name[:63]}: add it to its  volumes")
 
 
-def _other(mount: _Mount) -> None:
+def _refuse_source(mount: _Mount) -> None:
     mount.source.refuse(tables.OTHER_VOLUME.text, mount.source.path.rpartition(".")[2])
 
 
@@ -141,7 +141,7 @@ def _projected(mount: _Mount) -> None:
 # ---- volumes
 
 
-def _users(pod: Pod, volume: str) -> list[tuple[Part, Part]]:
+def _mounts_of(pod: Pod, volume: str) -> list[tuple[Part, Part]]:
     """Return the mounts of a pod's volume, each with its container."""
     return [
         (container, entry)
@@ -157,9 +157,8 @@ def _volume(mount: _Mount, name: str, size_mb: int, sub_paths: set[str]) -> str:
     volume: dict[str, object] = {"name": volume_name(name, mount.sub_path), "path": mount.path}
     if size_mb:
         volume["size_mb"] = size_mb
-    if (
-        mount.entry.at("readOnly").flag() or mount.source.at("readOnly").flag()
-    ) and not mount.draft.pod.is_process:
+    is_read_only = mount.entry.at("readOnly").flag() or mount.source.at("readOnly").flag()
+    if is_read_only and not mount.draft.pod.is_process:
         volume["read_only"] = True
     mount.draft.add("volumes", volume, mount.entry)
     mount.draft.mounted[mount.path] = mount.name, mount.sub_path
@@ -175,19 +174,19 @@ def _refuse_nested(mount: _Mount, sub_paths: set[str]) -> None:
 
 
 def _sub_paths(pod: Pod, volume: str) -> set[str]:
-    return {_sub_path(entry) for _, entry in _users(pod, volume)}
+    return {_sub_path(entry) for _, entry in _mounts_of(pod, volume)}
 
 
 def _size_mb(claim: Part) -> int:
     return claim.at("spec", "resources", "requests", "storage").megabytes()
 
 
-def _own_claim(mount: _Mount, claim: Part) -> None:
+def _claim_template(mount: _Mount, claim: Part) -> None:
     _volume(mount, mount.name, _size_mb(claim), _sub_paths(mount.draft.pod, mount.name))
 
 
 def _ephemeral(mount: _Mount) -> None:
-    _own_claim(mount, mount.source.at("volumeClaimTemplate"))
+    _claim_template(mount, mount.source.at("volumeClaimTemplate"))
 
 
 def _claim(mount: _Mount) -> None:
@@ -212,8 +211,8 @@ def _claim(mount: _Mount) -> None:
 def _empty_dir(mount: _Mount) -> None:
     draft, limit = mount.draft, mount.source.at("sizeLimit")
     steps, first = {step.path for step in draft.pod.steps}, draft.pod.containers[0].path
-    users = {first if user.path in steps else user.path for user, _ in _users(draft.pod, mount.name)}
-    is_large = limit.quantity() > _SCRATCH_BYTES if limit else _FOR_DATA.search(mount.path) is not None
+    users = {first if user.path in steps else user.path for user, _ in _mounts_of(draft.pod, mount.name)}
+    is_large = limit.quantity() > TMP_BYTES if limit else _FOR_DATA.search(mount.path) is not None
     is_on_disk = bool(steps) and users == {first}
     if mount.path == "/dev/shm" and not draft.pod.is_process:  # noqa: S108 - inside the container
         draft.put("container.shm_mb", limit.megabytes() or 1024, mount.entry)

@@ -48,7 +48,7 @@ def namespace_of(app: str) -> str:
 
 
 def workload_name(name: str, container: str = "") -> str:
-    """Return the workload of an object's first container, or of the further one that ``container`` names."""
+    """Return the workload of an object's first container, or of the sidecar that ``container`` names."""
     whole = f"{name}-{container}" if container else name
     return _shortened(whole, whole) if len(whole) > MAX_NAME else to_node_name(whole) or whole
 

@@ -74,7 +74,7 @@ class Namespace:
             return False
         choices = (
             len(pod.containers) > 1 or None,
-            _choice(pod.top),
+            _together_annotation(pod.top),
             self.options.together,
             self._is_together,
         )
@@ -84,23 +84,23 @@ class Namespace:
     def _is_together(self) -> bool:
         """Whether the pods of the namespace run together, unless they say otherwise."""
         own = self.find("Namespace", self.name)
-        choice = None if own is None else _choice(own)
+        choice = None if own is None else _together_annotation(own)
         if choice is not None:
             return choice
-        return self.name in self.options.running_together or any(map(self._is_asked_for, self.services))
+        return self.name in self.options.running_together or any(map(self._needs_name, self.services))
 
-    def _is_asked_for(self, service: Service) -> bool:
+    def _needs_name(self, service: Service) -> bool:
         """Return whether a Service exists to be found by name, or another pod names it."""
         pods = self.selected(service)
         if all(pod.why_apart for pod in pods):
             return False
         if service.type == "ClusterIP":
             return True
-        settings = [pod.settings for pod in self.pods if not service.selects(pod)]
-        return bool(settings) and service.is_named_in("\n".join((*settings, self._configured)))
+        texts = [pod.command_and_env for pod in self.pods if not service.selects(pod)]
+        return bool(texts) and service.is_named_in("\n".join((*texts, self._config_values)))
 
     @cached_property
-    def _configured(self) -> str:
+    def _config_values(self) -> str:
         """The values of all ConfigMaps."""
         maps = (self.data("ConfigMap", key.name) for key in self.objects if key.kind == "ConfigMap")
         return "\n".join(value.decode(errors="replace") for data in maps for value in data.values())
@@ -145,7 +145,7 @@ def _check_port(service: Service, port: Part) -> None:
             number.refuse("it may be a port from 1 to 65535")
 
 
-def _choice(top: Part) -> bool | None:
+def _together_annotation(top: Part) -> bool | None:
     """Return whether the annotation of an object asks for running together; ``None`` without one."""
     annotation = top.at("metadata", "annotations", tables.TOGETHER)
     return annotation.flag() if annotation else None

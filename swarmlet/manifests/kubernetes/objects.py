@@ -14,6 +14,8 @@ from swarmlet.manifests.kubernetes.parts import Effect, Part, Row
 
 #: The kinds that run something.
 WORKLOAD_KINDS: Final = frozenset({*tables.CONTROLLERS, "Pod"})
+_JOBS: Final = frozenset({"Job", "CronJob"})
+_MODES: Final = {"Job": "batch", "CronJob": "cron", "DaemonSet": "daemon"}
 _KEY: Final = re.compile(r"(?!\.\Z|\.\.)[-._A-Za-z0-9]{1,253}\Z")
 
 
@@ -56,8 +58,8 @@ class Pod:
     @cached_property
     def containers(self) -> list[Part]:
         """The containers that run side by side; an init container that is always restarted is one of them."""
-        beside = [item for item in self.spec.at("initContainers").items() if _is_sidecar(item)]
-        return [*self.spec.at("containers").items(), *beside]
+        sidecars = [item for item in self.spec.at("initContainers").items() if _is_sidecar(item)]
+        return [*self.spec.at("containers").items(), *sidecars]
 
     @cached_property
     def steps(self) -> list[Part]:
@@ -67,11 +69,31 @@ class Pod:
     @cached_property
     def workload_names(self) -> list[str]:
         """The names of the workloads of its containers."""
-        further = (container.at("name").text("container") for container in self.containers[1:])
-        return [workload_name(self.key.name, container) for container in ("", *further)]
+        sidecars = (container.at("name").text("container") for container in self.containers[1:])
+        return [workload_name(self.key.name, container) for container in ("", *sidecars)]
 
     @cached_property
-    def settings(self) -> str:
+    def own_name(self) -> str:
+        """The name that a single replica has for itself."""
+        return workload_name(self.key.name, "0" if self.key.kind == "StatefulSet" else "")
+
+    @cached_property
+    def mode(self) -> str:
+        """The mode of its workloads."""
+        policy = self.spec.at("restartPolicy").choice("Always", "OnFailure", "Never")
+        ends = self.key.kind == "Pod" and policy != "Always"
+        return "batch" if ends else _MODES.get(self.key.kind, "service")
+
+    @cached_property
+    def is_idle(self) -> bool:
+        """Whether the object asks that nothing runs."""
+        if self.key.kind not in _JOBS:
+            return not self.replicas
+        is_suspended = self.top.at("spec", "suspend").flag()
+        return is_suspended or not self.replicas or not self.controller.at("parallelism").whole(1)
+
+    @cached_property
+    def command_and_env(self) -> str:
         """The commands and the variables of its containers, one in each line."""
         texts: list[str] = []
         for container in (*self.steps, *self.containers):
@@ -82,7 +104,7 @@ class Pod:
     @cached_property
     def replicas(self) -> int:
         """The number of replicas, or of tasks."""
-        if self.key.kind in {"Job", "CronJob"}:
+        if self.key.kind in _JOBS:
             return self.controller.at("completions").whole(self.controller.at("parallelism").whole(1))
         return self.controller.at("replicas").whole(1) if self.key.kind not in {"Pod", "DaemonSet"} else 1
 

@@ -8,67 +8,56 @@ from typing import Any, Final
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.containers import set_container
 from swarmlet.manifests.kubernetes.drafts import Draft, Sources
-from swarmlet.manifests.kubernetes.names import workload_name
 from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.parts import Part
 from swarmlet.manifests.kubernetes.services import protocol_of, target_of
 from swarmlet.manifests.kubernetes.steps import set_steps
-from swarmlet.manifests.kubernetes.variables import pod_name
 
-_MODES: Final = {"Job": "batch", "CronJob": "cron", "DaemonSet": "daemon"}
-#: The labels of nodes that are facts of the node here.
-_NODE_KEYS: Final = {"kubernetes.io/arch": "arch", "kubernetes.io/hostname": "name"}
+#: The labels and fields of nodes that are facts of the node here.
+_NODE_KEYS: Final = {"kubernetes.io/arch": "arch", "kubernetes.io/hostname": "name", "metadata.name": "name"}
 #: The ``max_unavailable`` that lets all replicas be missing.
 _ALL: Final = 1000
 
 
 def drafts_of(pod: Pod, sources: Sources) -> list[Draft]:
-    """Return a workload for each container of a pod; the first has the network of all."""
+    """Return a workload for each container of a pod; all but the first are its sidecars."""
     pod.top.check(tables.TOP)
     if pod.key.kind != "Pod":
         pod.top.at("spec").check(tables.CONTROLLERS[pod.key.kind])
     if not pod.spec.check(tables.POD).at("containers").required().items():
         return []
     drafts = [Draft(pod, container, sources) for container in pod.containers]
-    for draft in drafts:
-        name = draft.container.at("name")
-        further = "" if draft is drafts[0] else name.required().text("container")
-        draft.put("name", workload_name(pod.key.name, further), pod.top.at("metadata", "name"))
+    for draft, name in zip(drafts, pod.workload_names, strict=True):
+        draft.put("name", name, pod.top.at("metadata", "name"))
         set_container(draft)
         _set_mode(draft)
         _set_constraints(draft)
         grace = pod.spec.at("terminationGracePeriodSeconds")
         draft.put("stop_grace_s", grace.whole(30), grace)
-    set_steps(drafts[0])
-    _set_network(drafts[0])
-    _set_ports(drafts[0])
-    _set_sidecars(drafts[0], drafts[1:])
+    main, *sidecars = drafts
+    set_steps(main)
+    _set_network(main)
+    _set_ports(main)
+    _set_sidecars(main, sidecars)
     for draft in drafts:
         _set_update(draft)
     return drafts
 
 
-def is_idle(pod: Pod) -> bool:
-    """Return whether an object asks that nothing runs."""
-    return not pod.replicas or (pod.key.kind in {"Job", "CronJob"} and pod.top.at("spec", "suspend").flag())
-
-
-def _mode(pod: Pod) -> str:
-    policy = pod.spec.at("restartPolicy").choice("Always", "OnFailure", "Never")
-    return "batch" if pod.key.kind == "Pod" and policy != "Always" else _MODES.get(pod.key.kind, "service")
-
-
 def _set_mode(draft: Draft) -> None:
-    pod, mode = draft.pod, _mode(draft.pod)
+    pod, mode = draft.pod, draft.pod.mode
     draft.put("mode", mode, pod.top.at("kind"))
-    count = pod.controller.at("replicas" if mode == "service" else "completions")
-    draft.put("replicas", pod.replicas or 1, count)
+    draft.put("replicas", pod.replicas or 1, _count_of(pod))
     if pod.key.kind == "StatefulSet":
         draft.put("on_partition", "stop", pod.top.at("kind"))
     if mode in {"batch", "cron"}:
         _set_tasks(draft)
     if mode == "cron":
         _set_schedule(draft, pod.top.at("spec"))
+
+
+def _count_of(pod: Pod) -> Part:
+    return pod.controller.at("replicas" if pod.mode == "service" else "completions")
 
 
 def _set_tasks(draft: Draft) -> None:
@@ -100,7 +89,7 @@ def _set_schedule(draft: Draft, spec: Part) -> None:
 
 def _set_update(draft: Draft) -> None:
     pod, spec = draft.pod, draft.pod.controller
-    if _mode(pod) not in {"service", "daemon"} or pod.key.kind == "Pod":
+    if pod.mode not in {"service", "daemon"} or pod.key.kind == "Pod":
         return
     draft.put("update.on_failure", "pause", spec)
     for field, given in (("healthy_for_s", "minReadySeconds"), ("deadline_s", "progressDeadlineSeconds")):
@@ -139,7 +128,7 @@ def _set_constraints(draft: Draft) -> None:
         if key != "kubernetes.io/os":
             text = "armv7" if (key, text) == ("kubernetes.io/arch", "arm") else text
             draft.add("constraints", f"{_NODE_KEYS.get(key, f'label.{label}')}{operator}{text}", value)
-        elif (text == "linux") != (operator == "=="):
+        elif (text in {"linux", "*"}) != (operator == "=="):
             value.refuse("nodes run containers of Linux")
 
 
@@ -153,7 +142,8 @@ def _affinity(affinity: Part) -> Iterator[tuple[str, str, Part]]:
     if terms[1:]:
         required.warn("is left out: constraints have no  or; give the nodes a label, and use nodeSelector")
         return
-    for condition in (item for term in terms for item in term.at("matchExpressions").items()):
+    matches = (term.at(name) for term in terms for name in ("matchExpressions", "matchFields"))
+    for condition in (item for match in matches for item in match.items()):
         label, operator = condition.at("key").text(), condition.at("operator").text()
         values = condition.at("values").items() or [condition._replace(value="*")]
         if operator in {"NotIn", "DoesNotExist"}:
@@ -175,7 +165,7 @@ def _set_network(draft: Draft) -> None:
     if spec.at("hostNetwork").flag():
         draft.put("network", "host", spec.at("hostNetwork"))
     elif spec.at("hostname") or (pod.key.kind == "StatefulSet" and pod.replicas == 1):
-        draft.put("container.hostname", spec.at("hostname").text(pod_name(pod)), spec.at("hostname"))
+        draft.put("container.hostname", spec.at("hostname").text(pod.own_name), spec.at("hostname"))
     for alias in spec.at("hostAliases").items():
         for name in alias.at("hostnames").texts():
             draft.enter("container.hosts", name, alias.at("ip").required().text(), alias)
@@ -189,14 +179,13 @@ def _set_names(draft: Draft) -> None:
     pod, namespace = draft.pod, draft.sources.namespace
     draft.put("together", {}, pod.top.at("metadata"))
     if pod.replicas > 1:
-        pod.controller.at("replicas" if _mode(pod) == "service" else "completions").warn(
-            "all run on the one node of the namespace, where Services have names; the annotation "
-            f' {tables.TOGETHER}: "false"  spreads them, without names'
-        )
+        spreading = f'the annotation  {tables.TOGETHER}: "false"  spreads them, without names'
+        advice = "pods of several containers are not spread" if pod.containers[1:] else spreading
+        _count_of(pod).warn(f"all run on the one node of the namespace, where Services have names; {advice}")
     governing = pod.controller.at("serviceName")
     for service in (service for service in namespace.services if service.selects(pod)):
         draft.sources.uses.add(service.key)
-        prefixes = ["", f"{pod_name(pod)}."] if governing.text() == service.key.name else [""]
+        prefixes = ["", f"{pod.own_name}."] if governing.text() == service.key.name else [""]
         if prefixes[1:] and pod.replicas > 1:
             governing.warn(f"names of replicas such as {prefixes.pop()}{service.key.name} are not found")
         for name in (prefix + name for prefix in prefixes for name in service.names):
@@ -223,15 +212,18 @@ def _set_ports(draft: Draft) -> None:
                 draft.add("ports", entry, pod.template.at("metadata", "labels"))
 
 
-def _set_sidecars(first: Draft, others: list[Draft]) -> None:
+def _set_sidecars(main: Draft, sidecars: list[Draft]) -> None:
     """Make the further containers of a pod the sidecars of its first one."""
-    pod, name = first.pod, first.fields["name"]
-    if others and (reason := _why_no_sidecars(pod)):
-        pod.spec.at("containers").refuse(f"{len(others) + 1} containers: a pod of several {reason}")
+    pod, name = main.pod, main.fields["name"]
+    if sidecars and (reason := _why_no_sidecars(pod)):
+        pod.spec.at("containers").refuse(f"{len(sidecars) + 1} containers: a pod of several {reason}")
         return
-    for draft in others:
+    for draft in sidecars:
+        draft.container.at("name").required()
+        if policy := draft.container.at("restartPolicy"):
+            policy.warn("a sidecar starts after the other init containers, and after the first container")
         draft.put("together", {"sidecar_of": name, "after": {name: "started"}}, draft.container)
-    _share_volumes([first, *others])
+    _share_volumes([main, *sidecars])
 
 
 def _why_no_sidecars(pod: Pod) -> str:
@@ -240,7 +232,7 @@ def _why_no_sidecars(pod: Pod) -> str:
             f"runs on one node in a network of its own, and this one {pod.why_apart}; give the others a"
             f" {'DaemonSet' if pod.key.kind == 'DaemonSet' else 'Deployment'} each"
         )
-    if _mode(pod) != "service":
+    if pod.mode != "service":
         return (
             "runs all the time, and this one ends; make initContainers of those that end, and a Deployment"
             " with a Service of each other"

@@ -14,30 +14,30 @@ def set_health(draft: Draft) -> None:
         draft.container.at(f"{name}Probe") for name in ("liveness", "readiness", "startup")
     )
     probe = liveness or readiness or startup
-    way = _way(draft, probe) if probe else None
-    if way is None:
+    check = _check_of(draft, probe) if probe else None
+    if check is None:
         return
-    if "port" in way and draft.container.path != draft.pod.containers[0].path:
-        probe.warn("is left out: a further container of a pod is checked by exec alone")
+    if "port" in check and draft.container.path != draft.pod.containers[0].path:
+        probe.warn("is left out: a sidecar is checked by exec alone")
         return
-    if liveness and readiness and _way(draft, readiness.quiet()) != way:
+    if liveness and readiness and _check_of(draft, readiness.quiet()) != check:
         readiness.warn("is left out: there is one check here, the livenessProbe")
-    health = way | {
+    health = check | {
         "every_s": probe.at("periodSeconds").whole() or 10,
         "timeout_s": probe.at("timeoutSeconds").whole() or 1,
         "retries": probe.at("failureThreshold").whole() or 3,
-        "start_s": max(_patience_s(given) for given in (liveness, readiness, startup) if given),
+        "start_s": max(_startup_s(given) for given in (liveness, readiness, startup) if given),
     }
     draft.put("health", health if liveness else health | {"restart": False}, probe)
 
 
-def _patience_s(probe: Part) -> int:
+def _startup_s(probe: Part) -> int:
     """Return the seconds after a start at which a probe that never succeeds gives up."""
     tries, period_s = probe.at("failureThreshold").whole() or 3, probe.at("periodSeconds").whole() or 10
     return probe.at("initialDelaySeconds").whole() + tries * period_s
 
 
-def _way(draft: Draft, probe: Part) -> dict[str, Any] | None:
+def _check_of(draft: Draft, probe: Part) -> dict[str, Any] | None:
     """Return the fields that say how a probe checks."""
     if probe.at("exec"):
         return {"command": probe.at("exec", "command").required().texts()}
@@ -46,6 +46,8 @@ def _way(draft: Draft, probe: Part) -> dict[str, Any] | None:
         probe.refuse("it has to have httpGet, tcpSocket, grpc or exec")
         return None
     action = probe.at(name)
+    if action.at("host").text() not in {"", "localhost", "127.0.0.1"}:
+        action.at("host").warn("is left out: a check asks the pod itself")
     port = draft.pod.port_number(action.at("port").required())
     if not port:
         if action.at("port"):

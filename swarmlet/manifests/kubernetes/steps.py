@@ -13,51 +13,51 @@ from swarmlet.manifests.kubernetes.names import volume_name
 _FOR_STEPS: Final = "/.steps"
 
 
-def set_steps(first: Draft) -> None:
+def set_steps(main: Draft) -> None:
     """Set the steps of a pod's first container, which gets all their files and volumes."""
-    for container in first.pod.steps:
-        step = Draft(first.pod, container, first.sources)
+    for container in main.pod.steps:
+        step = Draft(main.pod, container, main.sources)
         set_container(step)
         options = step.fields.get("container", {})
         fields = {
             "name": container.at("name").required().text("step"),
-            **_some(step.fields, "image", "command", "env", "secret_env", "user"),
-            **_some(options, "entrypoint", "directory"),
+            **_subset(step.fields, "image", "command", "env", "secret_env", "user"),
+            **_subset(options, "entrypoint", "directory"),
         }
         if options.get("net_admin"):
             container.at("securityContext").refuse("a step changes no network: leave it out", "capabilities")
-        _share_files(step, first)
-        mounts = {path: _shared_path(step, path, first) for path in step.mounted}
-        first.add("before", fields if first.pod.is_process else fields | {"mounts": mounts}, container)
-    if first.pod.steps:
-        set_scratch_limit(first)
+        _share_files(step, main)
+        mounts = {path: _shared_path(step, path, main) for path in step.mounted}
+        main.add("before", fields if main.pod.is_process else fields | {"mounts": mounts}, container)
+    if main.pod.steps:
+        set_scratch_limit(main)
 
 
-def _some(fields: dict[str, Any], *names: str) -> dict[str, Any]:
+def _subset(fields: dict[str, Any], *names: str) -> dict[str, Any]:
     return {name: fields[name] for name in names if name in fields}
 
 
-def _share_files(step: Draft, first: Draft) -> None:
+def _share_files(step: Draft, main: Draft) -> None:
     origin = step.container.at("volumeMounts")
     for name in ("files", "devices"):
         for entry in step.fields.get(name, ()):
-            first.add(name, entry, origin)
+            main.add(name, entry, origin)
     for path, secret in step.fields.get("secret_files", {}).items():
-        if first.fields.get("secret_files", {}).get(path, secret) != secret:
+        if main.fields.get("secret_files", {}).get(path, secret) != secret:
             origin.refuse(f"the first container has another secret at {path[:80]}: mount one elsewhere")
-        first.enter("secret_files", path, secret, origin)
+        main.enter("secret_files", path, secret, origin)
 
 
-def _shared_path(step: Draft, path: str, first: Draft) -> str:
+def _shared_path(step: Draft, path: str, main: Draft) -> str:
     """Return the path at which the first container has what a step mounts at ``path``; add it if needed."""
     origin, source = step.container.at("volumeMounts"), step.mounted[path]
     volume = next((volume for volume in step.fields.get("volumes", ()) if volume["path"] == path), None)
-    own = next((place for place, mounted in first.mounted.items() if mounted == source), None)
+    own = next((place for place, mounted in main.mounted.items() if mounted == source), None)
     if own is None:
-        own = path if first.pod.is_process else f"{_FOR_STEPS}/{volume_name(*source)}"
-        first.mounted[own] = source
-        first.add("volumes" if volume else "scratch", volume | {"path": own} if volume else own, origin)
-    for other in first.fields.get("volumes", ()):
+        own = path if main.pod.is_process else f"{_FOR_STEPS}/{volume_name(*source)}"
+        main.mounted[own] = source
+        main.add("volumes" if volume else "scratch", volume | {"path": own} if volume else own, origin)
+    for other in main.fields.get("volumes", ()):
         if volume and other["path"] == own and "read_only" not in volume:
             other.pop("read_only", None)  # a step writes only where its workload may
     return own

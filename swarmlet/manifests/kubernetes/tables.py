@@ -99,7 +99,7 @@ _REPLICATED: Final[Mapping[str, Row]] = {
 _STRATEGY: Final = _kept("`update`: `maxUnavailable` and `Recreate` count, and a failed update pauses")
 JOB: Final[Mapping[str, Row]] = {
     "completions": _kept("`count`"),
-    "parallelism": _kept("`parallel`"),
+    "parallelism": _kept("`parallel`; with 0 nothing runs"),
     "backoffLimit": _kept("`retries`, for each task"),
     "backoffLimitPerIndex": _kept("`retries`, for each task"),
     "activeDeadlineSeconds": _kept("`deadline`, for each task"),
@@ -149,7 +149,7 @@ _SPREAD: Final = _warned("replicas are spread by themselves")
 POD: Final[Mapping[str, Row]] = {
     "containers": _kept("a workload each: `NAME`, and its sidecars `NAME-CONTAINER`"),
     "initContainers": _kept(
-        "`before`, at each start of the first container; with `restartPolicy: Always` a further container"
+        "`before`, at each start of the first container; with `restartPolicy: Always` a sidecar"
     ),
     "volumes": _kept("see below"),
     "securityContext": _kept("see below"),

@@ -7,7 +7,6 @@ import re
 from typing import Final, NamedTuple
 
 from swarmlet.manifests.kubernetes.drafts import Draft
-from swarmlet.manifests.kubernetes.names import workload_name
 from swarmlet.manifests.kubernetes.namespaces import SPREAD
 from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.parts import Part
@@ -32,14 +31,16 @@ def set_program(draft: Draft) -> None:
         if variable.is_secret:
             draft.enter("secret_env", name, variable.text, variable.origin)
         else:
-            draft.enter("env", name, _addressed(draft, variable.text, variable.origin), variable.origin)
+            draft.enter(
+                "env", name, _with_target_ports(draft, variable.text, variable.origin), variable.origin
+            )
     entrypoint = "command" if draft.pod.is_process else "container.entrypoint"
     for field, words in (
         (entrypoint, draft.container.at("command")),
         ("command", draft.container.at("args")),
     ):
         if items := words.items():
-            texts = [_addressed(draft, _expanded(item, variables), item) for item in items]
+            texts = [_with_target_ports(draft, _expanded(item, variables), item) for item in items]
             draft.put(field, [*draft.fields.get(field, ()), *texts], words)
 
 
@@ -51,7 +52,9 @@ def _variables(draft: Draft) -> dict[str, _Variable]:
     for entry in draft.container.at("env").items():
         name, source = entry.at("name").required().text(), entry.at("valueFrom")
         variable = (
-            _from(draft, source) if source else _Variable(_expanded(entry.at("value"), variables), entry)
+            _value_from(draft, source)
+            if source
+            else _Variable(_expanded(entry.at("value"), variables), entry)
         )
         if name and variable is not None:
             variables[name] = variable
@@ -64,11 +67,11 @@ def _all_keys(draft: Draft, source: Part) -> dict[str, _Variable]:
     if not reference:
         kind, reference = "ConfigMap", source.at("configMapRef")
     keys = draft.sources.keys(kind, reference.at("name"), optional=reference.at("optional").flag())
-    variables = {key: _key(draft, kind, reference, reference._replace(value=key)) for key in keys}
+    variables = {key: _key_variable(draft, kind, reference, reference._replace(value=key)) for key in keys}
     return {name: variable for name, variable in variables.items() if variable is not None}
 
 
-def _key(draft: Draft, kind: str, reference: Part, key: Part) -> _Variable | None:
+def _key_variable(draft: Draft, kind: str, reference: Part, key: Part) -> _Variable | None:
     """Return the variable for a key of a ConfigMap or a Secret; ``None`` if that is missing."""
     name, optional = reference.at("name"), reference.at("optional").flag()
     if kind == "Secret":
@@ -78,11 +81,11 @@ def _key(draft: Draft, kind: str, reference: Part, key: Part) -> _Variable | Non
     return None if value is None else _Variable(value.decode(errors="replace"), reference)
 
 
-def _from(draft: Draft, source: Part) -> _Variable | None:
+def _value_from(draft: Draft, source: Part) -> _Variable | None:
     """Return the variable for a ``valueFrom``."""
     for field, kind in (("configMapKeyRef", "ConfigMap"), ("secretKeyRef", "Secret")):
         if reference := source.at(field):
-            return _key(draft, kind, reference, reference.at("key"))
+            return _key_variable(draft, kind, reference, reference.at("key"))
     text = downward(draft, source)
     return None if text is None else _Variable(text, source)
 
@@ -101,10 +104,10 @@ def downward(draft: Draft, source: Part) -> str | None:
     if not source.at("fieldRef"):
         source.refuse("it may have configMapKeyRef, secretKeyRef, fieldRef or resourceFieldRef")
         return None
-    return _field(draft.pod, source.at("fieldRef", "fieldPath").required())
+    return _field_ref(draft.pod, source.at("fieldRef", "fieldPath").required())
 
 
-def _field(pod: Pod, path: Part) -> str | None:
+def _field_ref(pod: Pod, path: Part) -> str | None:
     name, metadata = path.text(), pod.template.at("metadata")
     if match := _OF_METADATA.match(name):
         return metadata.at(match[1], match[2]).text()
@@ -115,9 +118,9 @@ def _field(pod: Pod, path: Part) -> str | None:
         path.refuse("all replicas have the same variables: let the program read $SWARM_INDEX", "fieldRef")
         return None
     if name == "metadata.name" and pod.key.kind not in {"Pod", "StatefulSet"}:
-        path.warn(f"is {pod_name(pod)} in all pods, without a number; $SWARM_ASSIGNMENT_ID tells them apart")
+        path.warn(f"is {pod.own_name} in all pods, without a number; $SWARM_ASSIGNMENT_ID tells them apart")
     known = {
-        "metadata.name": pod_name(pod),
+        "metadata.name": pod.own_name,
         "metadata.namespace": pod.key.namespace,
         "spec.serviceAccountName": pod.spec.at("serviceAccountName").text("default"),
     }
@@ -125,11 +128,6 @@ def _field(pod: Pod, path: Part) -> str | None:
         advice = "let the program read $SWARM_NODE_NAME" if name == "spec.nodeName" else "write a value"
         path.refuse(f"{name[:63]} is not known before a replica starts: {advice}", "fieldRef")
     return known.get(name)
-
-
-def pod_name(pod: Pod) -> str:
-    """Return the name that a single replica has for itself."""
-    return workload_name(pod.key.name, "0" if pod.key.kind == "StatefulSet" else "")
 
 
 def _expanded(word: Part, variables: dict[str, _Variable]) -> str:
@@ -150,7 +148,7 @@ def _expanded(word: Part, variables: dict[str, _Variable]) -> str:
     return _REFERENCE.sub(value, word.text())[: 1 << 16]
 
 
-def _addressed(draft: Draft, text: str, origin: Part) -> str:
+def _with_target_ports(draft: Draft, text: str, origin: Part) -> str:
     """Return a text with the ports at which Services are reached; warn of names that are not found."""
     namespace = draft.sources.namespace
     for match in _SERVICE.finditer(text):

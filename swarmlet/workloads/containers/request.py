@@ -19,6 +19,7 @@ from swarmlet.model.paths import from_root
 from swarmlet.model.spec import (
     NETWORK_CAPABILITIES,
     ROOT_CAPABILITIES,
+    TMP_BYTES,
     ContainerOptions,
     Isolation,
     Network,
@@ -35,8 +36,7 @@ from swarmlet.workloads.granting import Grant
 #: servers in Java need up to a thousand.
 PIDS = 4096
 STRICT_PIDS = 256
-#: Scratch space in memory, in bytes. It counts as the container's memory.
-TMP_BYTES = 64 * 1024 * 1024
+#: Scratch space below ``/run``, in bytes. It counts as the container's memory.
 RUN_BYTES = 8 * 1024 * 1024
 #: The engine keeps this much of a container's output on disk, for an agent that was away.
 LOG_OPTIONS = {"max-size": "1m", "max-file": "2"}

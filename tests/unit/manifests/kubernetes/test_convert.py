@@ -133,6 +133,40 @@ def test_the_scratch_of_init_containers_has_the_sum_of_the_size_limits() -> None
     assert only(pod).container.scratch_mb == 12_000
 
 
+def test_a_job_without_parallelism_runs_nothing() -> None:
+    assert converted(workload(kind="Job", spec="completions: 3, parallelism: 0")).is_idle
+
+
+def test_a_required_affinity_may_name_a_node_and_ask_for_any_system() -> None:
+    term = (
+        "{matchFields: [{key: metadata.name, operator: In, values: [pi]}],"
+        " matchExpressions: [{key: kubernetes.io/os, operator: Exists}]}"
+    )
+    required = f"requiredDuringSchedulingIgnoredDuringExecution: {{nodeSelectorTerms: [{term}]}}"
+    assert only(workload(pod=f"affinity: {{nodeAffinity: {{{required}}}}}")).constraints == ("name==pi",)
+
+
+def test_a_source_that_is_null_is_not_that_of_a_volume() -> None:
+    pod = workload(
+        container="volumeMounts: [{name: v, mountPath: /v}]",
+        pod="volumes: [{name: v, emptyDir: null, persistentVolumeClaim: {claimName: data}}]",
+    )
+    assert [volume.name for volume in converted(pod, CLAIM).workloads[0].volumes] == ["data"]
+
+
+@pytest.mark.parametrize(
+    ("pod", "words"),
+    [
+        (workload(pod="securityContext: {runAsGroup: 5}"), "without runAsUser"),
+        (workload(container="livenessProbe: {tcpSocket: {host: db, port: 1}}"), "asks the pod itself"),
+        (workload(pod="initContainers: [{name: b, image: b, restartPolicy: Always}]"), "starts after"),
+        (workload(container="}, {name: b, image: b", spec="replicas: 2"), "are not spread"),
+    ],
+)
+def test_what_is_otherwise_here_gets_a_warning(pod: dict[str, object], words: str) -> None:
+    assert words in warnings(pod)
+
+
 def test_workloads_that_mount_one_claim_have_one_volume() -> None:
     objects = [workload("a", **WITH_CLAIM), workload("b", **WITH_CLAIM), CLAIM]
     request = deployment("shop", convert_all({key_of(item): item for item in objects}).values())
