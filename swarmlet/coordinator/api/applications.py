@@ -22,7 +22,7 @@ from swarmlet.coordinator.scheduling.together import (
 )
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import unique_name
-from swarmlet.errors import error
+from swarmlet.errors import error, invalid_request
 from swarmlet.manifests.shared_volumes import with_owners
 from swarmlet.model.names import few
 from swarmlet.model.workload import WorkloadSpec
@@ -43,7 +43,7 @@ def in_application(
     """
     if not app:
         return list(specs)
-    requested = _with_replicas_of_mains(list(specs))
+    requested = _with_replicas_of_mains(cluster, app, list(specs))
     names = {spec.name: unique_name(cluster.whole, app, spec.name) for spec in requested}
     named = _named(cluster, app, requested, names)
     if taken := project_volumes.heirs(cluster.whole, named, volumes):
@@ -53,9 +53,23 @@ def in_application(
     return named
 
 
-def _with_replicas_of_mains(specs: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
-    """Return workloads in which each sidecar has as many replicas as its main workload."""
-    counts = {spec.name: spec.replicas for spec in specs}
+def _with_replicas_of_mains(
+    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]
+) -> list[WorkloadSpec]:
+    """Return workloads in which each sidecar has as many replicas as its main workload.
+
+    Raises:
+        SwarmletError: ``SWL-608``: neither the application nor ``specs`` have that workload.
+    """
+    running = (replace(row.spec, replicas=row.wanted) for row in members_of(cluster.whole, app))
+    known = {spec.own_name: spec for spec in (*running, *specs)}
+    counts = {name: spec.replicas for name, spec in known.items() if spec.together and not spec.sidecar_of}
+    for spec in specs:
+        if spec.sidecar_of and spec.sidecar_of not in counts:
+            detail = f"{spec.name} is a sidecar of {spec.sidecar_of}, and {app} has no such main workload"
+            raise invalid_request(
+                detail, "name a workload in sidecar_of that runs together, and is no sidecar"
+            )
     return [replace(spec, replicas=counts.get(spec.sidecar_of, spec.replicas)) for spec in specs]
 
 

@@ -50,6 +50,13 @@ class Room(Protocol):
         ...
 
 
+class Sidecar(NamedTuple):
+    """A sidecar of a replica, and since when it is healthy: infinity while it is not."""
+
+    well_ms: float
+    name: str
+
+
 class Now(NamedTuple):
     """The observed state of one workload and its nodes.
 
@@ -65,7 +72,7 @@ class Now(NamedTuple):
         closing: Whether to finish replicas under way and start no other exchange.
         has_data: Whether a replica may migrate data when it starts, its own or that of its application.
         served_ms: Since when the workloads that this one depends on are healthy; ``None`` while one is not.
-        unhealthy_sidecars: The replicas whose sidecars are not all healthy, each with the name of one.
+        sidecars: For each replica that has sidecars, the one that an update waits for longest.
     """
 
     latest: Mapping[int, AssignmentRecord]
@@ -79,7 +86,7 @@ class Now(NamedTuple):
     closing: bool = False
     has_data: bool = False
     served_ms: int | None = 0
-    unhealthy_sidecars: Mapping[int, str] = {}
+    sidecars: Mapping[int, Sidecar] = {}
 
 
 class Copy(NamedTuple):

@@ -233,7 +233,7 @@ class _Planner:
         singleton = workload.spec.on_partition is OnPartition.STOP or workload.spec.mode is Mode.CRON
         homeless: dict[int, Step] = {}
         alone = sidecars.without_main(self._cluster, workload)
-        waiting = [f"it waits for {workload.spec.sidecar_of}, whose sidecar it is"] * len(alone)
+        waiting = [why for number in alone if (why := sidecars.why_waiting(self._cluster, workload, number))]
         exchange = workload.changing or bool(workload.rollout.kept) or workload.rollout.waits
         self.judged += len(replicas.unsettled)
         for replica in sorted(alone.union(replicas.unsettled)):

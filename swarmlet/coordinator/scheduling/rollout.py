@@ -17,6 +17,7 @@ the scheduler places the same numbers again, in room that it has reserved for th
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
@@ -70,7 +71,7 @@ def starts_first(spec: WorkloadSpec) -> bool:
 def advance(workload: WorkloadRecord, observed: Now) -> Next:
     """Return the next step of the exchange; its ``rollout`` is ``None`` if nothing changes now."""
     copies = copies_of(workload, observed)
-    if observed.unhealthy_sidecars and workload.rollout.phase in _ON_TRIAL:
+    if observed.sidecars and workload.rollout.phase in _ON_TRIAL:
         copies = [_with_sidecars(copy, observed) for copy in copies]
     if ended := _failure_step(workload, copies, observed):
         return ended
@@ -81,8 +82,12 @@ def advance(workload: WorkloadRecord, observed: Now) -> Next:
 
 def _with_sidecars(copy: Copy, observed: Now) -> Copy:
     """Return a copy that, if it is new, is well only together with its sidecars."""
-    sidecar = observed.unhealthy_sidecars.get(copy.number)
-    return copy._replace(well=False, sidecar=sidecar) if sidecar and copy.well and not copy.stale else copy
+    sidecar = observed.sidecars.get(copy.number)
+    if sidecar is None or copy.stale or not copy.well:
+        return copy
+    if math.isinf(sidecar.well_ms):
+        return copy._replace(well=False, sidecar=sidecar.name)
+    return copy._replace(since_ms=max(copy.since_ms, int(sidecar.well_ms)))
 
 
 class _Exchange:

@@ -7,14 +7,16 @@ exchanges their replicas on its way.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.scheduling.copies import Sidecar
 from swarmlet.coordinator.scheduling.together import members_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.replicas import is_live, is_well
-from swarmlet.model.records import WorkloadRecord
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live, is_well
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Rollout
 
 
@@ -61,19 +63,36 @@ def without_main(cluster: ClusterState, workload: WorkloadRecord) -> frozenset[i
     return frozenset(workload.numbers).difference(placed)
 
 
+def why_waiting(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> str:
+    """Return why a replica of a sidecar has no main replica; empty if that one is about to be placed."""
+    main = main_of(cluster, workload)
+    record = cluster.latest(main.workload_id).get(replica) if main else None
+    is_stuck = main is None or main.pending_reason or (record and record.state in ENDED_ITSELF)
+    return f"it waits for {workload.spec.sidecar_of}, whose sidecar it is" if is_stuck else ""
+
+
 def follows_update(cluster: ClusterState, workload: WorkloadRecord) -> bool:
     """Return whether the main workload of a sidecar exchanges its replicas, and the sidecar's with them."""
     main = main_of(cluster, workload)
     return main is not None and main.rollout.phase in EXCHANGING
 
 
-def unhealthy_sidecars(cluster: ClusterState, workload: WorkloadRecord) -> dict[int, str]:
-    """Return the replicas of a workload whose sidecars are not all healthy, each with the name of one."""
-    names = {}
-    for sidecar in sidecars_of(cluster, workload):
+def latest_sidecars(cluster: ClusterState, workload: WorkloadRecord) -> dict[int, Sidecar]:
+    """Return for each replica of a workload an unhealthy sidecar, else the last to become healthy."""
+    latest: dict[int, Sidecar] = {}
+    for row in sidecars_of(cluster, workload):
         for number in workload.numbers:
-            record = cluster.latest(sidecar.workload_id).get(number)
-            version = cluster.version(sidecar.workload_id, record.version if record else None)
-            if record is None or not is_well(record, version.spec, cluster.nodes.get(record.node_uid)):
-                names[number] = sidecar.spec.own_name
-    return names
+            sidecar = Sidecar(
+                _well_ms(cluster, cluster.latest(row.workload_id).get(number)), row.spec.own_name
+            )
+            latest[number] = max(sidecar, latest.get(number, sidecar))
+    return latest
+
+
+def _well_ms(cluster: ClusterState, record: AssignmentRecord | None) -> float:
+    """Return since when a replica is healthy; infinity while it is not."""
+    if record is None:
+        return math.inf
+    spec = cluster.version(record.workload_id, record.version).spec
+    is_healthy = is_well(record, spec, cluster.nodes.get(record.node_uid))
+    return (record.healthy_ms or record.state_since_ms) if is_healthy else math.inf

@@ -18,7 +18,7 @@ from swarmlet.coordinator.scheduling.copies import Now, Successor
 from swarmlet.coordinator.scheduling.daemons import unwanted
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.replica_steps import ImageKey, PlanContext
-from swarmlet.coordinator.scheduling.sidecars import follows_update, unhealthy_sidecars
+from swarmlet.coordinator.scheduling.sidecars import follows_update, latest_sidecars
 from swarmlet.coordinator.scheduling.together import Applications, Seat, members_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -63,7 +63,7 @@ class Successors:
             closing=follows_update(cluster, workload),
             has_data=has_volumes or bool(spec.together and spec.together.after),
             served_ms=_served_ms(cluster, spec),
-            unhealthy_sidecars=unhealthy_sidecars(cluster, workload),
+            sidecars=latest_sidecars(cluster, workload),
         )
 
     def spec_of(self, record: AssignmentRecord) -> WorkloadSpec:

@@ -292,6 +292,8 @@ class ClusterState:
             self.waiting.drop(workload.workload_id)
         if before is None or _scheduler_input(before) != _scheduler_input(workload):
             self._dirty_workloads.add(workload.workload_id)
+        elif workload.spec.together and bool(before.pending_reason) != bool(workload.pending_reason):
+            self._dirty_workloads.add(workload.workload_id)  # its sidecars say whether they wait for it
 
     def put_assignment(self, record: AssignmentRecord) -> None:
         """Store an assignment's record.

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+import msgspec
+
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.containers import set_container
 from swarmlet.manifests.kubernetes.drafts import Draft, Sources
@@ -12,9 +14,12 @@ from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.parts import Part
 from swarmlet.manifests.kubernetes.services import protocol_of, target_of
 from swarmlet.manifests.kubernetes.steps import set_steps
+from swarmlet.model.digest import sha256_hex
 
 #: The labels and fields of nodes that are facts of the node here.
 _NODE_KEYS: Final = {"kubernetes.io/arch": "arch", "kubernetes.io/hostname": "name", "metadata.name": "name"}
+#: The variable with a digest of a pod's sidecars: a change of one is a new revision of the whole pod.
+_SIDECARS: Final = "SWARM_SIDECARS_HASH"
 #: The ``max_unavailable`` that lets all replicas be missing.
 _ALL: Final = 1000
 
@@ -224,6 +229,10 @@ def _set_sidecars(main: Draft, sidecars: list[Draft]) -> None:
             policy.warn("a sidecar starts after the other init containers, and after the first container")
         draft.put("together", {"sidecar_of": name, "after": {name: "started"}}, draft.container)
     _share_volumes([main, *sidecars])
+    if sidecars:
+        fields = [draft.fields | {"replicas": 1} for draft in sidecars]
+        digest = sha256_hex(msgspec.json.encode(fields, order="sorted"))[:16]
+        main.enter("env", _SIDECARS, digest, main.container)
 
 
 def _why_no_sidecars(pod: Pod) -> str:

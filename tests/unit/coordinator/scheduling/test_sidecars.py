@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from swarmlet.coordinator.api.applications import in_application
@@ -9,6 +10,7 @@ from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.errors import SwarmletError
 from swarmlet.model import features
 from swarmlet.model.rollout import Phase, Rollout
 from swarmlet.model.spec import Together, Volume
@@ -50,10 +52,9 @@ def test_a_replica_of_a_sidecar_ends_with_its_main_replica_and_starts_after_it()
     assert settle(made) == {"web": [0], "side": [0]}
     made.put_assignment(assignment("side", 1, stop=True, state=AssignmentState.STOPPED))
     assert settle(made, "side") == {"web": [0], "side": [0]}
-    assert "1 of 2 replicas wait: it waits for web" in made.workloads["side"].pending_reason
+    assert not made.workloads["side"].pending_reason
     made.put_assignment(assignment("web", 1, stop=True, state=AssignmentState.STOPPED))
     assert settle(made) == {"web": [0, 1], "side": [0, 1]}
-    assert not made.workloads["side"].pending_reason
 
 
 def test_an_update_waits_for_the_sidecars_and_fails_with_the_name_of_one() -> None:
@@ -62,8 +63,9 @@ def test_an_update_waits_for_the_sidecars_and_fails_with_the_name_of_one() -> No
     assert not plan(made, ["side"], PlanContext(60_000)).steer
     (late,) = plan(made, ["side"], PlanContext(10**9)).steer
     assert late.rollout.reason.endswith("replica 1 on n: its sidecar side is not healthy")
-    made.put_assignment(assignment("side", 1))
-    assert plan(made, ["side"], PlanContext(60_000)).steer[0].rollout.phase is Phase.SETTLED
+    made.put_assignment(assignment("side", 1, state_since_ms=59_000))
+    assert not plan(made, ["side"], PlanContext(60_000)).steer
+    assert plan(made, ["side"], PlanContext(90_000)).steer[0].rollout.phase is Phase.SETTLED
 
 
 def test_a_pod_goes_to_no_agent_without_sidecars() -> None:
@@ -71,11 +73,14 @@ def test_a_pod_goes_to_no_agent_without_sidecars() -> None:
     made.put_features("uid-n", tuple(name for name in features.names() if name != "sidecars"))
     assert settle(made) == {"web": [], "side": []}
     assert "sidecars" in made.workloads["web"].pending_reason
+    assert "it waits for web" in made.workloads["side"].pending_reason
 
 
 def test_a_deployed_sidecar_has_as_many_replicas_as_its_main_workload() -> None:
     specs = in_application(cluster(), "shop", [replace(WEB.spec, replicas=5), SIDE.spec])
     assert [spec.replicas for spec in specs] == [5, 5]
+    with pytest.raises(SwarmletError, match="no such main workload"):
+        in_application(cluster(), "shop", [SIDE.spec])
 
 
 def test_a_shared_volume_is_that_of_the_same_replica_only_on_request() -> None:

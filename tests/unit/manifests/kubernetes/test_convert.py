@@ -167,6 +167,14 @@ def test_what_is_otherwise_here_gets_a_warning(pod: dict[str, object], words: st
     assert words in warnings(pod)
 
 
+def test_a_changed_sidecar_is_a_new_version_of_its_pod_and_scaling_is_none() -> None:
+    def main(image: str, replicas: int) -> dict[str, str]:
+        pod = workload(container=f"}}, {{name: b, image: {image}", spec=f"replicas: {replicas}")
+        return converted(pod).workloads[0].env
+
+    assert main("one", 1) == main("one", 3) != main("two", 1)
+
+
 def test_workloads_that_mount_one_claim_have_one_volume() -> None:
     objects = [workload("a", **WITH_CLAIM), workload("b", **WITH_CLAIM), CLAIM]
     request = deployment("shop", convert_all({key_of(item): item for item in objects}).values())
