@@ -8,7 +8,9 @@ from pathlib import Path
 import pytest
 
 from tests.integration.harness import eventually
-from tests.integration.kubectl import VERSIONS, KubeCluster, kube_cluster
+from tests.integration.hostile import seen_off
+from tests.integration.kubectl import VERSIONS, KubeCluster, Kubectl, kube_cluster, program
+from tests.integration.three import Three
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -94,3 +96,26 @@ def test_manifests_that_are_too_large_to_store_are_deployed(cluster: KubeCluster
     done = cluster.world.stratoswarm("deploy", str(tmp_path), "-n", "large")
     assert (done.returncode, "the objects of large are not stored" in done.stderr) == (0, True), done.stderr
     cluster.world.stratoswarm_ok("stop", "--app", "large")
+
+
+def test_the_next_leader_starts_what_was_applied_and_what_waits_for_a_secret(tmp_path: Path) -> None:
+    kubectl = Kubectl(program(VERSIONS[-1]), tmp_path / "kubeconfig")
+    web, page, *_ = FILES.replace(", secretRef: {name: till}", "").split("---")
+    variable = "env: [{name: CODE, valueFrom: {secretKeyRef: {name: till, key: code}}}]"
+    till = web.replace("web", "till").replace("envFrom: [configMapRef: {name: page}]", variable)
+    with seen_off(Three(tmp_path)) as group:
+
+        def names() -> list[str]:
+            return sorted(group.stratoswarm("ps", "-o", "name").stdout.split())
+
+        group.begin((), ())
+        group.settle()
+        leader = group.leader()
+        group.stratoswarm_ok("kubeconfig", "--file", str(kubectl.config), "--address", group.api(leader))
+        kubectl("apply", "-f", "-", stdin=f"{till}---{page}---{web}")
+        group.members[leader].kill()
+        group.leader(leader)
+        eventually(lambda: names() == ["web"], "the start of web", deadline_s=90)
+        (tmp_path / "code").write_text("sesame")
+        group.stratoswarm_ok("secret", "set", "default.till.code", "--file", str(tmp_path / "code"))
+        eventually(lambda: names() == ["till", "web"], "the start of till", deadline_s=90)

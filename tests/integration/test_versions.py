@@ -228,3 +228,17 @@ def test_kubectl_stores_objects_once_no_coordinator_is_older(tmp_path: Path, rel
         group.settle()
         assert "page" in kubectl("get", "configmaps")
         assert len(group.heads()) == 1
+
+
+@with_release("83b5fb21")
+def test_manifests_are_deployed_to_a_coordinator_that_stores_no_objects(
+    world: Dated, released: Programs, tmp_path: Path
+) -> None:
+    world.of_cluster = released
+    world.start_coordinator()
+    world.of_cluster = TODAY
+    pod = {"containers": [{"name": "main", "image": "web"}]}
+    manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": pod}
+    (tmp_path / "web.json").write_text(json.dumps(manifest))
+    assert "create" in world.stratoswarm_ok("deploy", str(tmp_path / "web.json"), "-n", "shop", "--detach")
+    assert world.stratoswarm_ok("stop", "--app", "shop") == "web\n"

@@ -165,7 +165,9 @@ def _deploy_manifests(
     around = manifests.around
     trial = kept_secrets.changed(admin, around.secrets)
     for request in () if args.dry_run else manifests.requests:
-        _send(admin, replace(lent_devices.with_kinds(admin, request), dry_run=True, new_secrets=trial))
+        _send(
+            admin, replace(lent_devices.with_kinds(admin, request), dry_run=True, new_secrets=trial or UNSET)
+        )
     requests = [_prepared(request, around, args, admin, render, limit_s) for request in manifests.requests]
     kept_secrets.keep(admin, {} if args.dry_run else around.secrets)
     if trial:

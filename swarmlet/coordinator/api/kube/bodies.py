@@ -10,13 +10,13 @@ from typing import Any, Final
 import msgspec
 
 from swarmlet.coordinator.api.kube import protobuf
-from swarmlet.coordinator.api.kube.edits import template_of
 from swarmlet.coordinator.api.kube.field_types import type_faults, with_types
 from swarmlet.coordinator.api.kube.ownership import LAST_APPLIED
 from swarmlet.coordinator.api.kube.patches import PatchError, check_size
 from swarmlet.coordinator.api.kube.resources import BY_KIND
 from swarmlet.coordinator.api.kube.status import Object, StatusError, bad_request
 from swarmlet.coordinator.api.kube.views.controllers import REVISION
+from swarmlet.coordinator.api.kube.views.values import mappings, template_in
 from swarmlet.coordinator.sealing.environment import HIDDEN
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.parts import Effect, Remark
@@ -171,12 +171,7 @@ def restore_hidden(key: Key, manifest: Object, before: Object) -> None:
 
 
 def _variables(manifest: Object) -> Iterable[tuple[str, Object]]:
-    pod = template_of(manifest).get("spec") if manifest else None
-    for container in (*_items(pod, "containers"), *_items(pod, "initContainers")):
-        for variable in _items(container, "env"):
+    pod = template_in(manifest).get("spec")
+    for container in (*mappings(pod, "containers"), *mappings(pod, "initContainers")):
+        for variable in mappings(container, "env"):
             yield f"{container.get('name')} {variable.get('name')}", variable
-
-
-def _items(holder: object, name: str) -> list[Object]:
-    items = holder.get(name) if isinstance(holder, dict) else None
-    return [item for item in items if isinstance(item, dict)] if isinstance(items, list) else []

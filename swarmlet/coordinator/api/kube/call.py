@@ -73,6 +73,11 @@ def first_route(
     return next((route for route in fitting if verb in route.verbs.split()), None)
 
 
+def is_set(request: web.Request, name: str, *, default: bool = False) -> bool:
+    """Return a parameter of a request that is true or false."""
+    return request.query.get(name, str(default)).lower() in {"true", "1"}
+
+
 def json_response(body: object, status: int = 200, warnings: Iterable[str] = ()) -> web.Response:
     """Return an answer in JSON; kubectl prints each of the ``warnings``."""
     response = web.Response(status=status, body=msgspec.json.encode(body), content_type="application/json")

@@ -17,14 +17,14 @@ from swarmlet.coordinator.api.deploying import TRIES
 from swarmlet.coordinator.api.kube import bodies, mirror, starting
 from swarmlet.coordinator.api.kube.conversion import affected, converted, digest_of
 from swarmlet.coordinator.api.kube.reconciling import HELD, current_records, options_for
-from swarmlet.coordinator.api.kube.records import Record, lock_of, records_of
+from swarmlet.coordinator.api.kube.records import Record, lock_of, namespace_key, records_of
 from swarmlet.coordinator.api.kube.resources import BY_KIND
-from swarmlet.coordinator.api.kube.staging import RACES, Staging
+from swarmlet.coordinator.api.kube.staging import Staging, is_committed
 from swarmlet.coordinator.api.kube.status import Object, StatusError
 from swarmlet.coordinator.api.roles import Role
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.errors import SwarmletError, invalid_request
+from swarmlet.errors import invalid_request
 from swarmlet.manifests.kubernetes.convert import Converted, Options
 from swarmlet.manifests.kubernetes.names import Key, app_of, key_of, workload_name
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, row_of
@@ -65,7 +65,7 @@ async def prune(call: Call, namespace: str) -> None:
         for key, record in stored.items():
             if key.namespace == namespace and _is_pruned(key, record):
                 staging.records[key] = None
-        await staging.commit(Key("Namespace", namespace, namespace), stored)
+        await staging.commit(namespace_key(namespace), stored)
 
 
 async def deploy(call: Call, namespace: str, request: ObjectsRequest) -> DeploymentView:
@@ -82,12 +82,7 @@ async def deploy(call: Call, namespace: str, request: ObjectsRequest) -> Deploym
         for tries_left in reversed(range(TRIES)):
             stored, staging = dict(await records_of(call)), Staging(call, is_dry_run=False)
             view = await _Deployment(staging, stored, namespace, request).stage(manifests)
-            try:
-                await staging.commit(Key("Namespace", namespace, namespace), stored)
-            except SwarmletError as refusal:
-                if refusal.code not in RACES or not tries_left:
-                    raise
-            else:
+            if await is_committed(staging.commit(namespace_key(namespace), stored), may_retry=tries_left > 0):
                 break
         await starting.plan(call)
     items = tuple(_as_deployed(call.services.cluster, item) for item in view.items)
@@ -144,7 +139,7 @@ class _Deployment:
         }
         changed = [key for key in (*manifests, *removed) if key.namespace == self._namespace]
         if changed:
-            await self._tie(changed, after, view)
+            await self._link(changed, after, view)
         return view
 
     def _removed(self, manifests: Mapping[Key, Object]) -> list[Key]:
@@ -172,22 +167,27 @@ class _Deployment:
             without=request.without,
         )
 
-    async def _tie(self, changed: list[Key], after: Mapping[Key, Record], view: DeploymentView) -> None:
-        """Tie the objects of the files to their workloads; other workloads follow them in a moment."""
+    async def _link(self, changed: list[Key], after: Mapping[Key, Record], view: DeploymentView) -> None:
+        """Link the objects of the files to their workloads; other workloads follow them in a moment."""
         taken = [item.workload_id for item in view.items if self._is_of_files(item)]
         options = await options_for(self._staging, self._namespace, after.values(), taken)
         results = await asyncio.to_thread(self._converted, changed, after, options)
         for key, result in results.items():
             record = after[key]
+            if key in changed and not result.is_ready:
+                detail = f"{key}: {(*result.refusals, *result.waits)[0]}"
+                raise invalid_request(detail, "change that and deploy again")
+            if key.kind not in WORKLOAD_KINDS:
+                continue
             if key in changed:
-                self._staging.records[key] = self._tied(key, record, result)
+                self._staging.records[key] = self._linked(key, record, result)
             elif result.is_ready and self._follows(record) and digest_of(key, result) != record.deployed:
                 self._staging.warnings.append(f"{key} is not in these files, and follows their change")
                 self._staging.records[key] = replace(record, waits=HELD)
 
     def _follows(self, record: Record) -> bool:
         """Return whether an object waits, or has workloads that a change of other objects updates."""
-        rows = [row for row in self._rows if row.workload_id in record.marks]
+        rows = [row for row in self._rows if row.workload_id in record.fingerprints]
         return not any(ends_by_itself(row.spec) for row in rows) and bool(rows or record.waits)
 
     def _is_of_files(self, item: ChangeView) -> bool:
@@ -196,16 +196,17 @@ class _Deployment:
     def _converted(
         self, changed: list[Key], after: Mapping[Key, Record], options: Options
     ) -> dict[Key, Converted]:
-        return converted(after, affected(changed, self._before, after, options), options)
+        keys = affected(changed, self._before, after, options) | (after.keys() & changed)
+        return converted(after, keys, options)
 
-    def _tied(self, key: Key, record: Record, result: Converted) -> Record:
+    def _linked(self, key: Key, record: Record, result: Converted) -> Record:
         """Return a record with the workloads that the request deploys for it; an idle object has none."""
-        if not result.is_ready:
-            raise invalid_request(f"{key}: {(*result.refusals, *result.waits)[0]}", "deploy again")
         if result.is_idle:
-            return replace(record, marks={}, waits=(), deployed="", templates={})
+            return replace(record, fingerprints={}, waits=(), deployed="", templates={})
         names = [request.name for request in result.workloads]
-        marks = self._staging.marks(self._request.deployment.app, names, self._rows)
-        rows = (row for row in self._rows if row.workload_id in marks and row.spec.own_name == names[0])
-        record = replace(record, marks=marks, waits=(), deployed=digest_of(key, result))
+        fingerprints = self._staging.fingerprints(self._request.deployment.app, names, self._rows)
+        rows = (
+            row for row in self._rows if row.workload_id in fingerprints and row.spec.own_name == names[0]
+        )
+        record = replace(record, fingerprints=fingerprints, waits=(), deployed=digest_of(key, result))
         return self._staging.with_template(record, next(rows, None))

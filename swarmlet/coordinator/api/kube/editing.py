@@ -39,20 +39,22 @@ def note_metadata(
     if staging.call.access.scope:
         sentence = "whoever may use a part of the cluster cannot store labels or annotations: leave them"
         raise invalid(key, [Remark("metadata", sentence)])
-    marks = {row.workload_id: "" for row in rows}
-    if earlier is None or not earlier.marks.keys() & marks.keys():
+    fingerprints = {row.workload_id: "" for row in rows}
+    if earlier is None or not earlier.fingerprints.keys() & fingerprints.keys():
         earlier = Record(manifest={}, created_ms=rows[0].created_ms)
     kept = {name: manifest[name] for name in ("apiVersion", "kind", "metadata")}
-    staging.records[key] = replace(earlier, manifest=earlier.manifest | kept, marks=marks, waits=())
+    staging.records[key] = replace(
+        earlier, manifest=earlier.manifest | kept, fingerprints=fingerprints, waits=()
+    )
 
 
-class Editing:
-    """The edit of the object ``key``, whose workloads are ``rows``, among the objects ``around``."""
+class WorkloadEdit:
+    """The edit of the object ``key``, whose workloads are ``rows``; its pod may name ``referable``."""
 
     def __init__(
-        self, staging: Staging, key: Key, rows: Sequence[WorkloadRecord], around: Mapping[Key, Object]
+        self, staging: Staging, key: Key, rows: Sequence[WorkloadRecord], referable: Mapping[Key, Object]
     ) -> None:
-        self._staging, self._key, self._around = staging, key, around
+        self._staging, self._key, self._referable = staging, key, referable
         self._rows = {row.spec.own_name: row for row in rows}
         self._app = rows[0].spec.app
 
@@ -121,7 +123,7 @@ class Editing:
         return True
 
     async def _convert(self, manifest: Object, services: Mapping[Key, Object] | None = None) -> Converted:
-        objects = {**self._around, **(services or {}), self._key: manifest}
+        objects = {**self._referable, **(services or {}), self._key: manifest}
         return convert(self._key, objects, await self._options())
 
     async def _options(self) -> Options:

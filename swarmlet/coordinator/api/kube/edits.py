@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from swarmlet.coordinator.api.kube.status import Object
+from swarmlet.coordinator.api.kube.views.values import mapping, template_in
 
 #: Fields without which the others cannot be converted.
 _NEEDED: Final = frozenset(
@@ -24,14 +25,6 @@ _GROUPS: Final = (
 _SEQUENCES: Final = frozenset({"command", "entrypoint"})
 
 
-def template_of(manifest: Object) -> Object:
-    """Return the pod template of an object; it is empty if the object has none."""
-    template: Any = manifest
-    for name in _template_path(manifest):
-        template = template.get(name) if isinstance(template, dict) else None
-    return template if isinstance(template, dict) else {}
-
-
 def _template_path(manifest: Object) -> tuple[str, ...]:
     paths = {"Pod": (), "CronJob": ("spec", "jobTemplate", "spec", "template")}
     return paths.get(manifest["kind"], ("spec", "template"))
@@ -39,10 +32,9 @@ def _template_path(manifest: Object) -> tuple[str, ...]:
 
 def touched(manifest: Object, other: Object) -> Object:
     """Return an object without the parts of its pod that ``other`` has too."""
-    pod, other_pod = (template_of(item).get("spec") for item in (manifest, other))
+    pod, other_pod = (mapping(template_in(item), "spec") for item in (manifest, other))
     if not (_is_pod(pod) and _is_pod(other_pod)):
         return manifest
-    assert pod is not None and other_pod is not None  # noqa: S101, PT018 - for the types
     others = {repr(container.get("name")): container for container in other_pod["containers"]}
     pairs = [(container, others.get(repr(container.get("name")), {})) for container in pod["containers"]]
     names = set(_differing([(pod, other_pod), *pairs]))
@@ -53,8 +45,8 @@ def touched(manifest: Object, other: Object) -> Object:
     return _with(manifest, (*_template_path(manifest), "spec"), spec)
 
 
-def _is_pod(pod: Any) -> bool:
-    containers = pod.get("containers") if isinstance(pod, dict) else None
+def _is_pod(pod: Object) -> bool:
+    containers = pod.get("containers")
     return isinstance(containers, list) and all(isinstance(container, dict) for container in containers)
 
 

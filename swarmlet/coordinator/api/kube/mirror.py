@@ -17,7 +17,7 @@ from swarmlet.coordinator.api.kube.objects import Objects, Selection
 from swarmlet.coordinator.api.kube.owners import Owners, grouped
 from swarmlet.coordinator.api.kube.records import records_of
 from swarmlet.coordinator.api.kube.resources import BY_KIND, Resource
-from swarmlet.coordinator.api.kube.status import Object
+from swarmlet.coordinator.api.kube.status import Object, not_found
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.manifests.kubernetes.names import DEFAULT, Key
 
@@ -151,6 +151,14 @@ async def find(call: Call, key: Key) -> Object | None:
     """Return an object with all its values, whoever asks; nobody may change it."""
     entry = await _entry(call, key)
     return entry.shown if entry else None
+
+
+async def require(call: Call, key: Key) -> Object:
+    """Return an object as :func:`find` does, or raise the ``StatusError`` for a missing one."""
+    found = await find(call, key)
+    if found is None:
+        raise not_found(BY_KIND[key.kind], key.name)
+    return found
 
 
 async def has_changed_since(call: Call, key: Key, version: str) -> bool:

@@ -10,8 +10,7 @@ from typing import Any, Final, Self
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.kube import bodies, hiding, mirror, ownership, patches
 from swarmlet.coordinator.api.kube.conversion import SCALED
-from swarmlet.coordinator.api.kube.editing import Editing, note_metadata
-from swarmlet.coordinator.api.kube.edits import template_of
+from swarmlet.coordinator.api.kube.editing import WorkloadEdit, note_metadata
 from swarmlet.coordinator.api.kube.owners import Owner
 from swarmlet.coordinator.api.kube.reconciling import Reconciler
 from swarmlet.coordinator.api.kube.records import Record, RecordState, records_of, state_of
@@ -19,7 +18,7 @@ from swarmlet.coordinator.api.kube.removal import remove
 from swarmlet.coordinator.api.kube.staging import Staging
 from swarmlet.coordinator.api.kube.status import Object, StatusError, bad_request, sentence_of
 from swarmlet.coordinator.api.kube.views.controllers import REVISION
-from swarmlet.coordinator.api.kube.views.values import mapping, with_services
+from swarmlet.coordinator.api.kube.views.values import mapping, template_in, with_services
 from swarmlet.errors import error
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
@@ -77,7 +76,7 @@ class ObjectChange:
         return cls(Staging(call, is_dry_run=is_dry_run), key, stored, live, owner.rows if owner else ())
 
     @property
-    def is_foreign(self) -> bool:
+    def is_unmanaged(self) -> bool:
         """Whether the object stands for workloads that were deployed by other means."""
         return bool(self.rows) and self._record is None
 
@@ -150,13 +149,13 @@ class ObjectChange:
 
     async def undo(self, body: Object, manager: str) -> None:
         """Stage the return to an earlier pod template, with the values that the sender does not see."""
-        wanted = with_services(template_of(bodies.manifest_of(self._key, body)))
+        wanted = with_services(template_in(bodies.manifest_of(self._key, body)))
         for revision, earlier in await self._revisions(body):
-            if with_services(template_of(hiding.shown(earlier, self._call.role))) != wanted:
+            if with_services(template_in(hiding.shown(earlier, self._call.role))) != wanted:
                 continue
             rollout = self.rows[0].rollout
-            if self.is_foreign and revision == (rollout.good or rollout.previous) and not self.rows[1:]:
-                self.result = self._foreseen(self.base(), earlier)
+            if self.is_unmanaged and revision == (rollout.good or rollout.previous) and not self.rows[1:]:
+                self.result = self._predicted(self.base(), earlier)
                 return await self._staging.revert(self.rows[0])  # also what the template does not show
             return await self.put(earlier, manager)
         return await self.put(body, manager)
@@ -178,20 +177,20 @@ class ObjectChange:
         if self.live and key.kind in WORKLOAD_KINDS and not (self.rows or self._record):
             sentence = "it follows the object that it belongs to: change that one"
             raise bodies.invalid(key, [Remark("metadata.ownerReferences", sentence)])
-        if self.is_foreign and not is_whole:
-            await Editing(staging, key, self.rows, self._around()).edit(before, manifest)
+        if self.is_unmanaged and not is_whole:
+            await WorkloadEdit(staging, key, self.rows, self._referable()).edit(before, manifest)
             if manifest["metadata"] != before["metadata"]:
                 note_metadata(staging, key, manifest, self.rows, self._stored.get(key))
         elif scope := self._call.access.scope:
             raise error("SWL-716", user=self._call.access.shown, scope=scope)
         else:
-            if self.is_foreign:
+            if self.is_unmanaged:
                 staging.warnings.append(
                     f"{key} was deployed by other means, and is what this manifest says now"
                 )
             await Reconciler(staging, self._stored, key).store(manifest, self.rows)
             await self._follow_service(manifest)
-        self.result = self._foreseen(
+        self.result = self._predicted(
             before, bodies.without_values(manifest) if key.kind == "Secret" else manifest
         )
 
@@ -207,11 +206,11 @@ class ObjectChange:
         for owner in (owner for owner in selected if not owner.is_current):
             view = await mirror.find(self._call, owner.key)
             if view is not None and (_selects(before, owner) or _selects(after, owner)):
-                editing = Editing(self._staging, owner.key, owner.rows, {})
+                editing = WorkloadEdit(self._staging, owner.key, owner.rows, {})
                 if await editing.follow(bodies.manifest_of(owner.key, view), self._key, before, after):
                     after = None  # its ports lead to one workload
 
-    def _around(self) -> dict[Key, Object]:
+    def _referable(self) -> dict[Key, Object]:
         """Return the objects to which a pod can refer."""
         namespace = self._key.namespace
         kinds = {"ConfigMap", "Secret", "PersistentVolumeClaim"}
@@ -220,7 +219,7 @@ class ObjectChange:
             key: item.manifest for key, item in stored if key.namespace == namespace and key.kind in kinds
         }
 
-    def _foreseen(self, before: Object, after: Object) -> Object:
+    def _predicted(self, before: Object, after: Object) -> Object:
         """Return the object as it will be shown: what the server adds to it stays."""
         if self.live is None:
             return after | {"metadata": after["metadata"] | {"creationTimestamp": None}}

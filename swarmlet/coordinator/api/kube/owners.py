@@ -108,7 +108,7 @@ def grouped(cluster: ClusterState, records: Mapping[Key, Record]) -> Owners:
     by_key: dict[Key, Owner] = {}
     for key, record in records.items():
         if key.kind in WORKLOAD_KINDS:
-            rows = [active.pop(name) for name in record.marks if name in active]
+            rows = [active.pop(name) for name in record.fingerprints if name in active]
             if rows or state_of(record, cluster) is not RecordState.GONE:
                 by_key[key] = Owner(cluster, key, rows, record)
     # Earlier runs of an applied task have its name, and are no objects of their own.

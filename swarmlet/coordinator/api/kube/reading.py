@@ -14,7 +14,7 @@ import msgspec
 from aiohttp import web
 
 from swarmlet.coordinator.api.kube import tables
-from swarmlet.coordinator.api.kube.call import KubeCall, add_warnings, json_response
+from swarmlet.coordinator.api.kube.call import KubeCall, add_warnings, is_set, json_response
 from swarmlet.coordinator.api.kube.hiding import shown
 from swarmlet.coordinator.api.kube.journal import Change, Journal, versioned
 from swarmlet.coordinator.api.kube.mirror import find, key_for, mirror_of
@@ -59,7 +59,7 @@ class _Query:
 
     def flag(self, name: str, *, default: bool = False) -> bool:
         """Return a parameter that is true or false."""
-        return self._values.get(name, str(default)).lower() in {"true", "1"}
+        return is_set(self._kube.request, name, default=default)
 
     async def journal(self) -> Journal:
         """Return the journal, in which the selected objects are up to date."""

@@ -16,10 +16,10 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.api.kube.bodies import invalid, without_values
 from swarmlet.coordinator.api.kube.conversion import SCALED, affected, converted, digest_of, with_partners
-from swarmlet.coordinator.api.kube.edits import template_of
 from swarmlet.coordinator.api.kube.records import Record, RecordState, state_of
 from swarmlet.coordinator.api.kube.staging import Staging
 from swarmlet.coordinator.api.kube.status import Object, StatusError, sentence_of
+from swarmlet.coordinator.api.kube.views.values import template_in
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, deployment
@@ -36,7 +36,7 @@ HELD: Final = ("starts in a moment, with the objects that follow it",)
 
 def is_restarted(before: Object, after: Object) -> bool:
     """Return whether a change asks for new replicas by an annotation, as ``kubectl rollout restart`` does."""
-    old, new = (template_of(item).get("metadata", {}).get("annotations") for item in (before, after))
+    old, new = (template_in(item).get("metadata", {}).get("annotations") for item in (before, after))
     return after["kind"] not in {"Pod", "Job", "CronJob"} and (old or {}) != (new or {})
 
 
@@ -63,8 +63,8 @@ async def options_for(
 
 def _unrecorded(cluster: ClusterState, namespace: str, records: Iterable[Record]) -> list[WorkloadRecord]:
     """Return the workloads of a namespace that belong to none of its records."""
-    marked = {item for record in records for item in record.marks}
-    rows = (row for item, row in cluster.workloads.items() if item not in marked and not row.stopping)
+    recorded = {item for record in records for item in record.fingerprints}
+    rows = (row for item, row in cluster.workloads.items() if item not in recorded and not row.stopping)
     return [row for row in rows if namespace_of(row.spec.app) == namespace]
 
 
@@ -99,8 +99,8 @@ class Reconciler:
         key, staging = self._subject, self._staging
         before = self._records.get(key)
         now_ms = min([row.created_ms for row in rows], default=staging.call.services.clock.wall_ms())
-        marks = staging.marks("", {row.spec.own_name for row in rows}, rows)
-        record = before or Record(manifest={}, created_ms=now_ms, generation=0, marks=marks)
+        fingerprints = staging.fingerprints("", {row.spec.own_name for row in rows}, rows)
+        record = before or Record(manifest={}, created_ms=now_ms, generation=0, fingerprints=fingerprints)
         self._records[key] = record.with_manifest(manifest)
         is_changed = self._records[key].generation != record.generation
         result = (await self._convert())[key]
@@ -117,7 +117,7 @@ class Reconciler:
         staging.records[key] = self._records[key]
         await self._reconcile(is_changed=is_changed)
         if key in self._members:
-            await self._steer(before)
+            await self._scale_or_restart(before)
 
     async def remove(self) -> None:
         """Stage the removal of an object's record; workloads that need the object run on, and say so."""
@@ -128,30 +128,26 @@ class Reconciler:
         await self._reconcile(is_changed=False)
 
     async def start(self) -> None:
-        """Stage the deployment of the objects that are held or wait; if it is refused, they say why."""
+        """Stage the deployment of the objects that are held or wait; one that is refused says why."""
         self._is_starting = True
         await self._convert()
-        try:
-            await self._reconcile(is_changed=False)
-        except (UsageError, WorkError, NotFoundError, StatusError) as refusal:
-            sentence = sentence_of(refusal) if isinstance(refusal, SwarmletError) else str(refusal)
-            for key, member in self._members.items():
-                staged = self._staging.records[key]
-                if member.record.waits and staged and not staged.waits and staged.deployed != member.digest:
-                    self._note(key, (sentence,))
+        await self._reconcile(is_changed=False)
 
     async def _convert(self) -> dict[Key, Converted]:
         """Convert the subject, the objects that its change can affect, and those that wait."""
         earlier = self._stored.get(self._subject)
         self._options = await options_for(
-            self._staging, self._subject.namespace, self._records.values(), earlier.marks if earlier else ()
+            self._staging,
+            self._subject.namespace,
+            self._records.values(),
+            earlier.fingerprints if earlier else (),
         )
         results = await asyncio.to_thread(self._converted)
         for key in sorted(key for key in results if key.kind in WORKLOAD_KINDS):
             record, workloads = self._records[key], self._cluster.workloads
             # Somebody may have stopped or deployed a workload during the conversion.
             if state_of(record, self._cluster) is RecordState.CURRENT:
-                rows = [workloads[item] for item in record.marks if item in workloads]
+                rows = [workloads[item] for item in record.fingerprints if item in workloads]
                 self._members[key] = _Member(record, rows, results[key], digest_of(key, results[key]))
         return results
 
@@ -177,36 +173,40 @@ class Reconciler:
     # ---- workloads
 
     async def _reconcile(self, *, is_changed: bool) -> None:
-        """Deploy the members whose requests changed; one that was refused before blocks no other object."""
+        """Deploy the members whose requests changed; one that is refused blocks no unrelated change."""
         changed: list[Key] = []
         for key, member in self._members.items():
-            waits = self._waits(key, member)
-            is_kept = self._has_begun(member) and not (key == self._subject and is_changed)
-            self._note(key, () if is_kept else waits)
+            waits, is_own = self._waits(key, member), key == self._subject
+            is_kept = self._has_begun(member) and not (is_own and is_changed)
+            self._set_waits(key, () if is_kept else waits)
             # An idle object of  stratoswarm deploy  has no workload, and gets one by a change of its own.
-            is_kept |= member.result.is_idle and not (
-                member.rows or member.record.waits or key == self._subject
-            )
-            if not (waits or is_kept) and member.digest != member.record.deployed:
+            stays_idle = member.result.is_idle and not (member.rows or member.record.waits or is_own)
+            if not (waits or is_kept or stays_idle) and member.digest != member.record.deployed:
                 changed.append(key)
         needed = [key for key in changed if self._is_needed(key)]
-        try:
-            await self._deploy(changed)
-        except (UsageError, WorkError) as refusal:
-            if needed == changed:
-                raise
-            await self._deploy(needed)
-            for key in set(changed) - set(needed):
-                self._note(key, (sentence_of(refusal),))
+        optional = [key for key in changed if key not in needed]
+        await self._deploy([*needed, *await self._accepted(needed, optional)])
 
     def _is_needed(self, key: Key) -> bool:
         """Return whether the subject's change is refused if a member cannot be deployed."""
         member = self._members[key]
-        is_well = member.record.waits in {(), HELD}
-        if self._is_starting:
-            return is_well
-        is_affected = key == self._subject or self._subject in member.result.uses or is_well
-        return self._subject in self._records and is_affected
+        is_affected = key == self._subject or self._subject in member.result.uses
+        is_stored = self._subject in self._records and not self._is_starting
+        return is_stored and (is_affected or member.record.waits in {(), HELD})
+
+    async def _accepted(self, certain: list[Key], keys: list[Key]) -> list[Key]:
+        """Return those of ``keys`` that the cluster accepts beside ``certain``; the others say why not."""
+        try:
+            await self._stage([*certain, *keys] if keys else (), is_trial=True)
+        except (UsageError, WorkError, NotFoundError, StatusError) as refusal:
+            if keys[1:]:
+                first = await self._accepted(certain, keys[: len(keys) // 2])
+                return first + await self._accepted(certain + first, keys[len(keys) // 2 :])
+            self._set_waits(
+                keys[0], (sentence_of(refusal) if isinstance(refusal, SwarmletError) else str(refusal),)
+            )
+            return []
+        return keys
 
     @staticmethod
     def _has_begun(member: _Member) -> bool:
@@ -220,7 +220,7 @@ class Reconciler:
             return ("spec: waits while it is suspended, or asks for no pods",)
         return tuple(map(str, (*member.result.refusals, *member.result.waits)))
 
-    def _note(self, key: Key, waits: tuple[str, ...]) -> None:
+    def _set_waits(self, key: Key, waits: tuple[str, ...]) -> None:
         record = self._members[key].record
         self._staging.records[key] = replace(record, waits=waits)
         if waits and waits != HELD and record.waits in {(), HELD} and key != self._subject:
@@ -239,7 +239,7 @@ class Reconciler:
         if held:
             await self._stage(changed, is_trial=True)
         for key in held:
-            self._note(key, HELD)
+            self._set_waits(key, HELD)
         await self._stage([key for key in changed if key not in held], is_trial=False)
 
     async def _stage(self, changed: Sequence[Key], *, is_trial: bool) -> None:
@@ -301,8 +301,10 @@ class Reconciler:
         for row in member.rows:
             if row.spec.own_name not in names:
                 await self._staging.stop(row)
-        marks = self._staging.marks(app, names, member.rows)
-        self._staging.records[key] = replace(member.record, waits=(), marks=marks, deployed=member.digest)
+        fingerprints = self._staging.fingerprints(app, names, member.rows)
+        self._staging.records[key] = replace(
+            member.record, waits=(), fingerprints=fingerprints, deployed=member.digest
+        )
         self._keep_template(key)
 
     def _keep_template(self, key: Key) -> None:
@@ -311,7 +313,7 @@ class Reconciler:
         if record is not None:
             self._staging.records[key] = self._staging.with_template(record, first)
 
-    async def _steer(self, before: Record | None) -> None:
+    async def _scale_or_restart(self, before: Record | None) -> None:
         """Scale or restart the subject's workloads, unless this change deploys them."""
         key, staging = self._subject, self._staging
         member, record = self._members[key], staging.records[key]
@@ -323,7 +325,7 @@ class Reconciler:
         for row in member.rows:
             if not is_deployed and key.kind in SCALED and _is_scalable(row) and row.wanted != replicas:
                 await staging.scale(row, replicas)
-            if restarts and staging.version_of(row) is None and row.workload_id in record.marks:
+            if restarts and staging.version_of(row) is None and row.workload_id in record.fingerprints:
                 await staging.restart(row, replicas if key.kind in SCALED else None)
         if restarts:
             self._keep_template(key)

@@ -1,6 +1,6 @@
-"""Keeps the objects that kubectl applied in memory, from the first request on, and says which still count.
+"""Keeps the applied objects in memory, from the first request on, and says which still count.
 
-A record is what a user wrote; the cluster's workloads are what runs. ``marks`` ties them together: a workload
+A record is what a user wrote; the cluster's workloads are what runs. Fingerprints link the two: a workload
 that was stopped or deployed anew by other means outranks its record.
 """
 
@@ -39,8 +39,8 @@ class Record(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         created_ms: When it was created.
         generation: Counts the changes of its ``spec``.
         revision: The record of the log that changed it last; not part of the sealed value.
-        marks: The :func:`mark_of` each of its workloads, by their ids; empty for one that was deployed by
-            other means.
+        fingerprints: The :func:`fingerprint_of` each of its workloads, by their ids; empty for one that was
+            deployed by other means.
         waits: Why the manifest is not deployed yet, as sentences.
         templates: Its pod templates, by the versions of its first workload; the last few.
         deployed: A digest of the requests that the manifest stood for when it was deployed last.
@@ -53,7 +53,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     created_ms: int
     generation: int = 1
     revision: int = 0
-    marks: dict[str, str] = {}
+    fingerprints: dict[str, str] = msgspec.field(default_factory=dict, name="marks")
     waits: tuple[str, ...] = ()
     templates: dict[int, dict[str, Any]] = {}
     deployed: str = ""
@@ -78,7 +78,7 @@ class RecordState(enum.Enum):
     GONE = enum.auto()
 
 
-def mark_of(spec: WorkloadSpec) -> str:
+def fingerprint_of(spec: WorkloadSpec) -> str:
     """Return a digest of a specification that scaling, restarts, pulls and new secrets do not change."""
     secrets = (replace(secret, version=0) for secret in spec.secrets if not secret.name.startswith(REGISTRY))
     steps = tuple(replace(step, pushed=None) for step in spec.before or ())
@@ -88,15 +88,20 @@ def mark_of(spec: WorkloadSpec) -> str:
 
 def state_of(record: Record, cluster: ClusterState) -> RecordState:
     """Return whether a record still describes its workloads; one without workloads always does."""
-    rows = (cluster.workloads.get(workload_id) for workload_id in record.marks)
-    marks = {
-        row.workload_id: mark_of(cluster.whole_spec(row.workload_id, row.rollout.next))
+    rows = (cluster.workloads.get(workload_id) for workload_id in record.fingerprints)
+    fingerprints = {
+        row.workload_id: fingerprint_of(cluster.whole_spec(row.workload_id, row.rollout.next))
         for row in rows
         if row is not None and not row.stopping
     }
-    if marks == record.marks:
+    if fingerprints == record.fingerprints:
         return RecordState.CURRENT
-    return RecordState.OUTDATED if marks else RecordState.GONE
+    return RecordState.OUTDATED if fingerprints else RecordState.GONE
+
+
+def namespace_key(name: str) -> Key:
+    """Return the identity of a namespace, which names a change of several of its objects."""
+    return Key("Namespace", name, name)
 
 
 def sealed(keys: DataKeys, key: Key, record: Record | None, replaces: int) -> StoredObject:

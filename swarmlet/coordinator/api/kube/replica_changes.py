@@ -15,7 +15,7 @@ from swarmlet.coordinator.api.kube import bodies, mirror, writing
 from swarmlet.coordinator.api.kube.call import KubeCall, json_response
 from swarmlet.coordinator.api.kube.object_change import check_preconditions
 from swarmlet.coordinator.api.kube.pods import find_pod
-from swarmlet.coordinator.api.kube.status import Object, StatusError, not_found, sentence_of
+from swarmlet.coordinator.api.kube.status import Object, StatusError, sentence_of
 from swarmlet.coordinator.api.kube.views.nodes import ROLE
 from swarmlet.coordinator.api.kube.views.values import mapping
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
@@ -44,13 +44,13 @@ async def evict(kube: KubeCall) -> web.Response:
 
 async def _end(kube: KubeCall, options: Any) -> tuple[str, list[str]]:
     is_bare = Key("Pod", kube.namespace, kube.name) in (await mirror.owners_of(kube.call)).by_key
-    return await (writing.deleted if is_bare else _exchange)(kube, options)
+    return await (writing.deleted if is_bare else _restart_pod)(kube, options)
 
 
-async def _exchange(kube: KubeCall, options: Any) -> tuple[str, list[str]]:
+async def _restart_pod(kube: KubeCall, options: Any) -> tuple[str, list[str]]:
     """Stop the replicas of a pod, which the scheduler then starts anew; return its uid and warnings."""
     call, key = kube.call, Key("Pod", kube.namespace, kube.name)
-    shown, pod = await _found(kube, key), await find_pod(kube)
+    shown, pod = await mirror.require(kube.call, key), await find_pod(kube)
     if isinstance(options, dict) and isinstance(options.get("preconditions"), dict):
         await check_preconditions(call, key, shown, options["preconditions"])
     records = [record for record in map(pod.assignment_of, pod.owner.rows) if record and is_live(record)]
@@ -62,7 +62,7 @@ async def _exchange(kube: KubeCall, options: Any) -> tuple[str, list[str]]:
     if writing.is_dry_run(kube, options) or not running:
         return uid, []
     node = call.services.cluster.nodes.get(running[0].node_uid)
-    if node and node.availability is not Availability.ACTIVE and _is_tied(call, running[0]):
+    if node and node.availability is not Availability.ACTIVE and _is_pinned(call, running[0]):
         await _drain(call, node.node_uid)
         return uid, [f"{kube.name} cannot leave alone, so all work leaves {node.name}"]
     stop, now_ms = tuple(record.assignment_id for record in running), call.services.clock.wall_ms()
@@ -70,7 +70,7 @@ async def _exchange(kube: KubeCall, options: Any) -> tuple[str, list[str]]:
     return uid, []
 
 
-def _is_tied(call: Call, record: AssignmentRecord) -> bool:
+def _is_pinned(call: Call, record: AssignmentRecord) -> bool:
     """Return whether its data or its application keeps a replica on its node."""
     cluster = call.services.cluster
     row = cluster.workloads[record.workload_id]
@@ -88,13 +88,6 @@ async def _drain(call: Call, node_uid: str) -> None:
         raise StatusError(HTTPStatus.CONFLICT, sentence_of(refusal)) from None
 
 
-async def _found(kube: KubeCall, key: Key) -> Object:
-    found = await mirror.find(kube.call, key)
-    if found is None:
-        raise not_found(kube.resource, kube.name)
-    return found
-
-
 def _on_node(call: Call, reference: str, request: object) -> Call:
     return dataclasses.replace(call, key="", params={"ref": reference}, body=request)
 
@@ -102,7 +95,7 @@ def _on_node(call: Call, reference: str, request: object) -> Call:
 async def change_node(kube: KubeCall) -> web.Response:
     """``PUT`` and ``PATCH`` of a node: set its labels, and whether it takes new work."""
     key, sent = mirror.key_for(kube.resource, "", kube.name), await writing.body_of(kube)
-    live = await _found(kube, key)
+    live = await mirror.require(kube.call, key)
     wanted = sent if kube.request.method == "PUT" else writing.patched(kube, live, sent)
     await check_preconditions(kube.call, key, live, bodies.metadata_of(wanted))
     before, after = bodies.manifest_of(key, live), bodies.manifest_of(key, wanted)
@@ -110,17 +103,17 @@ async def change_node(kube: KubeCall) -> web.Response:
     labels = {name: new.get(name) for name in old | new if old.get(name) != new.get(name)}
     _refuse_other_changes(key, before, after, labels)
     request = body.read(LabelsRequest, msgspec.json.encode({"labels": labels})) if labels else None
-    was_closed, is_closed = (bool(item.get("spec", {}).get("unschedulable")) for item in (before, after))
+    was_cordoned, is_cordoned = (bool(item.get("spec", {}).get("unschedulable")) for item in (before, after))
     if writing.is_dry_run(kube):
         return json_response(wanted)
     if request is not None:
         await changes.label_node(_on_node(kube.call, kube.name, request))
-    if was_closed != is_closed:
-        availability = Availability.CORDONED if is_closed else Availability.ACTIVE
+    if was_cordoned != is_cordoned:
+        availability = Availability.CORDONED if is_cordoned else Availability.ACTIVE
         await changes.set_availability(
             _on_node(kube.call, kube.name, AvailabilityRequest(availability=availability))
         )
-    return json_response(await _found(kube, key))
+    return json_response(await mirror.require(kube.call, key))
 
 
 def _refuse_other_changes(key: Key, before: Object, after: Object, labels: Object) -> None:

@@ -11,7 +11,7 @@ from aiohttp import web
 
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.kube import discovery, openapi, starting
-from swarmlet.coordinator.api.kube.call import KubeCall, first_route, json_response
+from swarmlet.coordinator.api.kube.call import KubeCall, first_route, is_set, json_response
 from swarmlet.coordinator.api.kube.paths import Target, target_of
 from swarmlet.coordinator.api.kube.responses import failure_response, too_large
 from swarmlet.coordinator.api.kube.routes import ROUTES
@@ -51,7 +51,7 @@ async def _dispatch(request: web.Request, sections: Sections, access: Access) ->
     target = target_of(segments)
     if target is None:
         return _describe(request, segments)
-    verb = target.verb(request.method, watches=request.query.get("watch", "").lower() in {"true", "1"})
+    verb = target.verb(request.method, watches=is_set(request, "watch"))
     route = first_route(ROUTES, verb, target.resource, target.subresource)
     if route is None:
         raise _no_route(verb, target)

@@ -7,15 +7,15 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Awaitable, Collection, Iterable, Mapping
 from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
 from swarmlet.coordinator.api import changes, deploying, scaling, secrets
 from swarmlet.coordinator.api.call import Call, Nothing
-from swarmlet.coordinator.api.kube.edits import template_of
-from swarmlet.coordinator.api.kube.records import Record, mark_of, sealed
+from swarmlet.coordinator.api.kube.records import Record, fingerprint_of, sealed
+from swarmlet.coordinator.api.kube.views.values import template_in
 from swarmlet.coordinator.scheduling.rollout import go_back
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.state.state_writer import StateWriter
@@ -31,6 +31,7 @@ from swarmlet.coordinator.store.work_commands import (
     Steer,
     StopWorkload,
 )
+from swarmlet.errors import SwarmletError
 from swarmlet.manifests import body
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.model.deployment_view import DeploymentView
@@ -42,7 +43,7 @@ from swarmlet.model.steps import all_env, with_env
 from swarmlet.model.workload import WorkloadSpec
 
 #: Refusals of a commit after another change of the same workloads, so that the change is staged again.
-RACES: Final = frozenset({"SWL-504", "SWL-505", "SWL-546", "SWL-608"})
+_RACES: Final = frozenset({"SWL-504", "SWL-505", "SWL-546", "SWL-608"})
 #: Most earlier pod templates of an object.
 _TEMPLATES: Final = 4
 
@@ -225,11 +226,13 @@ class Staging:
         if record.manifest["kind"] in {"Pod", "Job", "CronJob"}:
             return record
         version = 1 if first is None else self.version_of(first) or first.version
-        templates = (record.templates if first else {}) | {version: template_of(record.manifest)}
+        templates = (record.templates if first else {}) | {version: template_in(record.manifest)}
         return replace(record, templates=dict(sorted(templates.items())[-_TEMPLATES:]))
 
-    def marks(self, app: str, names: Collection[str], rows: Iterable[WorkloadRecord]) -> dict[str, str]:
-        """Return the marks of the workloads with these own names after the change; ``rows`` are today's."""
+    def fingerprints(
+        self, app: str, names: Collection[str], rows: Iterable[WorkloadRecord]
+    ) -> dict[str, str]:
+        """Return the fingerprints of workloads by own ``names`` after the change; ``rows`` are today's."""
         cluster, keys = self.call.services.cluster, self.call.services.keys
         specs: dict[str, tuple[str, WorkloadSpec]] = {}
         for row in (row for row in rows if row.spec.own_name in names):
@@ -243,7 +246,7 @@ class Staging:
                 for adjusted in (part for part in step.adjust if part.spec.own_name in names):
                     spec = with_env(adjusted.spec, all_env(cluster.whole_spec(adjusted.workload_id)))
                     specs[spec.own_name] = adjusted.workload_id, spec
-        return {workload_id: mark_of(spec) for workload_id, spec in specs.values()}
+        return {workload_id: fingerprint_of(spec) for workload_id, spec in specs.values()}
 
     async def commit(self, subject: Key, stored: Mapping[Key, Record]) -> None:
         """Apply the change; ``stored`` has the records from which it was made.
@@ -275,6 +278,17 @@ class Staging:
                 at_ms=now_ms, actor=self.call.actor, name=str(subject), objects=changed, steps=steps
             )
         )
+
+
+async def is_committed(commit: Awaitable[None], *, may_retry: bool) -> bool:
+    """Await a commit; return false if it lost a race, and the change may be staged again."""
+    try:
+        await commit
+    except SwarmletError as refusal:
+        if refusal.code not in _RACES or not may_retry:
+            raise
+        return False
+    return True
 
 
 def _has_changes(step: Deploy) -> bool:

@@ -16,19 +16,18 @@ from typing import Final
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.kube.call import KubeCall
 from swarmlet.coordinator.api.kube.reconciling import HELD, Reconciler
-from swarmlet.coordinator.api.kube.records import lock_of, records_of
+from swarmlet.coordinator.api.kube.records import lock_of, namespace_key, records_of
 from swarmlet.coordinator.api.kube.staging import Staging
 from swarmlet.coordinator.api.roles import Role
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.errors import SwarmletError
-from swarmlet.manifests.kubernetes.names import Key
 
 logger = logging.getLogger(__name__)
 
 #: Seconds without a further object after which a command counts as ended, and the most that a workload waits.
 QUIET_S = 2.0
 _MOST_S: Final = 30.0
-#: Tries of a start, which fails if another command changes the same workloads at that moment.
+#: Tries of a start, which fails if another command changes the same workloads, or coordinators are away.
 _TRIES: Final = 5
 
 
@@ -69,13 +68,14 @@ class _Hold:
                     await self._start()
                 except SwarmletError as refusal:
                     failures += _TRIES if self._call.services.stopping.is_set() else 1
+                    self._began_s = self._active_s = asyncio.get_running_loop().time()
                     logger.warning("new workloads did not start", extra={"why": refusal.what})
                 else:
                     return
 
     async def _start(self) -> None:
         stored, staging = dict(await records_of(self._call)), Staging(self._call, is_dry_run=False)
-        key = Key("Namespace", self._namespace, self._namespace)
+        key = namespace_key(self._namespace)
         await Reconciler(staging, stored, key).start()
         await staging.commit(key, stored)
 

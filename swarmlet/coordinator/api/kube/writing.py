@@ -11,12 +11,12 @@ from aiohttp import web
 
 from swarmlet.coordinator.api.deploying import TRIES
 from swarmlet.coordinator.api.kube import bodies, hiding, mirror, ownership, patches, starting
-from swarmlet.coordinator.api.kube.call import KubeCall, json_response
+from swarmlet.coordinator.api.kube.call import KubeCall, is_set, json_response
 from swarmlet.coordinator.api.kube.object_change import ObjectChange
 from swarmlet.coordinator.api.kube.records import lock_of
-from swarmlet.coordinator.api.kube.staging import RACES
+from swarmlet.coordinator.api.kube.staging import is_committed
 from swarmlet.coordinator.api.kube.status import Object, StatusError, bad_request, not_found, sentence_of
-from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
+from swarmlet.errors import NotFoundError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.parts import Remark
 
@@ -68,12 +68,7 @@ async def _change(
                 await stage(change)
             except (UsageError, WorkError, NotFoundError) as refusal:
                 raise bodies.invalid(key, [Remark("spec", sentence_of(refusal))]) from None
-            try:
-                await change.commit()
-            except SwarmletError as refusal:
-                if refusal.code not in RACES or not tries_left:
-                    raise
-            else:
+            if await is_committed(change.commit(), may_retry=tries_left > 0):
                 break
         await starting.follow(kube)
         return change
@@ -152,7 +147,9 @@ async def patch(kube: KubeCall) -> web.Response:
         await change.check(result["metadata"])
         if _replaces_template(body):
             await change.undo(result, manager)
-        elif manager == "kubectl-client-side-apply" and change.is_foreign and (file := _applied_file(result)):
+        elif (
+            manager == "kubectl-client-side-apply" and change.is_unmanaged and (file := _applied_file(result))
+        ):
             await change.put(file, manager, is_whole=True)
         else:
             await change.put(result, manager)
@@ -160,7 +157,7 @@ async def patch(kube: KubeCall) -> web.Response:
     async def stage_apply(change: ObjectChange) -> None:
         await change.check(bodies.metadata_of(body))
         await change.adopt()
-        await change.apply(body, manager, force=kube.request.query.get("force", "").lower() == "true")
+        await change.apply(body, manager, force=is_set(kube.request, "force"))
 
     stage = stage_apply if kube.request.content_type == _APPLY else stage_patch
     return _answer(kube, await _change(kube, _key(kube), stage))
@@ -240,10 +237,7 @@ def _scale_of(owner: Object) -> Object:
 
 async def read_scale(kube: KubeCall) -> web.Response:
     """``GET .../scale``."""
-    owner = await mirror.find(kube.call, _key(kube))
-    if owner is None:
-        raise not_found(kube.resource, kube.name)
-    return json_response(_scale_of(owner))
+    return json_response(_scale_of(await mirror.require(kube.call, _key(kube))))
 
 
 async def scale(kube: KubeCall) -> web.Response:

@@ -114,7 +114,9 @@ async def test_pruning_leaves_secrets_claims_and_what_kubectl_created(tmp_path) 
             assert {item["kind"] for item in (await answer.json())["items"]} == {kinds[1], kinds[3]}
 
 
-async def test_objects_that_the_store_refuses_leave_no_workload(tmp_path, monkeypatch) -> None:
+async def test_objects_that_are_refused_leave_no_workload(tmp_path, monkeypatch) -> None:
     async with kube_api(tmp_path) as kube:
+        bad = thing("ConfigMap", "page", data={"a b": "c"})
+        assert (await deploy(kube, workload(), bad), kube.rows()) == ((400, "SWL-608"), {})
         monkeypatch.setattr(objects, "MOST_OBJECTS", 1)
         assert (await deploy(kube, workload(), PAGE), kube.rows()) == ((400, "SWL-547"), {})

@@ -323,15 +323,17 @@ async def test_new_workloads_start_once_with_all_objects_of_their_folder(
         assert "the data of duo/l stays" in (await kube.ok("DELETE", "Pod/duo")).warnings
 
 
-async def test_a_new_workload_whose_name_was_taken_meanwhile_says_so(tmp_path, monkeypatch) -> None:
+async def test_a_new_workload_whose_name_was_taken_says_so_and_blocks_no_other(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(starting, "QUIET_S", 3600)
     async with kube_api(tmp_path) as kube:
-        await kube.create(workload(kind="StatefulSet"))
+        await kube.create(workload("first"), workload(kind="StatefulSet"), workload("zulu"))
         other = {"kind": "process", "name": "web", "mode": "service", "command": ["sleep", "7"]}
         await kube.admin_api("deployments", {"app": "shop", "workloads": [other]})
         await end_pause(kube, monkeypatch)
         assert "which exists" in (await kube.ok("GET", "StatefulSet/web")).body["status"]["message"]
         assert kube.spec().command == ("sleep", "7")
+        await kube.create(thing("ConfigMap", "page"))
+        assert kube.rows().keys() == {"first", "web", "zulu"}
 
 
 async def test_apply_takes_over_what_deploy_made_of_the_same_files_and_restarts_nothing(
