@@ -10,7 +10,17 @@ from swarmlet.model.address import is_ip
 from swarmlet.model.cron import read
 from swarmlet.model.names import is_node_name
 from swarmlet.model.paths import from_root, is_in
-from swarmlet.model.spec import BackupPolicy, Isolation, Mode, Network, Overlap, Together, Volume, is_root
+from swarmlet.model.spec import (
+    BackupPolicy,
+    HealthCheck,
+    Isolation,
+    Mode,
+    Network,
+    Overlap,
+    Together,
+    Volume,
+    is_root,
+)
 from swarmlet.model.update_policy import Order
 from swarmlet.model.workload import Kind, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest
@@ -137,7 +147,7 @@ def _wrong_secret_path(file: str, request: SubmitRequest) -> str:
 
 def _network(request: SubmitRequest) -> Iterator[FieldFault]:
     offline, check = request.network is Network.NONE, request.health
-    if offline and (request.ports or (check is not None and not check.command)):
+    if offline and (request.ports or (check is not None and not (check.command and check.readiness.command))):
         field = "ports" if request.ports else "health"
         yield FieldFault(
             "network",
@@ -394,21 +404,31 @@ def _health(request: SubmitRequest) -> Iterator[FieldFault]:
     check = request.health
     if check is None:
         return
+    yield from _check(request, check, "health")
+    if check.ready:
+        yield from _check(request, check.readiness, "health.ready")
+        if check.only_tells:
+            detail = "health.ready is for a health check that restarts, and this one has restart: false"
+            yield FieldFault("health.ready", detail, "leave one of them out")
+
+
+def _check(request: SubmitRequest, check: HealthCheck, field: str) -> Iterator[FieldFault]:
     ways = [name for name in ("http", "tcp", "grpc", "command") if getattr(check, name)]
+    key = field.rpartition(".")[2]
     if len(ways) != 1:
         kinds = " and ".join(ways) or "nothing"
         yield FieldFault(
-            "health",
-            f"health checks by {kinds}: it may be one of http, tcp, grpc and command",
-            "health: {http: /healthz}",
+            field,
+            f"{field} checks by {kinds}: it may be one of http, tcp, grpc and command",
+            f"{key}: {{http: /healthz}}",
         )
     if check.service and not check.grpc:
-        detail = "health.service (--health-service) is for a check by grpc"
-        yield FieldFault("health.service", detail, "health: {grpc: true, service: shop.Cart}")
+        detail = f"{field}.service{' (--health-service)' * (field == key)} is for a check by grpc"
+        yield FieldFault(f"{field}.service", detail, f"{key}: {{grpc: true, service: shop.Cart}}")
     asks = check.http is not None or check.tcp or check.grpc
     if asks and request.kind is Kind.CONTAINER and check.port is None and request.port is None:
         yield FieldFault(
-            "health", "health has no port, and a container is given none", "health: {http: /, port: 8080}"
+            field, f"{field} has no port, and a container is given none", f"{key}: {{http: /, port: 8080}}"
         )
 
 
@@ -418,6 +438,8 @@ def _containers_only(request: SubmitRequest) -> Iterator[FieldFault]:
             yield FieldFault(
                 "user", "user is root, and with isolation: strict no container begins as root", "user: 1000"
             )
+        if request.user and is_root(request.user) and request.container and request.container.never_root:
+            yield FieldFault("user", "user is root, and container.never_root forbids that", "user: 1000")
         return
     for name in ("user", "scratch", "stop_signal", "container", "together", "folders", "pull"):
         if getattr(request, name):

@@ -11,7 +11,7 @@ from swarmlet.model.spec import Isolation, Step, is_root
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
 
-_OF_CONTAINERS: Final = ("image", "entrypoint", "user", "directory", "mounts")
+_OF_CONTAINERS: Final = ("image", "entrypoint", "user", "never_root", "directory", "mounts")
 
 
 def variable_faults(
@@ -56,8 +56,9 @@ def _problems(step: Step, request: SubmitRequest) -> Iterator[tuple[str, str, st
                     "leave it out",
                 )
         return
-    if step.user and is_root(step.user) and request.isolation is Isolation.STRICT:
-        yield "user", "runs as root, and with isolation: strict no container begins as root", "user: 1000"
+    if step.user and is_root(step.user) and (step.never_root or request.isolation is Isolation.STRICT):
+        rule = "never_root" if step.never_root else "isolation: strict"
+        yield "user", f"runs as root, and with {rule} no container begins as root", "user: 1000"
     paths = (*(volume.path for volume in request.volumes), *(folder.path for folder in request.folders or ()))
     sources = set(map(from_root, (*paths, *request.scratch)))
     for path, source in (step.mounts or {}).items():

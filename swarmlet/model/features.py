@@ -152,6 +152,20 @@ def _decides_restarts(spec: WorkloadSpec) -> bool:
     return spec.health is not None and spec.health.restart is not UNSET
 
 
+def _checks_twice(spec: WorkloadSpec) -> bool:
+    return spec.health is not None and spec.health.ready is not UNSET
+
+
+def _numbers_hosts(spec: WorkloadSpec) -> bool:
+    return spec.container is not UNSET and spec.container.numbered
+
+
+def _refuses_root(spec: WorkloadSpec) -> bool:
+    return (spec.container or ContainerOptions()).never_root or any(
+        step.never_root for step in spec.before or ()
+    )
+
+
 def _pairs_replicas(spec: WorkloadSpec) -> bool:
     return bool(spec.sidecar_of) or any(volume.per_replica for volume in spec.volumes)
 
@@ -184,6 +198,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature("health", "health checks", lambda spec: spec.health is not None),
     Feature("health-restart", "health checks that restart nothing", _decides_restarts),
     Feature("health-grpc", "health checks by gRPC", _checks_by_grpc),
+    Feature("health-ready", "second health check, for readiness", _checks_twice),
     Feature("steps", "steps that run before a start", lambda spec: bool(spec.before)),
     Feature("tasks", "tries, deadlines and numbers for tasks", _has_tasks),
     Feature("containers", "users, directories and signals by choice for containers", _has_container_options),
@@ -193,6 +208,8 @@ FEATURES: tuple[Feature, ...] = (
         "numbers of processes by choice for containers",
         _limits_processes,
     ),
+    Feature("numbered", "host names with the number of a replica", _numbers_hosts),
+    Feature("never-root", "way to keep a container from beginning as root", _refuses_root),
     Feature("together", "networks for applications", lambda spec: spec.together is not UNSET),
     Feature("sidecars", "sidecars, or shared volumes for each replica", _pairs_replicas),
     Feature(

@@ -77,6 +77,20 @@ class Mode(enum.StrEnum):
     CRON = "cron"  # one replica that runs to its end at the times of a schedule
 
 
+class ReadyCheck(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A second check, which restarts nothing; its fields mean the same as in :class:`HealthCheck`."""
+
+    http: PathFromRoot | None = None
+    tcp: bool = False
+    grpc: bool = False
+    service: Annotated[str, limits(max_length=255)] = ""
+    command: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
+    port: PortNumber | None = None
+    every_s: Annotated[float, limits(ge=1, le=DAY_S, takes="1 to 86400 seconds (1s to 1d)")] = 10.0
+    timeout_s: Annotated[float, limits(gt=0, le=3600, takes="above 0 to 3600 seconds (up to 1h)")] = 3.0
+    retries: Annotated[int, limits(ge=1, le=1000)] = 3
+
+
 class HealthCheck(msgspec.Struct, frozen=True, gc=False):
     """The check that tells whether a replica works; its node runs the check, also while disconnected.
 
@@ -93,6 +107,7 @@ class HealthCheck(msgspec.Struct, frozen=True, gc=False):
             check only tells whether the replica is healthy.
         grpc: Whether ``grpc.health.v1.Health/Check`` has to answer ``SERVING``.
         service: The service that ``grpc`` asks about; by default the server as a whole.
+        ready: The check that says whether the replica is healthy; this one then only decides about restarts.
     """
 
     http: PathFromRoot | None = None
@@ -112,6 +127,14 @@ class HealthCheck(msgspec.Struct, frozen=True, gc=False):
     restart: bool | UnsetType = UNSET
     grpc: bool | UnsetType = UNSET
     service: Annotated[str, limits(max_length=255, flag="--health-service")] | UnsetType = UNSET
+    ready: ReadyCheck | UnsetType = UNSET
+
+    @property
+    def readiness(self) -> "HealthCheck":
+        """The check that says whether a replica is healthy: ``ready``, else this one."""
+        if self.ready is UNSET:
+            return self
+        return HealthCheck(**msgspec.structs.asdict(self.ready), start_s=self.start_s, restart=False)
 
     @property
     def only_tells(self) -> bool:
@@ -349,6 +372,9 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
             image begins with an init of its own.
         directory: The working directory.
         hostname: The name that the container has for itself.
+        numbered: Whether each replica adds its number to that name, or to the workload's: ``db-0``. In its
+            application it is then also found as ``db-0.NAME``, for each name of the workload.
+        never_root: Whether it begins as another user also where the image and the node would have root.
         shm_mb: Megabytes of shared memory, which count as memory of the container.
         hosts: Further host names, each with its address.
         read_only: Whether the root file system is read-only, as it is with strict isolation.
@@ -365,6 +391,8 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     hostname: Annotated[
         str | None, limits(pattern=HOSTNAME, takes="a host name of letters, digits, hyphens and dots")
     ] = None
+    numbered: bool = False
+    never_root: bool = False
     shm_mb: Annotated[
         int | None, limits(ge=1, le=64_000_000, takes="1 to 64000000 megabytes (1m to 64000g)")
     ] = None
@@ -407,6 +435,7 @@ class Step(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         image: Its image; by default that of the workload, with the workload's user and working directory.
         entrypoint: The program in place of the image's own.
         user: The user of its container.
+        never_root: As that of a workload's ``container``, which counts for steps of the same image too.
         directory: The working directory of its container.
         mounts: The paths at which its container has volumes, folders and scratch directories, each with its
             path in the workload; by default it has all of them, at the same paths.
@@ -422,6 +451,7 @@ class Step(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     image: Annotated[str | None, limits(min_length=1, max_length=512)] = None
     entrypoint: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
     user: User = None
+    never_root: bool = False
     directory: PathFromRoot | None = None
     mounts: Annotated[dict[PathFromRoot, PathFromRoot], limits(max_length=32)] | UnsetType = UNSET
     pushed: Annotated[Pushed | None, SET_BY_COORDINATOR] = None

@@ -19,6 +19,12 @@ def steps_of(spec: WorkloadFields) -> tuple[Step, ...]:
     return spec.before or ()
 
 
+def title_of(spec: WorkloadFields, number: int) -> str:
+    """Return the words by which the reason of a replica names a step, counted from 1."""
+    steps = steps_of(spec)
+    return f"step {steps[number - 1].name} ({number} of {len(steps)})"
+
+
 def spec_of_step(spec: WorkloadSpec, number: int) -> WorkloadSpec:
     """Return the specification that a step runs by, counted from 1; for 0 that of the workload's program."""
     if not number:
@@ -52,7 +58,8 @@ def _as_container(spec: WorkloadSpec, step: Step) -> WorkloadSpec:
     options = spec.container or ContainerOptions()
     if step.image is not None:
         spec = replace(spec, image=step.image, pushed=step.pushed, user=None, stop_signal=None)
-        options = replace(options, directory=None)
+        options = replace(options, directory=None, never_root=False)
+    options = replace(options, never_root=options.never_root or step.never_root)
     return replace(
         spec,
         user=step.user or spec.user,

@@ -42,12 +42,24 @@ async def watch(  # noqa: PLR0913 - one function for each outcome
 
     Args:
         run: The running replica.
-        check: The health check, with its interval.
+        check: The health check; its ``ready`` runs beside it, and then says alone whether it is healthy.
         well: Whether the replica was healthy when the previous agent checked.
         is_well: Called at the first good answer, and at the first one after ``unwell``.
         unwell: Called with the reason when a check fails that only tells.
         given_up: Called with the reason when another check fails.
     """
+    if not check.ready:
+        await _watch(run, check, is_well, unwell if check.only_tells else given_up, well=well)
+        return
+    async with asyncio.TaskGroup() as group:
+        readiness = group.create_task(_watch(run, check.readiness, is_well, unwell, well=well))
+        await _watch(run, check, lambda: None, given_up, well=well)
+        readiness.cancel()
+
+
+async def _watch(
+    run: Run, check: HealthCheck, is_well: Callable[[], None], fails: Callable[[str], None], *, well: bool
+) -> None:
     clock = asyncio.get_running_loop().time
     state = health.Health(since=clock(), well=well)
     while True:
@@ -62,10 +74,10 @@ async def watch(  # noqa: PLR0913 - one function for each outcome
         if reason is None:
             continue
         if not check.only_tells:
-            given_up(reason)
+            fails(reason)
             return
         if earlier.bad < check.retries:
-            unwell(reason)
+            fails(reason)
 
 
 async def check_once(run: Run, check: HealthCheck) -> str | None:

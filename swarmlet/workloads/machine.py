@@ -25,7 +25,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from swarmlet.model.steps import steps_of
+from swarmlet.model.steps import steps_of, title_of
 from swarmlet.model.workload import Assignment, AssignmentState, RestartPolicy
 from swarmlet.workloads import events as ev
 from swarmlet.workloads import schedule_runs, transitions
@@ -248,8 +248,7 @@ def _start_step(replica: Replica, number: int) -> Step:
 
 
 def _step_name(replica: Replica) -> str:
-    steps = steps_of(replica.assignment.spec)
-    return f"step {steps[replica.step - 1].name} ({replica.step} of {len(steps)})"
+    return title_of(replica.assignment.spec, replica.step)
 
 
 def _started(replica: Replica, event: ev.Started | ev.Adopted, now: Now) -> Step:

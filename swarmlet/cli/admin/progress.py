@@ -176,7 +176,7 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
     if update.obstacle is None:
         watched = " and is watched there first" if update.phase is Phase.CANARY else ""
         waits = "" if item.state is WorkloadState.RUNNING else _because(item.reason)
-        if item.spec.health is not None and item.spec.health.only_tells and "health check failed" in waits:
+        if item.spec.health and item.spec.health.readiness.only_tells and "health check failed" in waits:
             revert = f"stratoswarm update revert {item.name}  ends it now"
             waits += f"; it may be migrating data and has until its deadline;  {revert}"
         return ChangeStatus(f"{runs}{watched}{waits}")

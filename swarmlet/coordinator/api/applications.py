@@ -16,10 +16,10 @@ from swarmlet.coordinator.scheduling.together import (
     best_node,
     best_place,
     current_seat,
-    homes_of,
     members_of,
     runs_on,
 )
+from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import unique_name
 from swarmlet.errors import error, invalid_request
@@ -77,7 +77,7 @@ def _named(
     cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], names: Mapping[str, str]
 ) -> list[WorkloadSpec]:
     """Return workloads under their unique ``names``, with the owners that their shared volumes had."""
-    is_spread = len(nodes_with_data(cluster, app)) > 1
+    is_spread = bool(why_spread(cluster, app, [spec.name for spec in specs if spec.together]))
     rows = (cluster.workloads[item] for item in cluster.names.of_app(app))
     before = [row.spec for row in sorted(rows, key=lambda row: row.created_ms)]
     own = {spec.name: spec.own_name for spec in before} | {unique: name for name, unique in names.items()}
@@ -102,11 +102,25 @@ def _placed(spec: WorkloadSpec, names: Mapping[str, str], *, is_spread: bool) ->
     return replace(_renamed(spec, names), service=service, together=together)
 
 
-def nodes_with_data(cluster: ClusterState, app: str) -> tuple[str, ...]:
-    """Return the names of the nodes that have volumes of an application."""
-    rows = [cluster.workloads[item] for item in cluster.names.of_app(app)]
-    homes = homes_of(cluster, [row for row in rows if not row.stopping])
-    return tuple(sorted(cluster.nodes[uid].name for uid in homes))
+def why_spread(cluster: ClusterState, app: str, joining: Collection[str]) -> str:
+    """Return why workloads, by own names, cannot run together with their application; empty if they can."""
+    rows = (cluster.workloads[item] for item in cluster.names.of_app(app) if joining)
+    members = [row for row in rows if row.spec.together or row.spec.own_name in joining]
+    homes = sorted(
+        (home.node_uid, row.spec.own_name, number)
+        for row in members
+        for number in (() if row.stopping else row.numbers)
+        if (home := home_of(cluster, row, number)) is not None
+    )
+    nodes = list(dict.fromkeys(cluster.nodes[uid].name for uid, _, _ in homes))
+    if not nodes[1:]:
+        return ""
+    _, name, number = homes[-1]
+    return (
+        f"no names lead to or from {few(sorted(joining), 5)}: names need one node, and the data is on"
+        f" {few(sorted(nodes), 5)}; bring it together, as by  stratoswarm migrate {app}/{name} --replica"
+        f" {number} --to {nodes[0]}  and deploy again (with kubectl: delete the Service, and apply it again)"
+    )
 
 
 def seat_for(cluster: ClusterState, pool: NodePool, app: str, specs: Sequence[WorkloadSpec]) -> Seat | None:

@@ -13,7 +13,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.api import pull_rules
-from swarmlet.coordinator.api.applications import in_application, seat_for
+from swarmlet.coordinator.api.applications import in_application, seat_for, why_spread
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.contents import refuse_missing
 from swarmlet.coordinator.api.deployment_images import NEW, errands_of, fetched, note
@@ -272,11 +272,13 @@ def _deployment_view(
     if request.dry_run:
         pool = pool_of(cluster)
         trial = Trial(pool, seat_for(cluster, pool, request.app, [diff.spec for diff in diffs]))
+    spread = why_spread(cluster, request.app, [item.name for item in request.workloads if item.together])
+    backups = folder_warnings(cluster, (workload.backup or None for workload in request.workloads))
     return DeploymentView(
         app=request.app,
         items=tuple(_change_view(call, diff, ids, trial) for diff in diffs),
         dry_run=request.dry_run,
-        warnings=folder_warnings(cluster, (workload.backup or None for workload in request.workloads)),
+        warnings=(*backups, spread) if spread else backups,
     )
 
 

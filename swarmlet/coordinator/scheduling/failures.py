@@ -164,7 +164,8 @@ def _has_failed_its_check(workload: WorkloadRecord, record: AssignmentRecord, ob
     check = workload.spec.health
     if check is None or record.replica not in workload.rollout.reserved:
         return False
-    return record.reason.startswith(_UNHEALTHY) and not (check.only_tells and observed.has_data)
+    runs_on = (check.readiness if record.state is AssignmentState.RUNNING else check).only_tells
+    return record.reason.startswith(_UNHEALTHY) and not (runs_on and observed.has_data)
 
 
 def faults_of_moves(workload: WorkloadRecord, copies: list[Copy], observed: Now) -> dict[int, str]:

@@ -56,9 +56,14 @@ def _set_resources(draft: Draft) -> None:
 def _set_security(draft: Draft) -> None:
     of_pod = draft.pod.spec.at("securityContext").check(tables.SECURITY)
     own = draft.container.at("securityContext").check(tables.SECURITY)
-    user, group = (
-        own.at(name) if own.at(name).is_given else of_pod.at(name) for name in ("runAsUser", "runAsGroup")
+    user, group, not_root = (
+        own.at(name) if own.at(name).is_given else of_pod.at(name)
+        for name in ("runAsUser", "runAsGroup", "runAsNonRoot")
     )
+    if not_root.flag() and not user.is_given:
+        draft.put("container.never_root", value=True, origin=not_root)
+    elif not_root.flag() and not user.whole():
+        user.refuse("it is root, and runAsNonRoot forbids that: change one of them")
     if user.is_given:
         draft.put("user", f"{user.whole()}:{group.whole()}" if group.is_given else str(user.whole()), user)
     elif group.is_given:

@@ -10,7 +10,7 @@ from typing import Any, Final
 from swarmlet.manifests import document
 from swarmlet.manifests.compose_values import items_of, parts_of, text_of
 from swarmlet.manifests.document import Fault, FaultyError, Line, Value
-from swarmlet.manifests.kubernetes.names import DEFAULT, Key, Manifest, key_of
+from swarmlet.manifests.kubernetes.names import DEFAULT, LAST_APPLIED, Key, Manifest, key_of
 from swarmlet.manifests.kubernetes.parts import Remark
 
 #: The beginning of an action of Helm's templates, outside comments.
@@ -116,22 +116,25 @@ def _documents(name: str, data: bytes) -> tuple[list[Value], list[Fault]]:
         values, faults = document.read_all(data, name)
     except FaultyError as error:
         raise template or error from None
-    if template and (faults or any(map(_has_action, values))):
+    if template and (faults or any(unrendered(list(map(_plain, values))))):
         raise template
     if b"{{" in data and (fault := next((fault for fault in faults if "a name has" in fault.text), None)):
         raise FaultyError(fault.line, "this is a template: put values in place of each {{ }}")
     return values, faults
 
 
-def _has_action(value: Value) -> bool:
-    """Return whether a value has an action of a chart; the data of a ConfigMap may be a template."""
-    if isinstance(value.content, str):
-        return _OF_CHART.search(value.content) is not None
-    return any(_has_action(child) for child in _children(value) if child.path != "data" or _is_short(child))
-
-
-def _is_short(data: Value) -> bool:
-    return all("\n" not in text_of(entry) for entry in _children(data))
+def unrendered(value: object, path: str = "") -> Iterator[Remark]:
+    """Yield a remark for each action of a chart in an object; the files of a ConfigMap may be templates."""
+    if isinstance(value, str) and _OF_CHART.search(value):
+        yield Remark(path, _NOT_RENDERED)
+    elif isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from unrendered(item, f"{path}[{index}]")
+    elif isinstance(value, dict):
+        for name, part in value.items():
+            has_files = name == "data" and isinstance(part, dict) and "\n" in "".join(map(str, part.values()))
+            if not has_files and name != LAST_APPLIED:
+                yield from unrendered(part, f"{path}.{name}".lstrip("."))
 
 
 def _children(value: Value) -> Iterator[Value]:

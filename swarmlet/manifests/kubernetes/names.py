@@ -12,6 +12,8 @@ from swarmlet.model.spec import CALLED, Mode
 from swarmlet.model.workload import OnPartition, WorkloadSpec, ends_by_itself
 
 DEFAULT: Final = "default"
+#: The annotation in which kubectl keeps a copy of the whole object.
+LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 #: An object as JSON has it; numbers and truth values may be texts, as they are in files.
 Manifest = Mapping[str, Any]

@@ -169,8 +169,10 @@ def _set_network(draft: Draft) -> None:
         return
     if spec.at("hostNetwork").flag():
         draft.put("network", "host", spec.at("hostNetwork"))
-    elif spec.at("hostname") or (pod.key.kind == "StatefulSet" and pod.replicas == 1):
+    elif pod.key.kind == "Pod" or (spec.at("hostname") and pod.key.kind != "StatefulSet"):
         draft.put("container.hostname", spec.at("hostname").text(pod.own_name), spec.at("hostname"))
+    else:
+        draft.put("container.numbered", value=True, origin=pod.top.at("metadata", "name"))
     for alias in spec.at("hostAliases").items():
         for name in alias.at("hostnames").texts():
             draft.enter("container.hosts", name, alias.at("ip").required().text(), alias)
@@ -187,13 +189,9 @@ def _set_names(draft: Draft) -> None:
         spreading = f'the annotation  {tables.TOGETHER}: "false"  spreads them, without names'
         advice = "pods of several containers are not spread" if pod.containers[1:] else spreading
         _count_of(pod).warn(f"all run on the one node of the namespace, where Services have names; {advice}")
-    governing = pod.controller.at("serviceName")
     for service in (service for service in namespace.services if service.selects(pod)):
         draft.sources.uses.add(service.key)
-        prefixes = ["", f"{pod.own_name}."] if governing.text() == service.key.name else [""]
-        if prefixes[1:] and pod.replicas > 1:
-            governing.warn(f"names of replicas such as {prefixes.pop()}{service.key.name} are not found")
-        for name in (prefix + name for prefix in prefixes for name in service.names):
+        for name in service.names:
             draft.add("together.names", name, pod.template.at("metadata", "labels"))
 
 

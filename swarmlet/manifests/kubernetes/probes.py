@@ -9,26 +9,36 @@ from swarmlet.manifests.kubernetes.parts import Part
 
 
 def set_health(draft: Draft) -> None:
-    """Set the health check: the liveness probe, else the readiness probe, which restarts nothing."""
+    """Set the health check: the liveness probe restarts, and the readiness probe says when it is healthy."""
     liveness, readiness, startup = (
         draft.container.at(f"{name}Probe") for name in ("liveness", "readiness", "startup")
     )
-    probe = liveness or readiness or startup
+    telling = readiness if liveness else readiness or startup
+    restarts, tells = _usable(draft, liveness), _usable(draft, telling)
+    start = {"start_s": max(_startup_s(given) if given else 0 for given in (liveness, readiness, startup))}
+    if restarts:
+        draft.put("health", restarts | _times(liveness) | start, liveness)
+        if tells and tells != restarts:
+            draft.put("health.ready", tells | _times(telling), telling)
+    elif tells:
+        draft.put("health", tells | _times(telling) | start | {"restart": False}, telling)
+
+
+def _usable(draft: Draft, probe: Part) -> dict[str, Any] | None:
+    """Return the fields that say how a probe checks; ``None`` without one, or if it is left out."""
     check = _check_of(draft, probe) if probe else None
-    if check is None:
-        return
-    if "port" in check and draft.container.path != draft.pod.containers[0].path:
+    if check and "port" in check and draft.container.path != draft.pod.containers[0].path:
         probe.warn("is left out: a sidecar is checked by exec alone")
-        return
-    if liveness and readiness and _check_of(draft, readiness.quiet()) != check:
-        readiness.warn("is left out: there is one check here, the livenessProbe")
-    health = check | {
+        return None
+    return check
+
+
+def _times(probe: Part) -> dict[str, int]:
+    return {
         "every_s": probe.at("periodSeconds").whole() or 10,
         "timeout_s": probe.at("timeoutSeconds").whole() or 1,
         "retries": probe.at("failureThreshold").whole() or 3,
-        "start_s": max(_startup_s(given) for given in (liveness, readiness, startup) if given),
     }
-    draft.put("health", health if liveness else health | {"restart": False}, probe)
 
 
 def _startup_s(probe: Part) -> int:

@@ -22,7 +22,7 @@ def set_steps(main: Draft) -> None:
         fields = {
             "name": container.at("name").required().text("step"),
             **_subset(step.fields, "image", "command", "env", "secret_env", "user"),
-            **_subset(options, "entrypoint", "directory"),
+            **_subset(options, "entrypoint", "directory", "never_root"),
         }
         if options.get("net_admin"):
             container.at("securityContext").refuse("a step changes no network: leave it out", "capabilities")

@@ -117,7 +117,7 @@ CONTROLLERS: Final[Mapping[str, Mapping[str, Row]]] = {
         **_REPLICATED,
         "strategy": _STRATEGY,
         "progressDeadlineSeconds": _kept("`update.deadline`"),
-        "paused": _warned("use  stratoswarm update pause"),
+        "paused": _kept("changes by kubectl wait until `rollout resume`; scaling does not"),
     },
     "ReplicaSet": _REPLICATED,
     "ReplicationController": _REPLICATED,
@@ -125,7 +125,7 @@ CONTROLLERS: Final[Mapping[str, Mapping[str, Row]]] = {
         **_REPLICATED,
         "updateStrategy": _STRATEGY,
         "volumeClaimTemplates": _kept("`volumes`: each replica has its own"),
-        "serviceName": _kept("a single replica is found as `NAME-0.SERVICE` too"),
+        "serviceName": _kept("each replica is found as `NAME-0.SERVICE` too, by any of its Services"),
         "ordinals": _warned("the cluster numbers the replicas"),
         **_silent("podManagementPolicy persistentVolumeClaimRetentionPolicy"),
     },
@@ -159,7 +159,7 @@ POD: Final[Mapping[str, Row]] = {
     "nodeSelector": _kept("`constraints` on labels, the architecture and the name of a node"),
     "nodeName": _kept("a constraint"),
     "affinity": _kept("`constraints`, where one term of `nodeAffinity` is required; else a warning"),
-    "hostname": _kept("`container.hostname`"),
+    "hostname": _kept("`container.hostname`; without it, and in a StatefulSet, the name of the pod"),
     "hostAliases": _kept("`container.hosts`"),
     "hostNetwork": _kept("`network: host`, if the device's owner allows it"),
     "runtimeClassName": _kept(f"with `{PROCESS}`, `command` and `args` run as a process, without the image"),
@@ -189,11 +189,11 @@ CONTAINER: Final[Mapping[str, Row]] = {
     "args": _kept("`command`; `$(NAME)` is replaced"),
     "workingDir": _kept("`container.directory`"),
     "env": _kept("`env`: values, keys of ConfigMaps and Secrets, limits, and the pod's names and labels"),
-    "envFrom": _kept("the same for all keys of a ConfigMap or a Secret"),
+    "envFrom": _kept("`env` or `secret_env`: a variable for each key of a ConfigMap or a Secret"),
     "ports": _kept("the first is `port`; a `hostPort` is `ports: [{host}]`"),
     "resources": _kept("`resources`, from the `limits` for `cpu`, `memory` and `*/gpu`"),
     "livenessProbe": _kept("`health`"),
-    "readinessProbe": _kept("without a `livenessProbe`, `health` with `restart: false`"),
+    "readinessProbe": _kept("`health.ready`; without a `livenessProbe`, `health` with `restart: false`"),
     "startupProbe": _kept("`health.start`"),
     "volumeMounts": _kept("see below"),
     "securityContext": _kept("see below"),
@@ -208,6 +208,7 @@ CONTAINER: Final[Mapping[str, Row]] = {
 SECURITY: Final[Mapping[str, Row]] = {
     "runAsUser": _kept("`user`; root needs a device whose owner allows it"),
     "runAsGroup": _kept("the group of `user`"),
+    "runAsNonRoot": _kept("`container.never_root`: an image that expects root gets another user"),
     "readOnlyRootFilesystem": _kept("`container.read_only`"),
     "capabilities": _kept(
         "`NET_ADMIN` and `NET_RAW` are `container.net_admin`, `IPC_LOCK` is a ulimit; others that"
@@ -218,7 +219,7 @@ SECURITY: Final[Mapping[str, Row]] = {
     "supplementalGroups": _warned("a container has one group, and those of its devices"),
     "windowsOptions": _refused("nodes run containers of Linux"),
     **_silent(
-        "allowPrivilegeEscalation appArmorProfile fsGroup fsGroupChangePolicy procMount runAsNonRoot"
+        "allowPrivilegeEscalation appArmorProfile fsGroup fsGroupChangePolicy procMount"
         " seLinuxChangePolicy seLinuxOptions seccompProfile supplementalGroupsPolicy"
     ),
 }
@@ -233,7 +234,7 @@ VOLUMES: Final[Mapping[str, Row]] = {
     "configMap": _kept("`files`"),
     "secret": _kept("`secret_files`"),
     "downwardAPI": _kept("`files`"),
-    "projected": _kept("the same for each of its sources"),
+    "projected": _kept("`files` and `secret_files`, from each of its sources"),
     "persistentVolumeClaim": _kept("a volume with the claim's size; several replicas cannot share it"),
     "ephemeral": _kept("a volume for each replica"),
     "emptyDir": _kept(

@@ -115,10 +115,10 @@ def _field_ref(pod: Pod, path: Part) -> str | None:
         entries = sorted(metadata.at(name.removeprefix("metadata.")).labels().items())
         return "\n".join(f'{key}="{value}"' for key, value in entries)
     if name == "metadata.name" and pod.key.kind == "StatefulSet" and pod.replicas > 1:
-        path.refuse("all replicas have the same variables: let the program read $SWARM_INDEX", "fieldRef")
+        path.refuse("all replicas have the same variables: let the program read $HOSTNAME", "fieldRef")
         return None
     if name == "metadata.name" and pod.key.kind not in {"Pod", "StatefulSet"}:
-        path.warn(f"is {pod.own_name} in all pods, without a number; $SWARM_ASSIGNMENT_ID tells them apart")
+        path.warn(f"is {pod.own_name} in all pods, without a number; $HOSTNAME has the name of each")
     known = {
         "metadata.name": pod.own_name,
         "metadata.namespace": pod.key.namespace,

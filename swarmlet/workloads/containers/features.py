@@ -82,9 +82,11 @@ def read_facts(info: Mapping[str, Any], *, podman: bool = False) -> EngineFeatur
 
 def out_of_reach(spec: WorkloadSpec, facts: EngineFeatures) -> str | None:
     """Return why a container's health can never be checked here, ``None`` when it can."""
-    if facts.reached or spec.health is None or spec.health.command:
+    checks = (spec.health, spec.health.readiness) if spec.health else ()
+    at_ports = [check for check in checks if not check.command]
+    if facts.reached or not at_ports:
         return None
-    if facts.bridge and not spec.health.tcp:  # its forwarder would accept any mere connection
+    if facts.bridge and not any(check.tcp for check in at_ports):  # a forwarder accepts any connection
         return None
     return "its health is asked at a port, and this engine's containers cannot be reached; ask by a command"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import hashlib
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
@@ -43,6 +43,8 @@ LABEL_ON_PARTITION = "stratoswarm.on-partition"
 #: States of an ended container. Podman before 5.6 reports ``stopped`` until it has cleaned up.
 ENDED = frozenset({"exited", "dead", "stopped"})
 
+#: Most characters between two dots of a host name (RFC 1035, 2.3.4).
+_LONGEST_LABEL = 63
 _NOT_IN_NAMES = re.compile(r"[^a-zA-Z0-9_.-]+")
 
 
@@ -127,6 +129,22 @@ def name_of(assignment: Assignment, node: Node) -> str:
     readable = _NOT_IN_NAMES.sub("-", assignment.spec.name).strip("-.")[:40] or "workload"
     unique = hashlib.sha256(f"{node.node_uid}/{assignment.assignment_id}".encode()).hexdigest()[:8]
     return f"swarmlet-{readable}-{assignment.replica}-e{assignment.epoch}-{unique}"
+
+
+def hostname_of(assignment: Assignment) -> str | None:
+    """Return the name that a container has for itself; ``None`` if the engine chooses it."""
+    options = assignment.spec.container
+    if not options or not options.numbered:
+        return options.hostname if options else None
+    name, number = options.hostname or _NOT_IN_NAMES.sub("-", assignment.spec.own_name), assignment.replica
+    return f"{name[: _LONGEST_LABEL - len(str(number)) - 1]}-{number}"
+
+
+def aliases_of(assignment: Assignment, names: Sequence[str]) -> list[str]:
+    """Return the names under which its application finds a replica of a workload with these ``names``."""
+    options = assignment.spec.container
+    own = [f"{hostname_of(assignment)}.{name}" for name in names] if options and options.numbered else []
+    return [*names, *own]
 
 
 def read_found(listed: Mapping[str, Any]) -> Found:

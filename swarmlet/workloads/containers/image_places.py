@@ -147,7 +147,8 @@ def with_root(spec: WorkloadSpec, image: Image, places: Places, *, allowed: bool
         allowed: Whether containers of this node may begin as root.
         held: Whether its volumes belong to the user that it had without root.
     """
-    if spec.isolation is Isolation.STRICT or not (begins_as_root(spec) or places.wants_root):
+    by_image = places.wants_root and not (spec.container or ContainerOptions()).never_root
+    if spec.isolation is Isolation.STRICT or not (begins_as_root(spec) or by_image):
         return places._replace(wants_root=False)
     if allowed and (begins_as_root(spec) or not held):
         return _as_root(places, image.user)

@@ -29,6 +29,7 @@ from swarmlet.workloads.containers.identity import (
     LABEL_CLUSTER,
     LABEL_NAMES,
     LABEL_NODE,
+    aliases_of,
 )
 from swarmlet.workloads.driver_protocol import Node
 
@@ -74,7 +75,7 @@ class ApplicationNetworks:
             await self._make(name, labels)
             address = await self._address(name, assignment)
             fixed = {"IPAMConfig": {"IPv4Address": address}} if address else {}
-            yield {"EndpointsConfig": {name: {"Aliases": list(together.names), **fixed}}}
+            yield {"EndpointsConfig": {name: {"Aliases": aliases_of(assignment, together.names), **fixed}}}
 
     async def container_of(self, app: str, name: str, replica: int | None = None) -> str | None:
         """Return the id of a running container that has a name in an application; by default any replica."""

@@ -27,7 +27,7 @@ from swarmlet.model.spec import (
 )
 from swarmlet.model.workload import Assignment, Resources, WorkloadSpec
 from swarmlet.workloads.containers.features import EngineFeatures
-from swarmlet.workloads.containers.identity import LABEL_LACKS, LABEL_NETWORK_OF, labels
+from swarmlet.workloads.containers.identity import LABEL_LACKS, LABEL_NETWORK_OF, hostname_of, labels
 from swarmlet.workloads.containers.image_places import Folder, Places
 from swarmlet.workloads.driver_protocol import Job, Measure, Node, offered, variables
 from swarmlet.workloads.granting import Grant
@@ -115,7 +115,7 @@ def create_body(
         | ({"PortBindings": bindings} if bindings else {})
         | _given(grant)
         | ({} if spec.network is Network.DEFAULT else {"NetworkMode": spec.network.value}),
-        **_start(options),
+        **_start(options, hostname_of(job.assignment)),
         **({"StopSignal": spec.stop_signal} if spec.stop_signal else {}),
         **({"ExposedPorts": {target: {} for target in bindings}} if bindings else {}),
     }
@@ -130,12 +130,12 @@ def in_network_of(body: dict[str, Any], container_id: str) -> dict[str, Any]:
     return own | {"HostConfig": host | {"NetworkMode": f"container:{container_id}"}}
 
 
-def _start(options: ContainerOptions) -> dict[str, Any]:
+def _start(options: ContainerOptions, hostname: str | None) -> dict[str, Any]:
     """Return what starts in a container, and where, if the image does not decide."""
     start = {
         "Entrypoint": list(options.entrypoint),
         "WorkingDir": options.directory,
-        "Hostname": options.hostname,
+        "Hostname": hostname,
     }
     return {name: value for name, value in start.items() if value}
 
@@ -157,7 +157,8 @@ def _bindings(assignment: Assignment, facts: EngineFeatures) -> dict[str, list[d
     for port in spec.ports:
         opened.setdefault(_target(port), []).append({"HostPort": str(port.host)})
     if facts.bridge and not facts.reached and spec.network is Network.DEFAULT:
-        own = (Port(number) for number in (spec.port, spec.health and spec.health.port) if number)
+        checked = (spec.health.port, spec.health.readiness.port) if spec.health else ()
+        own = (Port(number) for number in (spec.port, *checked) if number)
         for port in (*(assignment.published or ()), *own):
             opened.setdefault(_target(port), [{"HostIp": _LOOPBACK, "HostPort": ""}])
     return opened

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from swarmlet.errors import error
-from swarmlet.model.spec import HealthCheck
+from swarmlet.model.spec import HealthCheck, ReadyCheck
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.checking import check_once, watch
 from swarmlet.workloads.driver_protocol import Job
@@ -96,3 +96,27 @@ def test_a_replica_without_a_port_or_a_network_says_so() -> None:
         assert said == "port 80 cannot be asked: it has no network"
 
     asyncio.run(act())
+
+
+async def test_the_second_check_says_alone_whether_a_replica_is_healthy_and_the_first_gives_it_up() -> None:
+    codes, told = {"alive": 0, "ready": 1}, []
+
+    class Both(FakeRun):
+        async def try_inside(self, command: tuple[str, ...], buffer: LogBuffer) -> Exit:
+            return Exit(code=codes[command[0]])
+
+    def unwell(reason: str) -> None:
+        told.append(reason)
+        codes["ready"] = 0
+
+    def is_well() -> None:
+        told.append("well")
+        codes["alive"] = 2
+
+    run = Both(Job(assignment(image="img"), Resources()), LogBuffer(), stubborn=False)
+    ready = ReadyCheck(command=("ready",), every_s=0.01, retries=1)
+    check = HealthCheck(command=("alive",), every_s=0.001, retries=1, start_s=0.0, ready=ready)
+    watching = watch(run, check, well=False, is_well=is_well, unwell=unwell, given_up=told.append)
+    await asyncio.wait_for(watching, 20)
+    failed = "health check failed: {} ended with exit code {}".format
+    assert told == [failed("ready", 1), "well", failed("alive", 2)]

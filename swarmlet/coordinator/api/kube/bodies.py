@@ -11,14 +11,13 @@ import msgspec
 
 from swarmlet.coordinator.api.kube import protobuf
 from swarmlet.coordinator.api.kube.field_types import type_faults, with_types
-from swarmlet.coordinator.api.kube.ownership import LAST_APPLIED
 from swarmlet.coordinator.api.kube.patches import PatchError, check_size
 from swarmlet.coordinator.api.kube.resources import BY_KIND
 from swarmlet.coordinator.api.kube.status import Object, StatusError, bad_request
 from swarmlet.coordinator.api.kube.views.controllers import REVISION
 from swarmlet.coordinator.api.kube.views.values import mappings, template_in
 from swarmlet.coordinator.sealing.environment import HIDDEN
-from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.names import LAST_APPLIED, Key
 from swarmlet.manifests.kubernetes.parts import Effect, Remark
 from swarmlet.manifests.kubernetes.tables import KINDS
 

@@ -43,6 +43,12 @@ def _manifests(records: Mapping[Key, Record]) -> dict[Key, Object]:
     return manifests
 
 
+def is_together(key: Key, records: Mapping[Key, Record]) -> bool:
+    """Return whether the records of a namespace ask that the pods of one of them run together."""
+    namespace = Namespace(key.namespace, _manifests(records), Options())
+    return any(namespace.is_together(pod) for pod in namespace.pods if pod.key == key)
+
+
 def digest_of(key: Key, result: Converted) -> str:
     """Return a digest of an object's requests, without a number of replicas that scaling sets."""
     requests = [

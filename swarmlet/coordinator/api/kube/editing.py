@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.api.kube.bodies import invalid
 from swarmlet.coordinator.api.kube.conversion import SCALED
 from swarmlet.coordinator.api.kube.edits import carried_over, touched
-from swarmlet.coordinator.api.kube.reconciling import is_restarted
+from swarmlet.coordinator.api.kube.reconciling import is_paused, is_restarted
 from swarmlet.coordinator.api.kube.records import Record
 from swarmlet.coordinator.api.kube.staging import Staging
 from swarmlet.coordinator.api.kube.status import Object
@@ -67,6 +67,9 @@ class WorkloadEdit:
         """
         spec, staging = after.get("spec", {}), self._staging
         replicas: int | None = spec.get("replicas", 1) if self._key.kind in SCALED else None
+        if is_paused(after):
+            sentence = "it was not made from a manifest, so its changes cannot wait: make them in one edit"
+            raise invalid(self._key, [Remark("spec.paused", sentence)])
         is_deployed = False
         if {**before.get("spec", {}), "replicas": 0} != {**spec, "replicas": 0}:
             old, new = [await self._convert(touched(*pair)) for pair in ((before, after), (after, before))]
@@ -119,7 +122,8 @@ class WorkloadEdit:
             await self._staging.stop(self._rows[name])
         partners = requests.keys() - {request.name for request in new.workloads}
         deployment = DeployRequest(app=self._app, workloads=tuple(requests.values()))
-        await self._staging.deploy(deployment, new.contents, counts, partners)
+        view = await self._staging.deploy(deployment, new.contents, counts, partners)
+        self._staging.warnings += view.warnings
         return True
 
     async def _convert(self, manifest: Object, services: Mapping[Key, Object] | None = None) -> Converted:

@@ -70,7 +70,7 @@ def carried_over(live: Mapping[str, Any], before: Mapping[str, Any], after: Mapp
     fields = dict(live)
     for name in (name for name in before | after if before.get(name) != after.get(name)):  # type: ignore[operator]
         old, new, current = before.get(name), after.get(name), live.get(name)
-        if isinstance(current, dict) and not (new is None and name == "health"):
+        if isinstance(current, dict) and not (new is None and name in {"health", "ready"}):
             fields[name] = carried_over(current, old or {}, new or {})
         elif isinstance(current, list) and name not in _SEQUENCES:
             staying = [item for item in current if item in (new or ()) or item not in (old or ())]

@@ -10,11 +10,11 @@ from typing import Any, Final
 
 import msgspec
 
-from swarmlet.coordinator.api.kube.ownership import LAST_APPLIED
 from swarmlet.coordinator.api.kube.status import Object
 from swarmlet.coordinator.api.kube.views.values import mapping
 from swarmlet.coordinator.api.roles import Role
 from swarmlet.coordinator.sealing.environment import HIDDEN
+from swarmlet.manifests.kubernetes.names import LAST_APPLIED
 
 _DATA: Final = {"data": HIDDEN, "binaryData": base64.b64encode(HIDDEN.encode()).decode()}
 

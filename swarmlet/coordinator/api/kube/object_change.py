@@ -175,8 +175,9 @@ class ObjectChange:
     async def _stage(self, before: Object, manifest: Object, *, is_whole: bool) -> None:
         key, staging = self._key, self._staging
         if self.live and key.kind in WORKLOAD_KINDS and not (self.rows or self._record):
-            sentence = "it follows the object that it belongs to: change that one"
-            raise bodies.invalid(key, [Remark("metadata.ownerReferences", sentence)])
+            sentence = "it is made from a template: change spec.template of its workload, by  kubectl edit"
+            field = "spec" if manifest.get("spec") != before.get("spec") else "metadata"
+            raise bodies.invalid(key, [Remark(field, sentence)])
         if self.is_unmanaged and not is_whole:
             await WorkloadEdit(staging, key, self.rows, self._referable()).edit(before, manifest)
             if manifest["metadata"] != before["metadata"]:

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
+from swarmlet.coordinator.api.applications import why_spread
 from swarmlet.coordinator.api.call import Call
+from swarmlet.coordinator.api.kube.conversion import is_together
 from swarmlet.coordinator.api.kube.owners import Owner, Owners
 from swarmlet.coordinator.api.kube.records import Record
 from swarmlet.coordinator.api.kube.status import Object
@@ -87,7 +89,16 @@ class Objects:
     def _controllers(self, kinds: Collection[str]) -> Iterator[Object]:
         for owner in self._owners(kinds):
             statuses = [status_of(self._call.services, self._reasons.explained(row)) for row in owner.rows]
-            yield controller_view(owner, statuses)
+            yield controller_view(owner, statuses, self._why_unnamed(owner))
+
+    def _why_unnamed(self, owner: Owner) -> str:
+        """Return why the pods of an object have no names although they should; empty if they have."""
+        if not (owner.rows and owner.is_current) or owner.rows[0].spec.together:
+            return ""
+        spec, namespace = owner.rows[0].spec, owner.key.namespace
+        why = why_spread(self._cluster, spec.app, [spec.own_name]) if spec.volumes else ""
+        records = {key: item for key, item in self._records.items() if why and key.namespace == namespace}
+        return why if why and is_together(owner.key, records) else ""
 
     def _revisions(self, kinds: Collection[str]) -> Iterator[Object]:
         for owner in self._owners(kinds):

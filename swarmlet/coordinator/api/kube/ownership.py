@@ -12,8 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from swarmlet.coordinator.api.kube.patches import PatchError, check_size, in_order, merge_key
-
-LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
+from swarmlet.manifests.kubernetes.names import LAST_APPLIED
 
 #: The steps to a field, as ``managedFields`` writes them: ``f:NAME``, or ``k:KEYS`` for an item of a list.
 Path = tuple[str, ...]

@@ -23,10 +23,12 @@ from swarmlet.coordinator.api.kube.views.values import template_in
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, deployment
+from swarmlet.manifests.kubernetes.files import unrendered
 from swarmlet.manifests.kubernetes.names import Key, app_of, namespace_of, secret_name
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
 from swarmlet.manifests.kubernetes.parts import Remark
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.rollout import EXCHANGING
 from swarmlet.model.spec import Mode
 from swarmlet.model.workload import ends_by_itself
 
@@ -38,6 +40,11 @@ def is_restarted(before: Object, after: Object) -> bool:
     """Return whether a change asks for new replicas by an annotation, as ``kubectl rollout restart`` does."""
     old, new = (template_in(item).get("metadata", {}).get("annotations") for item in (before, after))
     return after["kind"] not in {"Pod", "Job", "CronJob"} and (old or {}) != (new or {})
+
+
+def is_paused(manifest: Object) -> bool:
+    """Return whether the changes of an object wait, as after ``kubectl rollout pause``."""
+    return manifest["kind"] == "Deployment" and manifest.get("spec", {}).get("paused") is True
 
 
 def current_records(staging: Staging, stored: Mapping[Key, Record], namespace: str) -> dict[Key, Record]:
@@ -97,6 +104,8 @@ class Reconciler:
             SwarmletError: The cluster refuses its workloads, or those that use it.
         """
         key, staging = self._subject, self._staging
+        if action := next(unrendered(manifest), None):
+            raise invalid(key, [action])
         before = self._records.get(key)
         now_ms = min([row.created_ms for row in rows], default=staging.call.services.clock.wall_ms())
         fingerprints = staging.fingerprints("", {row.spec.own_name for row in rows}, rows)
@@ -218,6 +227,9 @@ class Reconciler:
             if member.rows and key == self._subject:
                 raise invalid(key, [Remark("spec", "a Job that has begun cannot be suspended: delete it")])
             return ("spec: waits while it is suspended, or asks for no pods",)
+        is_new = member.result.is_ready and member.digest != member.record.deployed
+        if is_new and is_paused(member.record.manifest):
+            return (f"spec.paused: changes wait until  kubectl rollout resume deploy/{key.name}",)
         return tuple(map(str, (*member.result.refusals, *member.result.waits)))
 
     def _set_waits(self, key: Key, waits: tuple[str, ...]) -> None:
@@ -257,6 +269,7 @@ class Reconciler:
                 dict(count for key in members for count in self._counts(key)),
                 [name for key in untouched for name in _names(members[key])],
             )
+            self._staging.warnings += view.warnings
             self._staging.warnings += (
                 f"{item.name}: {item.detail}" for item in view.items if "stays behind" in item.detail
             )
@@ -319,6 +332,8 @@ class Reconciler:
         member, record = self._members[key], staging.records[key]
         if record is None:
             return
+        if is_paused(record.manifest):
+            staging.warnings += _while_paused(member, record)
         is_deployed = record.deployed != (before.deployed if before else "")
         replicas = record.manifest.get("spec", {}).get("replicas", 1)
         restarts = before is not None and is_restarted(before.manifest, record.manifest) and not record.waits
@@ -329,6 +344,13 @@ class Reconciler:
                 await staging.restart(row, replicas if key.kind in SCALED else None)
         if restarts:
             self._keep_template(key)
+
+
+def _while_paused(member: _Member, record: Record) -> Iterator[str]:
+    """Yield what waits in a paused object, and what does not."""
+    yield from record.waits if member.result.is_ready and record.waits != HELD else ()
+    for row in (row for row in member.rows if row.rollout.phase in EXCHANGING):
+        yield f"the update that has begun goes on:  stratoswarm update pause {row.spec.name}  holds it"
 
 
 def _is_scalable(row: WorkloadRecord) -> bool:

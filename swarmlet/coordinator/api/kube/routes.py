@@ -6,6 +6,9 @@ from swarmlet.coordinator.api.kube import claims, metrics, reading, reviews, wri
 from swarmlet.coordinator.api.kube.call import KubeRoute
 from swarmlet.coordinator.api.kube.streams import routes as streams
 from swarmlet.coordinator.api.roles import Role
+from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
+
+_WITH_STATUS = " ".join(("Node Namespace Service PersistentVolumeClaim", *sorted(WORKLOAD_KINDS)))
 
 ROUTES: tuple[KubeRoute, ...] = (
     KubeRoute("delete", "PersistentVolumeClaim", Role.OPERATOR, claims.delete_claim),
@@ -14,6 +17,7 @@ ROUTES: tuple[KubeRoute, ...] = (
     KubeRoute("list", "Secret", Role.ADMIN, reading.list_objects),
     KubeRoute("watch", "Secret", Role.ADMIN, reading.watch),
     KubeRoute("get", "*", Role.VIEWER, reading.get, part=True),
+    KubeRoute("get", _WITH_STATUS, Role.VIEWER, reading.get, "status", part=True),
     KubeRoute("list", "*", Role.VIEWER, reading.list_objects, part=True),
     KubeRoute("watch", "*", Role.VIEWER, reading.watch, part=True),
     KubeRoute("get list", "NodeMetrics", Role.VIEWER, metrics.nodes, part=True),

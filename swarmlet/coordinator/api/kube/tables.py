@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Any, Final, NamedTuple
 
 from swarmlet.coordinator.api.kube.status import Object
+from swarmlet.coordinator.api.kube.views.container_states import INITIALIZING
 from swarmlet.coordinator.api.kube.views.nodes import ROLE
 from swarmlet.coordinator.api.kube.views.troubles import UP_TO_DATE
 from swarmlet.coordinator.api.kube.views.values import containers_in, dig, mapping, mappings, template_in
@@ -67,6 +68,29 @@ def _statuses(pod: Object) -> list[Object]:
     return [status for status in both if status["name"] in names]
 
 
+def _steps(pod: Object) -> list[Object]:
+    others = _statuses(pod)
+    return [status for status in mappings(pod, "status", "initContainerStatuses") if status not in others]
+
+
+def _reason(status: Object) -> str:
+    return str(next(iter(status["state"].values())).get("reason", ""))
+
+
+def _initializing(pod: Object) -> str:
+    """Return the state of the init container that a pod waits for; an empty text if there is none."""
+    if INITIALIZING not in map(_reason, _statuses(pod)):
+        return ""
+    steps = _steps(pod)
+    done = sum(status["ready"] for status in steps)
+    trouble = next((reason for reason in map(_reason, steps[done:]) if reason != INITIALIZING), "")
+    return f"Init:{trouble or f'{done}/{len(steps)}'}"
+
+
+def _restarts(pod: Object) -> int:
+    return sum(status["restartCount"] for status in (*_statuses(pod), *_steps(pod)))
+
+
 def _pod_ready(pod: Object) -> str:
     return f"{sum(status['ready'] for status in _statuses(pod))}/{len(containers_in(pod))}"
 
@@ -74,7 +98,7 @@ def _pod_ready(pod: Object) -> str:
 def _pod_status(pod: Object) -> str:
     if "deletionTimestamp" in pod["metadata"]:
         return "Terminating"
-    reasons = (state.get("reason") for status in _statuses(pod) for state in status["state"].values())
+    reasons = (_initializing(pod), *map(_reason, _statuses(pod)))
     of_update = (entry["reason"] for entry in pod["status"]["conditions"] if entry["type"] == UP_TO_DATE)
     return ",".join((next(filter(None, reasons), pod["status"]["phase"]), *of_update))
 
@@ -152,7 +176,7 @@ _COLUMNS: Final[dict[str, tuple[Column, ...]]] = {
         _NAME,
         Column("Ready", _pod_ready),
         Column("Status", _pod_status),
-        Column("Restarts", lambda pod: sum(status["restartCount"] for status in _statuses(pod))),
+        Column("Restarts", _restarts),
         _AGE,
         Column("Node", _at("spec.nodeName"), is_wide=True),
         _WHY,

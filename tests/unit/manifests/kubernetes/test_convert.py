@@ -236,8 +236,24 @@ def test_names_that_will_not_be_found_get_a_warning() -> None:
     )
     assert "it selects no workload" in warnings(service("db"))
     several = workload("db", kind="StatefulSet", spec="serviceName: db, replicas: 2")
-    assert "db-0.db are not found" in warnings(several, service("db"))
-    assert "db-0.db" in only(workload("db", kind="StatefulSet", spec="serviceName: db"), db[1]).together.names
+    assert only(several, service("db")).container.numbered
+
+
+def test_a_readiness_probe_beside_another_liveness_probe_is_a_second_check() -> None:
+    alive = "livenessProbe: {tcpSocket: {port: 80}}"
+    health = only(workload(container=f"{alive}, readinessProbe: {{exec: {{command: [ok]}}}}")).health
+    assert (health.tcp, health.only_tells) == (True, False)
+    assert (health.readiness.command, health.readiness.only_tells) == (("ok",), True)
+    assert not only(workload(container=f"{alive}, readinessProbe: {{tcpSocket: {{port: 80}}}}")).health.ready
+
+
+def test_run_as_non_root_counts_for_each_container_that_does_not_say_otherwise() -> None:
+    steps = "[{name: a, image: i}, {name: b, image: i, securityContext: {runAsNonRoot: false}}]"
+    pod = f"securityContext: {{runAsNonRoot: true}}, initContainers: {steps}"
+    request = only(workload(pod=pod))
+    assert [part.never_root for part in (request.container, *request.before)] == [True, True, False]
+    (refusal,) = converted(workload(container="securityContext: {runAsUser: 0}", pod=pod)).refusals
+    assert "runAsNonRoot forbids that" in refusal.text
 
 
 # ---- refusals

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections import deque
 from collections.abc import AsyncGenerator, Collection, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -88,6 +89,25 @@ async def _texts(call: Call, formatter: Formatter) -> AsyncGenerator[bytes, None
                 yield text
 
 
+async def _last_texts(call: Call, formatter: Formatter) -> AsyncGenerator[bytes, None]:
+    """Yield the ``tail`` of a step's output, and what follows; a node would count the lines of others too."""
+    query = dict(call.query)
+    last, reader, newest_ms = deque[bytes](maxlen=int(query.pop("tail"))), Reader(), 0
+    so_far = replace(call, query=query | {"follow": "false"})
+    async with contextlib.aclosing(await workload_lines.lines(so_far)) as chunks:
+        async for chunk in chunks:
+            for line in reader.feed(chunk):
+                newest_ms = max(newest_ms, line.at_ms)
+                last.extend(filter(None, [formatter.text(line)]))
+    if last:
+        yield b"".join(last)
+    if call.flag("follow"):
+        later = replace(call, query=query | ({"since": str(newest_ms + 1)} if newest_ms else {}))
+        async with contextlib.aclosing(_texts(later, formatter)) as texts:
+            async for text in texts:
+                yield text
+
+
 def new_output(call: Call) -> AsyncGenerator[bytes, None]:
     """Yield what the replica that ``call`` names writes from now on."""
     query = {"replica": call.query["replica"], "follow": "true", "tail": "0"}
@@ -104,13 +124,13 @@ async def logs(request: web.Request, call: Call) -> web.StreamResponse:
     row, container = lookup.workload(call), request.query.get("container", "")
     steps = [step.name for step in row.spec.before or ()]
     formatter = Formatter(steps, container, timestamps=asked.flag("timestamps"))
-    if container in steps:
-        query.pop("tail", None)  # the node counts the program's lines too
     room = asked.number("limitBytes", 1, _MOST)
     newest = call.services.cluster.latest(row.workload_id).get(int(query["replica"]))
     # The output of a replica that started again on its node has its earlier runs.
     if asked.flag("previous") and not (newest and newest.restarts):
         texts = await replica_text.logs(replace(call, query={**query, "previous": "true"}))
+    elif container in steps and "tail" in query:
+        texts = _last_texts(replace(call, query=query), formatter)
     else:
         texts = _texts(replace(call, query=query), formatter)
     response = web.StreamResponse(headers={"Content-Type": "text/plain; charset=utf-8"})

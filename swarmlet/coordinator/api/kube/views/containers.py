@@ -10,9 +10,7 @@ from typing import Final
 from swarmlet.coordinator.api.kube.status import Object
 from swarmlet.coordinator.api.kube.views.values import mapping, mappings
 
-#: In the order in which one of them becomes the health check.
 _PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
-_ACTIONS: Final = ("exec", "httpGet", "tcpSocket", "grpc")
 _TIMES: Final = {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold": 1, "failureThreshold": 3}
 
 
@@ -32,13 +30,7 @@ def running_spec(spec: Object, *, is_applied: bool) -> Object:
 
 def _without_unused(container: Object, *, is_first: bool) -> Object:
     """Return a container without the probes that the mapping leaves out."""
-    probes = {name: mapping(container, name) for name in _PROBES if container.get(name)}
-    check = next(iter(probes.values()), {})
-    if not is_first and not check.get("exec"):
-        unused = set(probes)
-    else:
-        readiness = probes.get("readinessProbe", check)
-        unused = {"readinessProbe" for action in _ACTIONS if readiness.get(action) != check.get(action)}
+    unused = {name for name in _PROBES if not (is_first or mapping(container, name).get("exec"))}
     return {field: value for field, value in container.items() if field not in unused}
 
 

@@ -57,8 +57,8 @@ class _Facts(NamedTuple):
         return self.status.since_ms if self.status else self.owner.created_ms
 
 
-def controller_view(owner: Owner, statuses: list[WorkloadStatus]) -> Object:
-    """Return an object that has pods; ``statuses`` are those of its workloads."""
+def controller_view(owner: Owner, statuses: list[WorkloadStatus], remark: str) -> Object:
+    """Return an object that has pods; ``statuses`` are those of its workloads, and ``remark`` joins them."""
     kind, facts = owner.key.kind, _facts(owner, statuses)
     metadata = {**mapping(owner.manifest, "metadata"), "uid": owner.uid}
     metadata["generation"] = generation = owner.record.generation if owner.record else owner.version
@@ -73,8 +73,8 @@ def controller_view(owner: Owner, statuses: list[WorkloadStatus]) -> Object:
             reason = NO_IMAGE if lacks_image(facts.why) else "FailedCreate"
             failing = condition(REPLICA_FAILURE, facts.since_ms, reason, facts.why, holds=True)
             status["conditions"] = [*status.get("conditions", ()), failing]
-    if facts.why:
-        status["message"] = facts.why
+    if facts.why or remark:
+        status["message"] = "; ".join(filter(None, (facts.why, remark)))
     return new_object(owner.key, owner.created_ms, metadata, spec=spec_of(owner), status=status)
 
 
@@ -210,7 +210,8 @@ def _job(facts: _Facts) -> Object:
 
 def _cron_job(facts: _Facts) -> Object:
     pods = list(replicas_of(facts.owner))
-    runs = [run for pod in pods if pod.assignment for run in pod.assignment.runs]
+    latest = (facts.owner.cluster.latest(row.workload_id) for row in facts.owner.rows)
+    runs = [run for records in latest for record in records.values() for run in record.runs]
     good = [run.ended_ms for run in runs if run.exit_code == 0]
     namespace = facts.owner.key.namespace
     return {

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from swarmlet.coordinator.api.kube.status import Object
+from swarmlet.coordinator.api.kube.views.container_states import INITIALIZING, OUT_OF_MEMORY
 from swarmlet.coordinator.api.kube.views.troubles import NO_IMAGE, REPLICA_FAILURE, UP_TO_DATE, lacks_image
 from swarmlet.coordinator.api.kube.views.values import dig, mappings, new_object, stamp, uid_of
 from swarmlet.coordinator.mesh.happenings import Happening
@@ -55,14 +56,21 @@ def pod_events(pod: Object) -> Iterator[Object]:
         return
     yield _event(about, created, "Scheduled", f"placed on {dig(pod, 'spec', 'nodeName')}")
     since = next(entry for entry in status["conditions"] if entry["type"] == "Ready")["lastTransitionTime"]
-    for container in status["containerStatuses"]:
+    inits = (
+        item
+        for item in status.get("initContainerStatuses", ())
+        if dig(item, "state", "terminated", "exitCode") != 0
+    )
+    for container in (*inits, *status["containerStatuses"]):
         name, state = container["name"], container["state"]
         if "running" in state:
             yield _event(about, state["running"]["startedAt"], "Started", f"{name} started", mark=name)
             continue
         details = state.get("waiting") or state["terminated"]
+        if details["reason"] == INITIALIZING:
+            continue
         message = f"{name}: {details.get('message') or details['reason'].lower()}"
-        is_warning = details["reason"] in {"Error", "CrashLoopBackOff", NO_IMAGE}
+        is_warning = details["reason"] in {"Error", "CrashLoopBackOff", OUT_OF_MEMORY, NO_IMAGE}
         yield _event(about, since, details["reason"], message, is_warning=is_warning, mark=name)
     for entry in status["conditions"]:
         if entry["type"] == UP_TO_DATE:

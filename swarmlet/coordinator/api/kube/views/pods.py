@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from swarmlet.coordinator.api.kube.owners import Owner
 from swarmlet.coordinator.api.kube.resources import BY_KIND
 from swarmlet.coordinator.api.kube.status import Object
+from swarmlet.coordinator.api.kube.views import container_states as states
 from swarmlet.coordinator.api.kube.views.containers import running_spec
 from swarmlet.coordinator.api.kube.views.nodes import address_of
 from swarmlet.coordinator.api.kube.views.troubles import NO_IMAGE, UP_TO_DATE, lacks_image, trouble_of
@@ -25,7 +26,6 @@ from swarmlet.coordinator.state.replicas import is_live, is_well
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.spec import Mode
 from swarmlet.model.workload import AssignmentState
 
 #: The label by which pods name their version, for the kinds that have a history.
@@ -34,8 +34,6 @@ VERSION_LABELS: Final = {
     "StatefulSet": "controller-revision-hash",
     "DaemonSet": "controller-revision-hash",
 }
-_ENDED: Final = {AssignmentState.SUCCEEDED: "Succeeded", AssignmentState.FAILED: "Failed"}
-_RUNNING: Final = frozenset({AssignmentState.RUNNING, AssignmentState.STOPPING})
 
 
 class Replica(NamedTuple):
@@ -83,7 +81,7 @@ class Replica(NamedTuple):
 
 
 def _is_shown(record: AssignmentRecord) -> bool:
-    return is_live(record) or record.state in _ENDED
+    return is_live(record) or record.state in states.ENDED
 
 
 def _is_ready(cluster: ClusterState, record: AssignmentRecord | None) -> bool:
@@ -104,7 +102,9 @@ def replicas_of(owner: Owner) -> Iterator[Replica]:
     turns = (row.spec.parallel or len(wanted)) - sum(map(is_live, latest.values()))
     for number in sorted(wanted.union(latest)):
         record = latest.get(number)
-        has_ended = record is not None and record.state in _ENDED and not record.stop and number in wanted
+        has_ended = (
+            record is not None and record.state in states.ENDED and not record.stop and number in wanted
+        )
         if record is not None and (is_live(record) or (has_ended and record.version == row.version)):
             yield Replica(owner, number, record)
         elif number in wanted and (turns > 0 or row.spec.parallel is None):
@@ -182,22 +182,24 @@ def _status(replica: Replica, template: Object, created_ms: int, waits: str) -> 
         )
         for index, container in enumerate(containers_in(template))
     }
-    has_begun = first.state in _RUNNING or first.state in _ENDED or first.restarts > 0
+    spec = owner.cluster.version(first.workload_id, first.version).spec
+    is_initialized = states.is_initialized(first, spec)
+    has_begun = is_initialized and (first.state in states.RUNNING or first.restarts > 0)
     since_ms, is_ready = first.healthy_ms or first.state_since_ms, replica.is_ready
-    steps = [
-        statuses.pop(str(step.get("name")), _step_status(step, first, has_begun=has_begun))
-        for step in mappings(template, "spec", "initContainers")
-    ]
+    inits = {str(item.get("name")): item for item in mappings(template, "spec", "initContainers")}
+    steps = states.step_statuses([item for name, item in inits.items() if name not in statuses], first, spec)
+    statuses |= {str(step["name"]): step for step in steps}
+    steps = [statuses.pop(name) for name in inits]
     why = _why(owner, [record for record in records.values() if record])
     # An old pod runs on while its node pulls the new image, so there may be no new pod that shows a failure.
     trouble = "" if lacks_image(why) else next(filter(lacks_image, map(trouble_of, owner.rows)), "")
     outdated = condition(UP_TO_DATE, owner.rows[0].rollout.since_ms, NO_IMAGE, trouble, holds=False)
     return {
-        "phase": _ENDED.get(first.state, "Running" if has_begun else "Pending"),
+        "phase": states.ENDED.get(first.state, "Running" if has_begun else "Pending"),
         "message": "; ".join(filter(None, (why, trouble))),
         "startTime": stamp(created_ms),
         "conditions": [
-            condition("Initialized", created_ms, holds=has_begun or not steps),
+            condition("Initialized", created_ms, holds=is_initialized),
             condition("Ready", since_ms, holds=is_ready),
             condition("ContainersReady", since_ms, holds=is_ready),
             condition("PodScheduled", created_ms, holds=True),
@@ -220,49 +222,7 @@ def _why(owner: Owner, records: list[AssignmentRecord]) -> str:
 
 
 def _container_status(owner: Owner, container: Object, record: AssignmentRecord | None) -> Object:
-    is_scheduled = owner.rows[0].spec.mode is Mode.CRON  # its node counts each run as a restart
-    return {
-        "name": container.get("name"),
-        "image": container.get("image") or "",
-        "imageID": "",
-        "ready": _is_ready(owner.cluster, record),
-        "started": record is not None and record.state in _RUNNING,
-        "restartCount": record.restarts if record and not is_scheduled else 0,
-        "state": _state(owner, record) if record else {"waiting": {"reason": "ContainerCreating"}},
-    }
-
-
-def _state(owner: Owner, record: AssignmentRecord) -> Object:
-    since = stamp(record.state_since_ms)
-    if record.state in _RUNNING:
-        return {"running": {"startedAt": since}}
-    if record.state in _ENDED:
-        has_failed = record.state is AssignmentState.FAILED
-        fault = NO_IMAGE if lacks_image(record.reason) else "Error"
-        ending = {
-            "exitCode": record.exit_code or int(has_failed),
-            "reason": fault if has_failed else "Completed",
-            "message": record.reason,
-        }
-        return {"terminated": {**ending, "startedAt": stamp(record.created_ms), "finishedAt": since}}
-    if lacks_image(record.reason):
-        reason = NO_IMAGE
-    elif owner.rows[0].spec.mode is Mode.CRON:
-        reason = "Scheduled"
-    else:
-        reason = "CrashLoopBackOff" if record.restarts else "ContainerCreating"
-    return {"waiting": {"reason": reason, "message": record.reason}}
-
-
-def _step_status(step: Object, record: AssignmentRecord, *, has_begun: bool) -> Object:
-    # Nodes report no times of steps: these are the times between which all steps ran.
-    times = {"startedAt": stamp(record.created_ms), "finishedAt": stamp(record.state_since_ms)}
-    done = {"terminated": {"exitCode": 0, "reason": "Completed", **times}}
-    return {
-        "name": step.get("name"),
-        "image": step.get("image") or "",
-        "imageID": "",
-        "ready": has_begun,
-        "restartCount": 0,
-        "state": done if has_begun else {"waiting": {"reason": "PodInitializing"}},
-    }
+    if record is None:
+        return states.waiting_status(container, "ContainerCreating")
+    spec = owner.cluster.version(record.workload_id, record.version).spec
+    return states.program_status(container, record, spec, ready=_is_ready(owner.cluster, record))

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from typing import Final
 
 from swarmlet.coordinator.api.kube.owners import Owner
-from swarmlet.coordinator.api.kube.ownership import LAST_APPLIED
 from swarmlet.coordinator.api.kube.status import Object
 from swarmlet.coordinator.api.kube.views.controllers import REVISION, spec_of
 from swarmlet.coordinator.api.kube.views.pods import (
@@ -17,7 +16,7 @@ from swarmlet.coordinator.api.kube.views.pods import (
     revision_name,
 )
 from swarmlet.coordinator.api.kube.views.values import mapping, new_object, uid_of, with_labels
-from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.names import LAST_APPLIED, Key
 
 #: The most earlier versions that are shown.
 _MOST: Final = 10

@@ -25,6 +25,7 @@ def stored_view(key: Key, record: Record, host: str) -> Object:
             view["status"] = {"phase": "Active"}
         case "PersistentVolumeClaim":
             size = mapping(spec, "resources", "requests")
+            view["spec"] = {"volumeName": key.name, **spec}  # without it, describe shows no capacity
             view["status"] = {"phase": "Bound", "accessModes": spec.get("accessModes"), "capacity": size}
     return view
 

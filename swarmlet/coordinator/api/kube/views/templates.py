@@ -38,6 +38,8 @@ def _container(name: str, spec: WorkloadSpec) -> Object:
     }
     if spec.health is not None:
         fields["readinessProbe" if spec.health.only_tells else "livenessProbe"] = _probe(spec.health, spec)
+        if spec.health.ready:
+            fields["readinessProbe"] = _probe(spec.health.readiness, spec)
     return {field: value for field, value in fields.items() if value}
 
 

@@ -18,6 +18,7 @@ from swarmlet.coordinator.api.kube.patches import (
     merge_patch,
     strategic_patch,
 )
+from swarmlet.manifests.kubernetes.names import LAST_APPLIED
 
 A, B, C = ({"name": name, "value": name.lower()} for name in "ABC")
 TCP, UDP = {"containerPort": 53}, {"containerPort": 53, "protocol": "UDP"}
@@ -135,10 +136,10 @@ def test_a_field_with_two_owners_stays_until_both_leave_it_out() -> None:
 
 def test_kubectl_takes_over_what_it_applied_on_the_clients_side() -> None:
     live = manifest(A, old=1, edited=2)
-    live["metadata"]["annotations"] = {ownership.LAST_APPLIED: '{"spec":{"old":1}}'}
+    live["metadata"]["annotations"] = {LAST_APPLIED: '{"spec":{"old":1}}'}
     after = ownership.applied(live, manifest(A), "kubectl", force=False)
     assert after["spec"] == {"env": [A], "edited": 2}
-    assert '"env"' in after["metadata"]["annotations"][ownership.LAST_APPLIED]
+    assert '"env"' in after["metadata"]["annotations"][LAST_APPLIED]
 
 
 _WORDS = st.sampled_from([

@@ -11,11 +11,11 @@ import pytest
 
 from swarmlet.coordinator.api.kube import journal, metrics
 from swarmlet.coordinator.api.kube.hiding import shown
-from swarmlet.coordinator.api.kube.ownership import LAST_APPLIED
 from swarmlet.coordinator.api.kube.resources import OBJECTS, RESOURCES
 from swarmlet.coordinator.api.kube.routes import ROUTES
 from swarmlet.coordinator.api.roles import Role
 from swarmlet.coordinator.store.commands import LabelNode
+from swarmlet.manifests.kubernetes.names import LAST_APPLIED
 from swarmlet.manifests.kubernetes.tables import KINDS
 from swarmlet.model import features
 from swarmlet.model.people import Granted

@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from typing import Any
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.api.kube.tables import table
 from swarmlet.errors import error
+from swarmlet.model import features
 from swarmlet.model.rollout import Obstacle, Phase
+from swarmlet.model.steps import title_of
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import AssignmentState
+from swarmlet.workloads.endings import Exit, describe
+from tests.fakes.records import profile
 from tests.unit.coordinator.api.kube.test_reading import APPS, PODS, Api, served
-from tests.unit.coordinator.api.kube.test_writing import Kube, thing, workload
+from tests.unit.coordinator.api.kube.test_writing import Kube, kube_api, thing, workload
 
 NO_IMAGE = str(error("SWL-502", image="shop:2", detail="no such host"))
 
@@ -52,18 +58,26 @@ async def test_a_new_pod_says_that_its_image_cannot_be_pulled_and_the_next_watch
         await assert_warns_of_the_image(api, "ErrImagePull")
 
 
-async def test_old_pods_say_that_the_image_of_their_update_cannot_be_pulled(tmp_path) -> None:
+async def test_old_pods_say_that_the_image_of_their_update_cannot_be_pulled(tmp_path, monkeypatch) -> None:
+    async def no_plan() -> tuple[None, bool]:
+        stopped.set()
+        return None, False
+
+    stopped = asyncio.Event()
     async with served(tmp_path) as api:
         await api.deploy({"name": "web"})
         await api.report(1)
+        monkeypatch.setattr(api.far.parts.planning, "_plan_once", no_plan)
+        api.far.parts.planning.wake()
+        await stopped.wait()
         cluster = api.far.parts.cluster
         (row,) = cluster.workloads.values()
         rollout = replace(row.rollout, phase=Phase.ROLLING, obstacle=Obstacle.TROUBLE, why=f"pi: {NO_IMAGE}")
-        cluster.workloads[row.workload_id] = replace(row, rollout=rollout)  # unseen by the scheduler
+        cluster.workloads[row.workload_id] = replace(row, rollout=rollout)
         await assert_warns_of_the_image(api, "Running,ErrImagePull")
 
 
-async def test_a_pod_has_defaults_times_and_only_probes_that_run_and_its_template_stays(tmp_path) -> None:
+async def test_a_pod_has_defaults_times_and_both_probes_and_its_template_stays(tmp_path) -> None:
     probes = {"livenessProbe": {"httpGet": {"port": 8080}}, "readinessProbe": {"tcpSocket": {"port": 8080}}}
     steps = {"initContainers": [{"name": "init", "image": "unused", "args": ["true"]}]}
     web = workload(pod=steps, ports=[{"containerPort": 8080}], **probes)
@@ -82,7 +96,7 @@ async def test_a_pod_has_defaults_times_and_only_probes_that_run_and_its_templat
         "successThreshold": 1,
         "failureThreshold": 3,
     }
-    assert "readinessProbe" not in container
+    assert container["readinessProbe"]["tcpSocket"] == {"port": 8080}
     step = pod["status"]["initContainerStatuses"][0]["state"]["terminated"]
     assert pod["metadata"]["creationTimestamp"] == step["startedAt"] <= step["finishedAt"]
 
@@ -122,3 +136,71 @@ async def test_a_statefulset_has_claims_while_its_data_stays_and_a_deletion_name
         refusal = await kube.send("DELETE", "PersistentVolumeClaim/data-db-0")
         assert refusal.status == 405
         assert "stratoswarm volume rm shop/db/data --replica 0" in json.dumps(refusal.body)
+
+
+async def test_a_pod_shows_the_init_container_that_runs_or_fails_and_how_its_program_ended(tmp_path) -> None:
+    inits = [{"name": name, "image": "unused", "args": ["true"]} for name in ("one", "two")]
+    async with served(tmp_path) as api:
+        kube = Kube(api.far, api.token)
+        await kube.create(workload(pod={"initContainers": inits}))
+        await api.report(1, AssignmentState.PREPARING)
+        (name,) = api.far.parts.cluster.assignments
+
+        async def shown(reason: str, state=AssignmentState.PREPARING, **more: Any) -> tuple[str, Any]:
+            await api.far.parts.observe(name, state, reason=reason, **more)
+            row = await cells(api, "/api/v1/namespaces/shop/pods/web-0")
+            return f"{row['Status']} {row['Restarts']}", (await kube.ok("GET", "Pod/web-0/status")).body[
+                "status"
+            ]
+
+        first, second = (title_of(kube.spec(), number) for number in (1, 2))
+        row, status = await shown(f"{first} runs")
+        assert (row, list(status["initContainerStatuses"][0]["state"])) == ("Init:0/2 0", ["running"])
+        assert (await shown(f"{second} runs"))[0] == "Init:1/2 0"
+        row, status = await shown(
+            f"{second} failed: exit code 7; starts again in 2 s", exit_code=7, restarts=1
+        )
+        one, two = status["initContainerStatuses"]
+        assert (row, status["phase"]) == ("Init:CrashLoopBackOff 1", "Pending")
+        assert (status["conditions"][0]["type"], status["conditions"][0]["status"]) == (
+            "Initialized",
+            "False",
+        )
+        assert (one["state"]["terminated"]["exitCode"], two["lastState"]["terminated"]["exitCode"]) == (0, 7)
+        killed = describe(Exit(signal=9, out_of_memory=True))
+        row, status = await shown(f"{killed}; starts again in 2 s", exit_code=137, restarts=2)
+        last = status["containerStatuses"][0]["lastState"]["terminated"]
+        assert (row, last["exitCode"], last["reason"]) == ("CrashLoopBackOff 2", 137, "OOMKilled")
+        row, _ = await shown(f"{first} failed: exit code 1", AssignmentState.FAILED, exit_code=1, restarts=2)
+        assert row == "Init:Error 2"
+
+
+async def test_data_on_two_nodes_keeps_names_from_a_statefulset_alone_and_all_say_so(tmp_path) -> None:
+    in_container = {"runtimeClassName": None}
+    db = workload("db", "StatefulSet", in_container, volumeMounts=[{"name": "data", "mountPath": "/data"}])
+    db["spec"] |= {"replicas": 2, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    db_name, web_name = (
+        thing("Service", name, spec={"selector": {"app": name}, "ports": [{"port": 80}]})
+        for name in ("db", "web")
+    )
+    async with kube_api(tmp_path) as kube:
+        cluster = kube.far.parts.cluster
+        await kube.create(db)
+        await kube.send("GET", "Pod")  # a list of pods waits for new workloads
+        for number, name in enumerate(("a", "b")):
+            uid = await kube.far.parts.join(
+                name, profile=profile(name, engine="docker"), capabilities=("docker",)
+            )
+            cluster.put_features(uid, features.names())
+            node = cluster.nodes[uid]
+            volumes = (Kept(kube.spec("db").name, number, "data"),)
+            cluster.put_node(replace(node, profile=replace(node.profile, volumes=volumes)))
+        assert "migrate" not in json.dumps((await kube.ok("GET", "StatefulSet/db")).body)
+        warned = (await kube.create(db_name)).warnings
+        why = (await kube.ok("GET", "StatefulSet/db")).body["status"]["message"]
+        for said in (warned, why):
+            assert "no names lead to or from db: names need one node, and the data is on a" in said
+            assert "stratoswarm migrate shop/db --replica" in said
+        assert "no names" not in (await kube.create(workload(pod=in_container), web_name)).warnings
+        await kube.send("GET", "Pod")
+        assert (kube.spec("db").together, "web.shop.svc" in kube.spec().together.names) == (UNSET, True)

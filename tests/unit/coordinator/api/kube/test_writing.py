@@ -15,11 +15,10 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.api import pending_objects
 from swarmlet.coordinator.api.kube import starting
-from swarmlet.coordinator.api.kube.ownership import LAST_APPLIED
 from swarmlet.coordinator.api.kube.resources import BY_KIND
 from swarmlet.coordinator.store import objects, queries
 from swarmlet.manifests.kubernetes.convert import convert_all, deployment
-from swarmlet.manifests.kubernetes.names import key_of
+from swarmlet.manifests.kubernetes.names import LAST_APPLIED, key_of
 from swarmlet.model import features
 from swarmlet.model.membership import Availability
 from swarmlet.model.people import Granted
@@ -549,3 +548,25 @@ async def test_an_eviction_moves_a_replica_unless_its_data_would_stay_behind(
         assert parts.cluster.assignments[first].stop is not has_data
         assert ("SWL-593" in repr(answer.body)) is has_data
         assert (await kube.send("PATCH", "Node/n1", {"spec": {"taints": [{"key": "a"}]}})).status == 422
+
+
+async def test_changes_of_a_paused_deployment_wait_until_it_is_resumed_and_scaling_does_not(tmp_path) -> None:
+    async with kube_api(tmp_path) as kube:
+        await kube.create(workload())
+        assert not (await kube.ok("PATCH", "Deployment/web", {"spec": {"paused": True}})).warnings
+        changed = await kube.ok("PATCH", "Deployment/web", of_container(env=[{"name": "A", "value": "b"}]))
+        assert "changes wait until  kubectl rollout resume deploy/web" in changed.warnings
+        await kube.ok("PATCH", "Deployment/web", {"spec": {"replicas": 2}})
+        assert (kube.spec().env, kube.rows()["web"].wanted) == ({}, 2)
+        await kube.ok("PATCH", "Deployment/web", {"spec": {"paused": None}})
+        assert (kube.spec().env, kube.rows()["web"].wanted) == ({"A": "b"}, 2)
+
+
+async def test_a_chart_that_was_not_rendered_is_refused_and_a_file_may_be_a_template(tmp_path) -> None:
+    page = thing("ConfigMap", "page", data={"page": "{{ .Values.title }}\n"})
+    page["metadata"]["annotations"] = {LAST_APPLIED: json.dumps(page)}
+    async with kube_api(tmp_path) as kube:
+        refusal = await kube.send("POST", "Deployment", workload(image="{{ .Values.image }}"))
+        assert "containers[0].image: this is a template of a Helm chart: render it" in refusal.body["message"]
+        await kube.create(page)
+        assert kube.rows() == {}

@@ -1,0 +1,73 @@
+"""What a pod is called, runs as and shows, on a real engine."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.fakes.images import shell_image
+from tests.fakes.waiting import eventually
+from tests.integration.kubectl import KubeCluster
+from tests.integration.test_sidecars import cluster  # noqa: F401 - a fixture
+
+pytestmark = [pytest.mark.docker, pytest.mark.timeout(300)]
+
+OBJECTS = """
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  serviceName: db
+  replicas: 2
+  selector: {matchLabels: {app: db}}
+  template:
+    metadata: {labels: {app: db}}
+    spec:
+      terminationGracePeriodSeconds: 0
+      securityContext: {runAsNonRoot: true}
+      containers:
+      - name: db
+        image: IMAGE
+        command: [sh, -c, "echo $HOSTNAME $(id -u) >/tmp/index.html; exec httpd -f -p 7000 -h /tmp"]
+        livenessProbe: {tcpSocket: {port: 7000}, periodSeconds: 1, timeoutSeconds: 20, failureThreshold: 60}
+        readinessProbe: {exec: {command: [test, -f, /tmp/go]}, periodSeconds: 1, timeoutSeconds: 20}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: db}
+spec: {clusterIP: None, selector: {app: db}, ports: [{port: 7000}]}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: slow}
+spec:
+  terminationGracePeriodSeconds: 0
+  initContainers:
+  - {name: first, image: IMAGE, command: [sh, -c, "echo one; echo two; echo $HOSTNAME $(id -u)"]}
+  - {name: second, image: IMAGE, command: [sh, -c, "echo waits; exec sleep 600"]}
+  containers: [{name: main, image: IMAGE, command: [sleep, "600"]}]
+"""
+
+
+def test_pods_have_their_names_and_users_and_are_ready_by_their_readiness_probe(
+    cluster: KubeCluster,  # noqa: F811
+) -> None:
+    kubectl = cluster.kubectl()
+
+    def wait_for(*rows: str) -> None:
+        def pods() -> list[str]:
+            return [" ".join(line.split()[:3]) for line in kubectl("get", "pods").splitlines()[1:]]
+
+        eventually(lambda: pods() == list(rows), ", ".join(rows), deadline_s=90)
+
+    def page() -> str:
+        return kubectl.run("exec", "db-0", "--", "wget", "-qO-", "db-1.db.default.svc:7000").stdout
+
+    with shell_image() as image:
+        kubectl("apply", "-f", "-", stdin=OBJECTS.replace("IMAGE", image))
+        wait_for("db-0 0/1 Running", "db-1 0/1 Running", "slow 0/1 Init:1/2")
+        eventually(lambda: page() == "db-1 65534\n", "the page of the other pod", deadline_s=60)
+        kubectl("exec", "db-1", "--", "touch", "/tmp/go")
+        wait_for("db-0 0/1 Running", "db-1 1/1 Running", "slow 0/1 Init:1/2")
+        assert kubectl("logs", "slow", "-c", "first", "--tail", "2") == "two\nslow 0\n"
+        kubectl("delete", "statefulset/db", "pod/slow")
+        wait_for()
