@@ -43,7 +43,7 @@ spec:
   terminationGracePeriodSeconds: 0
   initContainers:
   - {name: first, image: IMAGE, command: [sh, -c, "echo one; echo two; echo $HOSTNAME $(id -u)"]}
-  - {name: second, image: IMAGE, command: [sh, -c, "echo waits; exec sleep 600"]}
+  - {name: second, image: IMAGE, command: [sh, -c, "while echo waits; do sleep 1; done"]}
   containers: [{name: main, image: IMAGE, command: [sleep, "600"]}]
 """
 
@@ -69,5 +69,8 @@ def test_pods_have_their_names_and_users_and_are_ready_by_their_readiness_probe(
         kubectl("exec", "db-1", "--", "touch", "/tmp/go")
         wait_for("db-0 0/1 Running", "db-1 1/1 Running", "slow 0/1 Init:1/2")
         assert kubectl("logs", "slow", "-c", "first", "--tail", "2") == "two\nslow 0\n"
+        log = cluster.world.directory / "followed.log"
+        with kubectl.started("logs", "slow", "-c", "second", "--tail", "1", "-f", log=log):
+            eventually(lambda: log.read_text().count("waits") > 2, "later lines of the step", deadline_s=60)
         kubectl("delete", "statefulset/db", "pod/slow")
         wait_for()

@@ -13,6 +13,7 @@ from swarmlet.coordinator.api.kube.tables import table
 from swarmlet.errors import error
 from swarmlet.model import features
 from swarmlet.model.rollout import Obstacle, Phase
+from swarmlet.model.runs import Ran
 from swarmlet.model.steps import title_of
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import AssignmentState
@@ -112,6 +113,23 @@ async def test_the_runs_of_a_schedule_are_no_restarts(tmp_path) -> None:
         (name,) = api.far.parts.cluster.assignments
         await api.far.parts.observe(name, AssignmentState.PREPARING, restarts=3)
         assert (await cells(api, "/api/v1/namespaces/shop/pods/tick-0"))["Restarts"] == 0
+
+
+async def test_a_suspended_cronjob_keeps_the_time_of_its_last_run(tmp_path) -> None:
+    async with served(tmp_path) as api:
+        template = workload("tick", pod={"restartPolicy": "Never"})["spec"]
+        kube, parts = Kube(api.far, api.token), api.far.parts
+        await kube.create(
+            thing("CronJob", "tick", spec={"schedule": "* * * * *", "jobTemplate": {"spec": template}})
+        )
+        await api.report(1, AssignmentState.PREPARING)
+        (name,) = parts.cluster.assignments
+        await parts.observe(name, AssignmentState.PREPARING, runs=(Ran(due=60, ended_ms=61_000),))
+        await kube.ok("PATCH", "CronJob/tick", {"spec": {"suspend": True}})
+        await parts.until(lambda: parts.cluster.assignments[name].stop)
+        await parts.observe(name, AssignmentState.STOPPED)
+        status = (await kube.ok("GET", "CronJob/tick/status")).body["status"]
+        assert status["lastScheduleTime"] == "1970-01-01T00:01:00Z"
 
 
 async def test_a_statefulset_has_claims_while_its_data_stays_and_a_deletion_names_the_command(
