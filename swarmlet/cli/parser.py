@@ -15,6 +15,7 @@ from types import MappingProxyType
 from typing import Any, NoReturn
 
 from swarmlet.cli.render import FORMATS
+from swarmlet.config.written import DASHES
 from swarmlet.errors import usage_error
 
 # This program has no translations, for which argparse would search files for each of its texts.
@@ -100,6 +101,7 @@ def parse(parser: Parser, argv: Sequence[str]) -> tuple[argparse.Namespace, tupl
     words, rest = _split(list(argv))
     commands = _walk(parser, words)
     _check_commands(parser, words)
+    _check_dashes(commands, words)
     active = commands[-1]
     if rest and not (isinstance(active, Parser) and active.takes_command):
         words, rest = [*words, "--", *rest], ()
@@ -108,6 +110,17 @@ def parse(parser: Parser, argv: Sequence[str]) -> tuple[argparse.Namespace, tupl
     if unknown:
         raise _unused(active, namespace, words, unknown, _options(commands))
     return namespace, rest
+
+
+def _check_dashes(commands: Sequence[argparse.ArgumentParser], words: Sequence[str]) -> None:
+    """Refuse an option whose hyphens a word processor has turned into a dash."""
+    for word in words:
+        if word.startswith(tuple(DASHES)):
+            name = word.partition("=")[0].lstrip(f"{DASHES}-")
+            for option in _options(commands) if name else ("--",):
+                if option.lstrip("-") == name:
+                    detail = f"{word[0]}{name} begins with the dash U+{ord(word[0]):04X}, which is no hyphen"
+                    raise usage_error(detail, f"type it anew:  {option}")
 
 
 def _columns() -> int:

@@ -32,8 +32,10 @@ _BLANKS: Final = "".join(
     )
 )  # fmt: skip
 #: Marks that can form a pair, straight ones first: of several languages, and of full width.
-_DOUBLE: Final = '"\u201c\u201d\u201e\u201f\u2033\u00ab\u00bb\uff02'
-_SINGLE: Final = "'\u2018\u2019\u201a\u201b\u2032\uff07"
+DOUBLE_MARKS: Final = '"\u201c\u201d\u201e\u201f\u2033\u00ab\u00bb\uff02'
+SINGLE_MARKS: Final = "'\u2018\u2019\u201a\u201b\u2032\uff07"
+#: What word processors make of hyphens.
+DASHES: Final = "\u2010\u2011\u2012\u2013\u2014\u2212"
 #: The start of a comment in a file of variables, for programs that support comments there.
 _COMMENT: Final = r"(?:\A|\s)#"
 _BESIDE: Final = f"[{_BLANKS.replace(chr(10), '')}]*"
@@ -129,18 +131,18 @@ def straightened(table: str) -> str:
 
 def is_bent(line: str) -> bool:
     """Return whether a line has typographic quotation marks."""
-    return any(mark in line for mark in _DOUBLE[1:] + _SINGLE[1:])
+    return any(mark in line for mark in DOUBLE_MARKS[1:] + SINGLE_MARKS[1:])
 
 
 def _straight(value: str) -> str:
     """Return a value with straight marks in place of the typographic ones around it."""
-    end = next((index for index, character in enumerate(value) if index and character in _DOUBLE), 0)
+    end = next((index for index, character in enumerate(value) if index and character in DOUBLE_MARKS), 0)
     is_whole = value.startswith('"') and value.count('"') > 1
-    if not end or value[0] not in _DOUBLE or is_whole or "\\" in value[:end]:
+    if not end or value[0] not in DOUBLE_MARKS or is_whole or "\\" in value[:end]:
         return value
     return f'"{value[1:end]}"{value[end + 1 :]}'
 
 
 def marks_of(character: str) -> str:
     """Return the quotation marks that can form a pair with this one; empty for any other character."""
-    return next((marks for marks in (_DOUBLE, _SINGLE) if character and character in marks), "")
+    return next((marks for marks in (DOUBLE_MARKS, SINGLE_MARKS) if character and character in marks), "")

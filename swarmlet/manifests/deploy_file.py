@@ -18,7 +18,7 @@ import msgspec
 
 from swarmlet.config.parse import SIZES, in_units
 from swarmlet.errors import SwarmletError
-from swarmlet.manifests import backups, body
+from swarmlet.manifests import backups, body, pasted
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.short_forms import RESTARTS, folder_of, published, volume_of
@@ -29,7 +29,9 @@ from swarmlet.tokens.durations import length_of_time
 
 _ID: Final = "0" * 16
 _WHOLE: Final = re.compile(r"-?(?:0|[1-9][0-9]{0,17})\Z")
-_NUMBER: Final = re.compile(r"-?(?:0|[1-9][0-9]{0,17})?(?:\.[0-9]{1,18})?(?<=[0-9])\Z")
+_NUMBER: Final = re.compile(
+    r"-?(?:0|[1-9][0-9]{0,17})?(?:\.[0-9]{1,18})?(?<=[0-9])(?:[eE][-+]?[0-9]{1,2})?\Z"
+)
 _THOUSANDTHS: Final = re.compile(r"([0-9]{1,9})ms\Z")
 _MEGABYTES: Final = {name: size / 10**6 for name, size in SIZES.items() if name[0] in "mgt"}
 _TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
@@ -333,17 +335,26 @@ def _shape(value: Value) -> str:
 def _list(item: Any, value: Value, faults: list[Fault]) -> list[Any]:
     """Return a list; of a command that is one text the words, as a shell would split them."""
     if isinstance(value.content, str):
-        if not value.path.endswith(("command", "entrypoint")):
-            return [value.content]
-        try:
-            return shlex.split(value.content)
-        except ValueError:
-            faults.append(value.fault("a quotation mark in it is not closed"))
-            return []
+        is_command = value.path.endswith(("command", "entrypoint"))
+        return _words(value.content, value, faults) if is_command else [value.content]
     if not isinstance(value.content, list):
         faults.append(value.fault("it has to be a list, such as [a, b]"))
         return []
     return [_field(item, entry, faults) for entry in value.content]
+
+
+def _words(command: str, value: Value, faults: list[Fault]) -> list[str]:
+    command = pasted.restored_command(command)
+    if option := pasted.dashed_option(command):
+        detail = (
+            f"{option} begins with {pasted.look_alike_in(option)}: type - or --, or put it in quotation marks"
+        )
+        faults.append(value.fault(detail))
+    try:
+        return shlex.split(command)
+    except ValueError:
+        faults.append(value.fault("a quotation mark in it is not closed"))
+        return []
 
 
 def _map(item: Any, value: Value, faults: list[Fault]) -> dict[str, Any]:
@@ -398,7 +409,10 @@ def _no_unit(value: Value, text: str) -> str:
 
 
 def _whole(text: str) -> int | None:
-    return int(text) if _WHOLE.match(text) else None
+    if _WHOLE.match(text):
+        return int(text)
+    number = _number(text)  # programs write 2.0 for 2
+    return int(number) if number is not None and number.is_integer() and abs(number) < 2**53 else None
 
 
 def _number(text: str) -> float | None:

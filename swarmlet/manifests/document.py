@@ -17,6 +17,7 @@ import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from swarmlet.config.written import UnclearError, text_of
+from swarmlet.manifests import pasted
 
 #: What the coordinator takes in one request, and so the most that a file can ask for.
 MOST_BYTES: Final = 1024 * 1024
@@ -143,8 +144,8 @@ def read(data: bytes, name: str = "", tags: Container[str] = ()) -> tuple[Value,
     if ending == "toml" or (ending not in {"yaml", "yml", "json"} and _TOML.match(text)):
         return _Tree(tags).toml(text)
     if ending == "json" or (text.lstrip().startswith("{") and _is_json(text)):
-        text = _json_as_yaml(text)
-    return _Tree(tags).yaml(text)
+        return _Tree(tags).yaml(_json_as_yaml(text))
+    return _Tree(tags).yaml(pasted.restored_yaml(text, scalars))
 
 
 def read_all(data: bytes, name: str) -> tuple[list[Value], list[Fault]]:
@@ -156,7 +157,9 @@ def read_all(data: bytes, name: str) -> tuple[list[Value], list[Fault]]:
     try:
         text = _decoded(data)
         is_json = name.lower().endswith(".json") or (text.lstrip().startswith("{") and _is_json(text))
-        values, faults = _Tree(()).documents(_json_as_yaml(text) if is_json else text)
+        values, faults = _Tree(()).documents(
+            _json_as_yaml(text) if is_json else pasted.restored_yaml(text, scalars)
+        )
     except FaultyError as error:
         raise FaultyError(Line(error.fault.line, name), error.fault.text) from None
     named = [fault._replace(line=Line(fault.line, name)) for fault in faults]
@@ -164,14 +167,23 @@ def read_all(data: bytes, name: str) -> tuple[list[Value], list[Fault]]:
 
 
 def _decoded(data: bytes) -> str:
+    if other := pasted.other_file(data):
+        raise FaultyError(1, f"the file is {other}")
     try:
-        text = text_of(data, MOST_BYTES)
+        text = pasted.unfenced(text_of(data, MOST_BYTES))
     except UnclearError as fault:
         at = re.search(r"line (\d+)", str(fault))
         raise FaultyError(int(at[1]) if at else 1, f"the file {fault}") from None
     if not text.strip():
         raise FaultyError(1, "the file is empty")
     return text
+
+
+def _with_look_alike(text: str, error: FaultyError) -> FaultyError:
+    """Return a fault of syntax with the name of a look-alike character in its line, if there is one."""
+    line = error.fault.line
+    character = pasted.look_alike_in("".join(text.split("\n")[line - 1 : line]))
+    return FaultyError(line, f"{error}; the line has {character}: type it anew") if character else error
 
 
 def read_further(data: bytes, name: str, tags: Container[str]) -> tuple[Value, list[Fault]]:
@@ -286,7 +298,7 @@ class _Tree:
         try:
             table = tomllib.loads(text, parse_float=_Fraction)
         except (ValueError, RecursionError) as fault:
-            raise _not_toml(text, str(fault)) from None
+            raise _with_look_alike(text, _not_toml(text, str(fault))) from None
         lines = dict(reversed(list(_lines_of(text))))
         return self._plain(table, "", 1, lines), self.faults
 
@@ -371,7 +383,9 @@ def _json_as_yaml(text: str) -> str:
     try:
         json.loads(text)
     except json.JSONDecodeError as fault:
-        raise FaultyError(fault.lineno, f"it cannot be read as JSON: {fault.msg}") from None
+        raise _with_look_alike(
+            text, FaultyError(fault.lineno, f"it cannot be read as JSON: {fault.msg}")
+        ) from None
     except (ValueError, RecursionError):
         raise FaultyError(
             1, "it cannot be read as JSON: a number is too long, or it is nested too deep"
@@ -397,11 +411,25 @@ def _read_as_yaml(text: str) -> Iterator[None]:
     try:
         yield
     except yaml.MarkedYAMLError as fault:
-        raise _told(text, fault) from None
+        raise _with_look_alike(text, _told(text, fault)) from None
     except yaml.YAMLError as fault:
         raise FaultyError(1, f"it cannot be read as YAML: {fault}") from None
     except RecursionError:
         raise FaultyError(1, "it is nested too deep") from None
+
+
+def scalars(text: str) -> Iterator[pasted.Scalar]:
+    """Yield the scalars of YAML, up to its first fault or a nesting that is too deep."""
+    depth = 0
+    with contextlib.suppress(yaml.YAMLError):
+        for token in yaml.scan(text, Loader=_LOADER):
+            depth += (token.id in "[{") - (token.id in "]}")
+            if depth > _DEEPEST:
+                return
+            if isinstance(token, yaml.ScalarToken):
+                start, end = token.start_mark, token.end_mark
+                lines = range(start.line + 1, end.line + bool(end.column))
+                yield pasted.Scalar(token.plain, start.index, end.index, lines)
 
 
 def _line(node: Node) -> int:

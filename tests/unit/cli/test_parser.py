@@ -189,3 +189,12 @@ def test_an_option_between_arguments_still_needs_its_value_and_its_name() -> Non
         parse(cluster.build(), ["port-forward", "hv", "--replica", "--address", "::1", "80"])
     with pytest.raises(SwarmletError, match="--replca"):
         parse(cluster.build(), ["port-forward", "hv", "--replca", "2", "80"])
+
+
+@pytest.mark.parametrize(
+    ("word", "option"), [("\u2013name", "--name"), ("\u2014e=A", "-e"), ("\u2013", "--")]
+)
+def test_a_dash_in_the_place_of_hyphens_is_named(word: str, option: str) -> None:
+    with pytest.raises(SwarmletError, match="begins with the dash") as caught:
+        parse(cluster.build(), ["run", word, "x"])
+    assert caught.value.fields["hint"] == f"type it anew:  {option}"

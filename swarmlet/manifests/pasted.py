@@ -1,0 +1,138 @@
+"""Undoes what web pages, chats and word processors do to a file or a command. Pure.
+
+They put no-break spaces for spaces, typographic quotation marks for straight ones and dashes for hyphens, and
+add invisible characters. Where such a character stands in the place of syntax, it is read as that syntax.
+Inside a text it stays, and every line keeps its number.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple
+
+from swarmlet.config.written import DASHES, DOUBLE_MARKS, SINGLE_MARKS, marks_of
+
+_SPACES: Final = (
+    "\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a\u202f\u205f\u3000"
+)
+#: Not the joiners, which emoji and some scripts need.
+_INVISIBLE: Final = "\xad\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\ufeff"
+_BULLETS: Final = f"{DASHES}\u2022"
+_BLANKS: Final = _SPACES + _INVISIBLE
+_TYPOGRAPHIC: Final = DOUBLE_MARKS[1:] + SINGLE_MARKS[1:]
+_PLAIN_BLANKS: Final = str.maketrans(dict.fromkeys(_SPACES, " ") | dict.fromkeys(_INVISIBLE, ""))
+
+#: What YAML counts as the end of a line.
+_BREAK: Final = "[\n\x85\u2028\u2029]"
+#: The indentation of a line, with the hyphens of lists, a name, and the blanks before its value.
+_SYNTAX: Final = rf"(?:[ {_BLANKS}]|[-{_BULLETS}](?=[ {_SPACES}]))*+(?:[\w.-]++:[ {_BLANKS}]*+)?"
+_BULLET: Final = rf"(?m)^( *)[{_BULLETS}] "
+#: The parts of a command that a shell takes as they are.
+_QUOTED: Final = r""""(?:[^"\\]|\\.)*+"|'[^']*+'|\\."""
+_FENCED: Final = r"(?s)\A(\s*)(```+|~~~+)[\w ]*+(\n.*\n)\2\s*\Z"
+#: How files begin that people save in place of the one that they saw, and what they are.
+_OTHER_FILES: Final = (
+    (rb"(?i)\s*(<!doctype html|<html)", "a saved web page: download the raw file that the page shows"),
+    (rb"40[0-9]: [A-Z][a-zA-Z ]+\s*\Z", "a web server's refusal: check the address, and download it again"),
+    (rb"version https://git-lfs", "a pointer of Git LFS: run  git lfs pull"),
+    (rb"\{\\rtf", "a document in Rich Text Format: save it as plain text"),
+    (rb"PK\x03\x04", "a ZIP archive or a document of a word processor: unpack it, or save it as plain text"),
+    (rb"\x1f\x8b", "packed with gzip: unpack it"),
+    (rb"%PDF-", "a PDF document: copy its text into a file"),
+)
+
+
+class Scalar(NamedTuple):
+    """A value in YAML: its first character and the one behind it, and the lines that continue it."""
+
+    is_plain: bool
+    start: int
+    end: int
+    further_lines: range
+
+
+Scanner = Callable[[str], Iterable[Scalar]]
+
+
+def other_file(data: bytes) -> str:
+    """Return what a file is and what to do, if it is known to be no configuration; else nothing."""
+    start = data[:1024].removeprefix(b"\xef\xbb\xbf")
+    return next((what for pattern, what in _OTHER_FILES if re.match(pattern, start)), "")
+
+
+def unfenced(text: str) -> str:
+    """Return a text without the lines that Markdown puts around code."""
+    fenced = re.match(_FENCED, text)
+    return text if fenced is None else fenced[1] + fenced[3]
+
+
+def restored_yaml(text: str, scan: Scanner) -> str:
+    """Return YAML with plain characters where it has look-alikes of its syntax."""
+    if text.isascii():
+        return text
+    plain = re.sub(_BULLET, r"\1- ", text.translate(_PLAIN_BLANKS))
+    if plain != text and _has_odd_syntax(text, (*scan(text), *scan(plain))):
+        text = plain  # what changed the indentation changed the spaces in values too
+    if not re.search(f"[{_BLANKS}{_TYPOGRAPHIC}]", text):
+        return text
+    parts, at = list[str](), 0
+    for scalar in scan(text):
+        if scalar.is_plain and scalar.start >= at:
+            value, end = _restored_scalar(text, scalar.start, scalar.end)
+            parts += (text[at : scalar.start], value)
+            at = end
+    return "".join((*parts, text[at:]))
+
+
+def _has_odd_syntax(text: str, scalars: Iterable[Scalar]) -> bool:
+    """Return whether a line that continues no text has a look-alike before its value."""
+    inside = {line for scalar in scalars if not scalar.is_plain for line in scalar.further_lines}
+    lines = (line for number, line in enumerate(re.split(_BREAK, text)) if number not in inside)
+    beginnings = (re.match(_SYNTAX, line) for line in lines if not line.isascii())
+    return any(beginning and re.search(f"[{_BLANKS}{_BULLETS}]", beginning[0]) for beginning in beginnings)
+
+
+def _restored_scalar(text: str, start: int, end: int) -> tuple[str, int]:
+    """Return a plain scalar without blanks around it, and in straight marks if it has others; and its end.
+
+    A pair of typographic marks may end behind the scalar, which ends at a comma or a comment.
+    """
+    value, marks = text[start:end].strip(_BLANKS), marks_of(text[start])
+    closed = rf"([^{marks}\n]*+)[{marks}](?=[ {_BLANKS}]*+(?:[:,\]}}#\n]|\Z))"
+    pair = re.compile(closed).match(text, start + 1) if marks else None
+    if pair is None or pair.end() < start + len(value):
+        return value, end
+    # Single marks, since a backslash would begin an escape between double ones.
+    return "'{}'".format(pair[1].replace("'", "''")), max(end, pair.end())
+
+
+def restored_command(command: str) -> str:
+    """Return a command with plain spaces between its words, and straight marks around quoted words."""
+    if command.isascii():
+        return command
+    quoted = "|".join(
+        rf"(?:\A|(?<=[\s=]))[{marks[1:]}][^{marks}]*+[{marks}](?=\s|\Z)"
+        for marks in (DOUBLE_MARKS, SINGLE_MARKS)
+    )
+
+    def restored(part: re.Match[str]) -> str:
+        if part[1]:
+            mark = marks_of(part[1][0])[0]
+            return f"{mark}{part[1][1:-1]}{mark}"
+        return part[0].translate(_PLAIN_BLANKS) if len(part[0]) == 1 else part[0]
+
+    return re.sub(f"({quoted})|{_QUOTED}|[{_BLANKS}]", restored, command)
+
+
+def dashed_option(command: str) -> str:
+    """Return the first unquoted word that looks like an option with a dash for its hyphens; else nothing."""
+    words = re.findall(rf"{_QUOTED}|(?<!\S)([{DASHES}]-?[A-Za-z][\w-]{{0,40}})", command)
+    return next(filter(None, words), "")
+
+
+def look_alike_in(line: str) -> str:
+    """Return the name of the first character in a line that only looks like one of ASCII; else nothing."""
+    found = re.search(f"[{_BLANKS}{_TYPOGRAPHIC}{DASHES}\uff1a\uff0c]", line)
+    return "" if found is None else f"U+{ord(found[0]):04X} ({unicodedata.name(found[0]).lower()})"
