@@ -83,7 +83,7 @@ DEVICE: Final = {
     "version": "swarmlet --version",
 }
 
-_NO_TERMINAL = f"leave it out: workloads have no terminal;  {_OUTPUT}"
+_NO_TERMINAL = f"leave it out: workloads have no terminal;  --attach  or  {_OUTPUT}"
 PORTS = (
     "leave it out: a process shares the network of its node;"
     "  --publish 8080:80  opens a port of the coordinator to a workload"

@@ -47,7 +47,9 @@ def value_text(value: object) -> str:
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, tuple):
-        return ",".join(str(item) for item in value)
+        # A tuple within a tuple is a range of ports.
+        ranges = (dict.fromkeys(item) if isinstance(item, tuple) else (item,) for item in value)
+        return ",".join("-".join(map(str, ends)) for ends in ranges)
     return f"{value:.12g}" if isinstance(value, float) else str(value)
 
 

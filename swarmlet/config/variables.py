@@ -1,26 +1,27 @@
 """Parses a file of variables, such as a ``.env`` file. Pure.
 
-Docker keeps quotation marks and comments in a value, Compose and others remove them. This parser removes the
-marks around a value, which may have several lines. A value without marks that the two would read differently
-is refused with its line. ``$NAME`` is not replaced.
+As Compose does, it removes comments and the marks around a value, which may have several lines;
+``docker run`` would keep both. A name alone takes its value from the environment. ``$NAME`` is not replaced.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
-from swarmlet.config.written import UnclearError, has_comment, marks_of, trimmed
+from swarmlet.config.written import UnclearError, marks_of, trimmed
 
 #: The prefixes of names in shells: those of Unix, PowerShell, and Windows' old one.
 _EXPORT: Final = re.compile(r"\A(?:export\s+|\$env:|set\s+)", re.IGNORECASE)
+#: A name that may stand without a value.
+NAME: Final = r"[A-Za-z_][A-Za-z0-9_.-]*"
 #: Escaped characters between straight double marks.
 _ESCAPED: Final = re.compile(r"""\\([nrt"\\$])""")
 _MEANT: Final = {"n": "\n", "r": "\r", "t": "\t"}
 
 
-def variables_of(text: str) -> dict[str, str]:
+def variables_of(text: str, environment: Mapping[str, str]) -> dict[str, str]:
     """Return the variables in a file, one ``NAME=VALUE`` a line; the last of several with one name counts.
 
     Raises:
@@ -32,18 +33,21 @@ def variables_of(text: str) -> dict[str, str]:
         if not trimmed(line) or trimmed(line).startswith("#"):
             continue
         name, equals, value = line.partition("=")
-        name, value = _EXPORT.sub("", trimmed(name)), trimmed(value)
-        if not equals or not name or any(map(str.isspace, name)):
+        alone = _EXPORT.sub("", _uncommented(line))
+        name = _EXPORT.sub("", trimmed(name))
+        if re.fullmatch(NAME, alone):
+            variables |= {alone: environment[alone]} if alone in environment else {}
+        elif not equals or not name or any(map(str.isspace, name)):
             raise UnclearError(f"has no NAME=VALUE in line {number}")
-        if marks_of(value[:1]):
-            variables[name] = _quoted(value, number, lines)
-        elif has_comment(value):
-            raise UnclearError(
-                f"has a value in line {number} that may end in a comment: put quotation marks around it"
-            )
+        elif marks_of(trimmed(value)[:1]):
+            variables[name] = _quoted(trimmed(value), number, lines)
         else:
-            variables[name] = value
+            variables[name] = _uncommented(value)
     return variables
+
+
+def _uncommented(text: str) -> str:
+    return trimmed(re.split(r"\s#", text, maxsplit=1)[0])
 
 
 def _quoted(value: str, number: int, lines: Iterator[tuple[int, str]]) -> str:

@@ -13,9 +13,6 @@ from swarmlet.config.variables import variables_of
 
 _SIGN: Final = re.compile(r"\$(?:(\$)|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(:?[-?+]|\}))", re.ASCII)
 _BRACE: Final = re.compile(r"\$\{|\}")
-#: A comment behind a value without quotation marks, which Compose leaves out.
-_COMMENT: Final = re.compile(r"^(\s*(?:export\s+)?[\w.-]+\s*=(?!\s*[\"'])[^\n]*?)\s+#[^\n]*$", re.MULTILINE)
-
 #: The name of a value that single marks keep as it is.
 _LITERAL: Final = re.compile(r"^\s*(?:export\s+)?([\w.-]+)\s*=\s*'", re.MULTILINE)
 
@@ -100,9 +97,10 @@ def variables_in(text: str, context: Mapping[str, str], unset: set[str] | None =
     """
     variables: dict[str, str] = {}
     literal = set(_LITERAL.findall(text))
-    for name, value in variables_of(_COMMENT.sub(r"\1", text)).items():
+    for name, value in variables_of(text, context).items():
         try:
-            variables[name] = value if name in literal else filled(value, {**variables, **context}, unset)
+            is_literal = name in literal or value == context.get(name)
+            variables[name] = value if is_literal else filled(value, {**variables, **context}, unset)
         except NotSetError:
             variables[name] = value  # a password may have a  $  in it
     return variables

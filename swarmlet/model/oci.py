@@ -28,6 +28,7 @@ OCI_LAYER: Final = "application/vnd.oci.image.layer.v1.tar"
 MOST_BYTES: Final = 8 * 1024 * 1024
 
 _USUAL: Final = ("docker.io/library/", "index.docker.io/library/", "docker.io/", "library/")
+_DOCKER_HUB: Final = ("docker.io", "index.docker.io", "registry-1.docker.io", "registry.hub.docker.com")
 _NAME: Final = re.compile(r"[a-z0-9][a-z0-9._/:-]*(:[A-Za-z0-9_][A-Za-z0-9_.-]{0,127})?\Z")
 
 
@@ -137,6 +138,12 @@ def registry_of(image: str) -> str:
     first, slash, _ = image.partition("/")
     has_host = slash and (first == "localhost" or "." in first or ":" in first)
     return first.lower() if has_host else "docker.io"
+
+
+def registry_names(image: str) -> tuple[str, ...]:
+    """Return all host names of the registry that an image comes from, first the one that it names."""
+    host = registry_of(image)
+    return tuple(dict.fromkeys((host, *_DOCKER_HUB))) if host in _DOCKER_HUB else (host,)
 
 
 def other_tags(image: str, pushed: Iterable[str]) -> list[str]:

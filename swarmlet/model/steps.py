@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.model.oci import registry_of
+from swarmlet.model.oci import registry_names
 from swarmlet.model.paths import from_root
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.spec import REGISTRY, ContainerOptions, Secret, Step
@@ -109,7 +109,8 @@ def login_of(spec: WorkloadSpec) -> Secret | None:
     """Return the login for the registry of a specification's image; steps may bring those of others."""
     logins = (secret for secret in spec.secrets if not secret.version)
     if spec.before:
-        logins = (secret for secret in logins if secret.name == REGISTRY + registry_of(spec.image or ""))
+        hosts = registry_names(spec.image or "")
+        logins = (secret for secret in logins if secret.name.removeprefix(REGISTRY) in hosts)
     return next(logins, None)
 
 

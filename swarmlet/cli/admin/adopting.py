@@ -6,7 +6,6 @@ project is changed or removed, so it can always be started again.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
@@ -39,7 +38,7 @@ class Adoption:
             SwarmletError: There is no such project, or the cluster would refuse it.
         """
         self._admin, self._render, self._app = admin, render, request.app
-        self._engine = ComposeEngine(engine_socket(os.environ.get("DOCKER_HOST")))
+        self._engine = ComposeEngine(engine_socket())
         every = self._engine.containers()
         self._containers = containers_of(request.app, every)
         if not self._containers:

@@ -50,10 +50,17 @@ def until_placed(admin: Admin, path: str, item: WorkloadView, render: Renderer) 
     return item
 
 
-def until_over(
-    admin: Admin, path: str, item: WorkloadView, render: Renderer, limit_s: float | None
+def until_over(  # noqa: PLR0913, PLR0917 - as until_placed, with a limit and an observer
+    admin: Admin,
+    path: str,
+    item: WorkloadView,
+    render: Renderer,
+    limit_s: float | None,
+    observe: Callable[[WorkloadView], None] | None = None,
 ) -> WorkloadView:
     """Wait until a workload ends, however long it waits for a node; print when it waits and where it runs.
+
+    ``observe`` is called with each state that is fetched.
 
     Raises:
         SwarmletError: ``SWL-500`` when nothing of it runs and no node will ever fit, ``SWL-511`` after
@@ -64,6 +71,8 @@ def until_over(
     def fetch() -> WorkloadView:
         workload = report_delay(admin.get(WorkloadView, path))
         report_state(workload)
+        if observe is not None:
+            observe(workload)
         return workload
 
     item = wait_until(

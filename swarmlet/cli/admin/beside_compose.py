@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
 
 from swarmlet.cli.admin import awaiting
 from swarmlet.cli.admin.client import Admin
@@ -22,9 +21,8 @@ _PATIENCE_S = 2.0
 
 def warn(admin: Admin, request: DeployRequest, render: Renderer) -> None:
     """Warn if an application does not run yet, and Compose has newer data of it than the cluster."""
-    engine = ComposeEngine(engine_socket(os.environ.get("DOCKER_HOST")), _PATIENCE_S)
     with contextlib.suppress(SwarmletError):
-        if notice := _notice(admin, request, engine):
+        if notice := _notice(admin, request, ComposeEngine(engine_socket(), _PATIENCE_S)):
             render.warn(notice)
 
 

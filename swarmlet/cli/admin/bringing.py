@@ -86,10 +86,9 @@ class Around:
 
     def content(self, data: bytes, target: str) -> File:
         """Return the request for a file with these bytes."""
-        digest, size = _measure(iter((data,)))
-        request = File(path=target, digest=digest, size=size)
-        self._files[f"text {digest}"] = Local(request, target, lambda: iter((data,)))
-        return request
+        local = from_bytes(data, target)
+        self._files[f"text {local.request.digest}"] = local
+        return local.request
 
     def bring(self, admin: Admin) -> None:
         """Upload all files that the deploy file names.
@@ -99,6 +98,12 @@ class Around:
         """
         for local in {local.request.digest: local for local in self._files.values()}.values():
             bring(admin, local)
+
+
+def from_bytes(data: bytes, target: str) -> Local:
+    """Return a file with these bytes, for the path ``target`` on the node."""
+    digest, size = _measure(iter((data,)))
+    return Local(File(path=target, digest=digest, size=size), target, lambda: iter((data,)))
 
 
 def own_name(path: Path) -> str:

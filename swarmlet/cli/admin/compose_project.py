@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import functools
 import os
-import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -12,6 +11,7 @@ from typing import Final, NamedTuple
 from swarmlet.cli.admin.builds import find_builder
 from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.admin.compose_paths import KnownPaths
+from swarmlet.cli.admin.inputs import descriptor_of, open_input
 from swarmlet.config.written import MOST_BYTES, UnclearError, text_of
 from swarmlet.errors import usage_error
 from swarmlet.manifests import compose, compose_files, compose_refusals, document
@@ -111,7 +111,7 @@ def _variables(path: Path, known: Mapping[str, str], unset: set[str] | None = No
 
 def folder_of(path: str) -> str:
     """Return the folder of a file, from which its relative paths begin."""
-    return "." if path == "-" else os.path.dirname(os.path.expanduser(path))  # noqa: PTH111, PTH120 - a text
+    return "." if descriptor_of(path) is not None else os.path.dirname(os.path.expanduser(path))  # noqa: PTH111, PTH120 - a text
 
 
 def read_bytes(path: str) -> bytes:
@@ -120,9 +120,7 @@ def read_bytes(path: str) -> bytes:
     Raises:
         OSError, ValueError: It cannot be read.
     """
-    if path == "-":
-        return sys.stdin.buffer.read(document.MOST_BYTES + 1)
-    with open(os.path.expanduser(path), "rb") as file:  # noqa: PTH111, PTH123
+    with open_input(path) as file:
         return file.read(document.MOST_BYTES + 1)
 
 

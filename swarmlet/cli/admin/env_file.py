@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+from swarmlet.cli.admin.inputs import open_input
 from swarmlet.config.variables import variables_of
 from swarmlet.config.written import MOST_BYTES, UnclearError, text_of
 from swarmlet.errors import usage_error
@@ -19,8 +20,8 @@ def read_env_file(path: str) -> dict[str, str]:
         SwarmletError: ``SWL-400`` with the line that is wrong, never with a value.
     """
     try:
-        with open("/dev/stdin" if path == "-" else os.path.expanduser(path), "rb") as file:  # noqa: PTH111, PTH123
-            return variables_of(text_of(file.read(MOST_BYTES + 1)))
+        with open_input(path) as file:
+            return variables_of(text_of(file.read(MOST_BYTES + 1)), os.environ)
     except UnclearError as fault:
         hint = _FORM if "NAME=VALUE" in str(fault) else _MEND
         raise usage_error(f"the file {path} {fault}", hint) from None

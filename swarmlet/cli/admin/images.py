@@ -20,6 +20,7 @@ from swarmlet.cli.words import age
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, SwarmletError, error, usage_error
 from swarmlet.model.bringing import ImageList, ImageView
+from swarmlet.model.names import few
 from swarmlet.model.oci import Part, is_image_name, short_name
 from swarmlet.model.requests import ImageRequest
 from swarmlet.model.sizes import amount
@@ -35,7 +36,7 @@ def add_push(parser: Parser) -> None:
     parser.add_argument(
         "--engine",
         metavar="SOCKET",
-        help="the engine's socket (the first of Docker and Podman that is there)",
+        help="the engine's socket (that of  docker, else the first of Docker and Podman that is there)",
     )
     parser.set_defaults(run=push)
 
@@ -60,10 +61,16 @@ def push(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     if not is_image_name(name):
         detail = f"{args.image!r} cannot name an image of the cluster"
         raise usage_error(detail, "give it a name first:  docker tag IMAGE web")
-    admin.get(ImageList, "/v1/images")  # fails at once if the coordinator does not answer
+    before = admin.get(ImageList, "/v1/images")  # fails at once if the coordinator does not answer
     view = upload(admin, render, engine_socket(args.engine), [args.image], name)
     render.out(f"{view.name} is in the cluster, for {', '.join(view.platforms)}")
-    render.say(f"next: stratoswarm run {view.name}")
+    earlier = next((image for image in before.items if image.name == view.name), view)
+    if earlier.used_by and earlier.digest != view.digest:
+        runs = "runs" if len(earlier.used_by) == 1 else "run"
+        render.say(f"{few(earlier.used_by, 3)} still {runs} the image that had this name before")
+        render.say("next: stratoswarm deploy FILE  exchanges it; what  run  started, stop and run again")
+    else:
+        render.say(f"next: stratoswarm run {view.name}")
     return Exit.DONE
 
 

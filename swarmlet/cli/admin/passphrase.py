@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+from swarmlet.cli.admin.inputs import open_input
 from swarmlet.cli.render import Renderer
 from swarmlet.config.token_file import judge_mode
 from swarmlet.config.written import MOST_BYTES, UnclearError, text_of, trimmed
@@ -34,7 +35,7 @@ def take_passphrase(path: str | None, render: Renderer, *, twice: bool) -> bytes
 
 def _read(path: str, render: Renderer) -> bytes:
     try:
-        with open("/dev/stdin" if path == "-" else os.path.expanduser(path), "rb") as file:  # noqa: PTH111, PTH123
+        with open_input(path) as file:
             verdict = judge_mode(os.fstat(file.fileno()).st_mode)
             line = _normalized(text_of(file.read(MOST_BYTES + 1)).partition("\n")[0])
     except UnclearError as failure:

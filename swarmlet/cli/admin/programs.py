@@ -8,10 +8,14 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from swarmlet.cli.admin.bringing import bring, brought, look
+from swarmlet.cli.admin.bringing import Local, bring, brought, from_bytes, look
 from swarmlet.cli.admin.client import Admin
+from swarmlet.cli.admin.inputs import descriptor_of, open_input
 from swarmlet.errors import usage_error
 from swarmlet.model.workload_requests import SubmitRequest
+
+#: Most bytes of a script from a pipe, which is kept in memory.
+_MOST_PIPED = 64 * 1024 * 1024
 
 
 def with_files(
@@ -46,13 +50,32 @@ def with_script(
     """
     from swarmlet.cli.admin.packages import packages  # noqa: PLC0415 - loads what runs pip
 
-    path = Path(script)
-    if path.is_dir() and not (path / "__main__.py").is_file():
-        hint = f"name a script in it, or add {path / '__main__.py'}"
-        raise usage_error(f"the folder {script} has no __main__.py to run", hint)
-    local = look(path, "." if path.is_dir() else path.name)
+    local = _script_at(script) if descriptor_of(script) is None else _piped_script(script)
     program = local.request.path
     request = replace(request, command=(program, *request.command), files=(*request.files, local.request))
     request = packages(admin, request, requirements, Path(), say)
     bring(admin, local)
     return request
+
+
+def _script_at(name: str) -> Local:
+    path = Path(name)
+    if path.is_dir() and not (path / "__main__.py").is_file():
+        hint = f"name a script in it, or add {path / '__main__.py'}"
+        raise usage_error(f"the folder {name} has no __main__.py to run", hint)
+    return look(path, "." if path.is_dir() else path.name)
+
+
+def _piped_script(name: str) -> Local:
+    hint = "stratoswarm run --python SCRIPT.py"
+    try:
+        with open_input(name) as file:
+            script = file.read(_MOST_PIPED + 1)
+    except OSError as failure:
+        raise usage_error(
+            f"--python {name} cannot be read: {(failure.strerror or '?').lower()}", hint
+        ) from None
+    if not script.strip() or len(script) > _MOST_PIPED:
+        size = f"more than {_MOST_PIPED} bytes" if script.strip() else "nothing"
+        raise usage_error(f"--python {name} reads a script from a pipe, and {size} came", hint)
+    return from_bytes(script, "main.py")

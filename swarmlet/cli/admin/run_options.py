@@ -15,9 +15,11 @@ import msgspec
 
 from swarmlet.cli import habits
 from swarmlet.cli.admin.env_file import read_env_file
+from swarmlet.cli.admin.inputs import descriptor_of
 from swarmlet.cli.parser import Parser
 from swarmlet.cli.words import number, whole
 from swarmlet.config.parse import SIZES, in_units
+from swarmlet.config.variables import NAME
 from swarmlet.errors import usage_error
 from swarmlet.manifests.short_forms import RESTARTS, folder_of, published, volume_of
 from swarmlet.model.cron import read
@@ -42,7 +44,7 @@ def add_options(parser: Parser) -> None:
         "--python",
         metavar="SCRIPT",
         help="run this script, zipapp or folder with a __main__.py on the Python of the nodes; put its "
-        "arguments after  --",
+        "arguments after  --; - reads it from standard input",
     )
     add(
         "--requirements",
@@ -68,7 +70,13 @@ def add_options(parser: Parser) -> None:
         metavar="SIZE",
         help="memory each replica may use: 256m, 1g",
     )
-    add("--env", "-e", **_MANY, metavar="KEY=VALUE", help="set an environment variable")
+    add(
+        "--env",
+        "-e",
+        **_MANY,
+        metavar="KEY[=VALUE]",
+        help="set an environment variable; KEY alone passes on its value here",
+    )
     add(
         "--env-file",
         **_MANY,
@@ -310,23 +318,7 @@ def build_request(args: argparse.Namespace, command: tuple[str, ...]) -> SubmitR
     Raises:
         SwarmletError: ``SWL-400`` when the arguments contradict each other.
     """
-    if args.python is None and args.requirements:
-        raise usage_error("--requirements is for Python programs", "--python SCRIPT")
-    if args.python is not None and args.image is not None:
-        words = shlex.join((args.image, *command))
-        detail = f"--python {args.python} needs no image, and its arguments stand after  --"
-        raise usage_error(detail, f"stratoswarm run --python {args.python} -- {words}")
-    if args.source is not None and (args.image is not None or args.python is not None):
-        detail = f"--source {args.source} is a program, and the command names another one, too"
-        raise usage_error(detail, "--file PATH:TARGET  brings files for it")
-    if not (command or args.python or args.image or args.source):
-        raise usage_error(
-            "the command names nothing to run", "stratoswarm run -- COMMAND..., or  stratoswarm run IMAGE"
-        )
-    if args.image is not None and _is_script(args.image):
-        option = "--python" if args.image.endswith(".py") else "--source"
-        hint = f"stratoswarm run {option} {shlex.quote(args.image)}"
-        raise usage_error(f"{args.image} is a file here, and the command takes an image", hint)
+    _check_program(args, command)
     kind = Kind.PROCESS if args.image is None else Kind.CONTAINER
     fields = _fields(args) | {
         "kind": kind if args.python is None else Kind.PYTHON,
@@ -345,6 +337,29 @@ def build_request(args: argparse.Namespace, command: tuple[str, ...]) -> SubmitR
         detail = "the options give times for a health check, but no health check"
         raise usage_error(detail, "--health-http /healthz, --health-tcp or --health-cmd")
     return msgspec.convert(fields, SubmitRequest)
+
+
+def _check_program(args: argparse.Namespace, command: tuple[str, ...]) -> None:
+    """Refuse arguments that name no program, or several."""
+    if [descriptor_of(path) for path in (args.python or "", *args.env_file)].count(0) > 1:
+        raise usage_error("standard input is named twice", "put the script or the variables in a file")
+    if args.python is None and args.requirements:
+        raise usage_error("--requirements is for Python programs", "--python SCRIPT")
+    if args.python is not None and args.image is not None:
+        words = shlex.join((args.image, *command))
+        detail = f"--python {args.python} needs no image, and its arguments stand after  --"
+        raise usage_error(detail, f"stratoswarm run --python {args.python} -- {words}")
+    if args.source is not None and (args.image is not None or args.python is not None):
+        detail = f"--source {args.source} is a program, and the command names another one, too"
+        raise usage_error(detail, "--file PATH:TARGET  brings files for it")
+    if not (command or args.python or args.image or args.source):
+        raise usage_error(
+            "the command names nothing to run", "stratoswarm run -- COMMAND..., or  stratoswarm run IMAGE"
+        )
+    if args.image is not None and _is_script(args.image):
+        option = "--python" if args.image.endswith(".py") else "--source"
+        hint = f"stratoswarm run {option} {shlex.quote(args.image)}"
+        raise usage_error(f"{args.image} is a file here, and the command takes an image", hint)
 
 
 def _is_script(image: str) -> bool:
@@ -371,7 +386,12 @@ def _environment(args: argparse.Namespace) -> dict[str, str]:
     variables: dict[str, str] = {}
     for path in args.env_file:
         variables |= read_env_file(path)
-    return variables | dict(map(_pair, args.env))
+    for word in args.env:
+        if not re.fullmatch(NAME, word):
+            variables.update([_pair(word)])
+        elif word in os.environ:
+            variables[word] = os.environ[word]
+    return variables
 
 
 def _secrets(args: argparse.Namespace) -> dict[str, Any]:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import argparse
-import os
 import sys
 
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.for_each import with_each
+from swarmlet.cli.admin.inputs import open_input
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age
@@ -23,7 +23,7 @@ def add_set(parser: Parser) -> None:
     add_common(parser)
     parser.add_argument("name", metavar="NAME", help="what it is called, and the name of its file")
     parser.add_argument("argument", nargs="*", help=argparse.SUPPRESS)
-    parser.add_argument("--file", metavar="FILE", help="the file that holds the value (standard input)")
+    parser.add_argument("--file", metavar="FILE", help="the file that holds the value (-, standard input)")
     parser.add_argument(
         "--no-update",
         action="store_true",
@@ -69,9 +69,12 @@ def rotate(_args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
 
 def set_secret(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     """Store a value under a name, and update the workloads that use it."""
-    if args.argument:  # not repeated: a terminal may be recorded
+    if args.argument not in ([], ["-"]):  # not repeated: a terminal may be recorded
         detail = "the value of a secret is no argument: other users can read those, and your shell keeps them"
         raise usage_error(detail, f"stratoswarm secret set {args.name}  asks for it")
+    if args.argument and args.file not in {None, "-"}:
+        raise _unfit("both - and --file name the value")
+    args.name = _without_address(args.name)
     value = _value(args.file, args.name)
     host = args.name.removeprefix(REGISTRY)
     if value.endswith(b"\n") and value.count(b"\n") == 1 and host == args.name:
@@ -89,6 +92,13 @@ def set_secret(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit
     return Exit.DONE
 
 
+def _without_address(name: str) -> str:
+    """Return the name of a registry's login with the host alone, as ``docker login`` reads an address."""
+    if not name.startswith(REGISTRY):
+        return name
+    return REGISTRY + name.removeprefix(REGISTRY).rpartition("://")[2].partition("/")[0].lower()
+
+
 def _value(path: str | None, name: str) -> bytes:
     """Return the content of a file or of standard input; on a terminal ask for the value."""
     try:
@@ -97,7 +107,7 @@ def _value(path: str | None, name: str) -> bytes:
 
             value = getpass.getpass(f"value of {name} (not shown): ").encode()
         else:
-            with open("/dev/stdin" if path in {None, "-"} else os.path.expanduser(str(path)), "rb") as file:  # noqa: PTH111, PTH123
+            with open_input(path or "-") as file:
                 value = file.read(MOST_SECRET + 1)
     except EOFError:
         value = b""

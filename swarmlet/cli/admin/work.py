@@ -9,7 +9,7 @@ from swarmlet.cli.admin import awaiting, ports, programs, run_options
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.shells import unreplaced
 from swarmlet.cli.parser import Parser, add_common, add_output
-from swarmlet.cli.render import Renderer
+from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.model.views import WorkloadState, WorkloadView
 from swarmlet.tokens.durations import length_of_time
@@ -25,7 +25,13 @@ def add_run(parser: Parser) -> None:
         "--wait", action="store_true", help="wait until it has ended and exit with its exit code"
     )
     parser.add_argument(
-        "--timeout", metavar="TIME", help="with --wait: stop waiting after this time and exit with 7"
+        "--attach", "-a", action="store_true",
+        help="as --wait, and show its output meanwhile; Ctrl-C stops it",
+    )  # fmt: skip
+    parser.add_argument(
+        "--timeout",
+        metavar="TIME",
+        help="with --wait or --attach: stop waiting after this time and exit with 7",
     )
     parser.add_argument(
         "--detach", "-d", action="store_true", help="return as soon as the cluster has accepted it"
@@ -36,15 +42,15 @@ def add_run(parser: Parser) -> None:
 
 def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
     """Submit a workload and follow its placement."""
-    if args.wait and args.schedule is not None:
-        detail = "--wait waits for an end, and a schedule has none"
-        raise usage_error(detail, "leave --wait out; stratoswarm ps  shows the next run")
+    _refuse_contradictions(args)
     request = programs.with_files(admin, run_options.build_request(args, args.rest), args, render.say)
     if literal := unreplaced(request.command, request.env):
         render.warn(literal)
     limit = None if args.timeout is None else float(length_of_time(args.timeout))
     item = admin.change(WorkloadView, "POST", "/v1/workloads", request)
     path = f"/v1/workloads/{part(item.workload_id)}"
+    if args.attach:
+        return _attached(admin, path, item, render, limit)
     try:
         if args.wait:
             item = awaiting.until_over(admin, path, item, render, limit)
@@ -71,6 +77,35 @@ def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
         return Exit.FAILED
     ports.print_addresses(admin, item, render)
     return Exit.DONE
+
+
+def _refuse_contradictions(args: argparse.Namespace) -> None:
+    waits = "--attach" if args.attach else "--wait" if args.wait else ""
+    if waits and args.schedule is not None:
+        detail = f"{waits} waits for an end, and a schedule has none"
+        raise usage_error(detail, f"leave {waits} out; stratoswarm ps  shows the next run")
+    if args.attach and (args.detach or args.output != "table"):
+        other = "--detach" if args.detach else "--output"
+        raise usage_error(f"--attach prints the workload's output, and {other} would not", "leave one out")
+
+
+def _attached(admin: Admin, path: str, item: WorkloadView, render: Renderer, limit_s: float | None) -> int:
+    """Show a workload's output and return its exit code; stop it when nobody wants the output any more."""
+    from swarmlet.cli.admin.attaching import Attachment  # noqa: PLC0415 - loads threads
+
+    attachment = Attachment(admin, render)
+    try:
+        item = awaiting.until_over(admin, path, item, render, limit_s, attachment.observe)
+    except (KeyboardInterrupt, ReaderGoneError):
+        admin.change(WorkloadView, "POST", f"{path}/stop")
+        render.say(f"{item.name} is stopping")
+        raise
+    if unstarted := awaiting.not_started(item):
+        raise unstarted
+    attachment.finish()
+    if item.state is not WorkloadState.SUCCEEDED:
+        render.say(f"{item.name} {item.state}" + (f": {item.reason}" if item.reason else ""))
+    return _own_code(item)
 
 
 def _show_submitted(item: WorkloadView, output: str, render: Renderer) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
@@ -17,6 +18,9 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Mode
 from swarmlet.model.workload import RestartPolicy, WorkloadSpec, ends_by_itself, for_node, is_service
+
+#: Lists of a specification whose order means nothing.
+_UNORDERED: Final = ("constraints", "devices", "ports", "scratch", "secrets", "volumes")
 
 
 class Difference(NamedTuple):
@@ -77,11 +81,18 @@ def _difference(
             return Difference(Change.CREATE, spec)
         raise error("SWL-505", name=spec.name)
     before = cluster.whole_spec(row.workload_id, row.rollout.next)
-    difference = _change(row, before, begun_before(before, spec), over=over)
+    difference = _change(row, before, _ordered_as(before, begun_before(before, spec)), over=over)
     if difference.change is Change.UNCHANGED and has_failed(cluster, row):
         # What it lacked may be there now: an image with the same name, a file on its node.
         return Difference(Change.CREATE, spec, None, "it failed before")
     return difference
+
+
+def _ordered_as(before: WorkloadSpec, after: WorkloadSpec) -> WorkloadSpec:
+    """Return a new version with the lists of the old one, where only their meaningless order differs."""
+    lists = ((name, getattr(before, name), getattr(after, name)) for name in _UNORDERED)
+    same = {name: old for name, old, new in lists if old != new and Counter(old) == Counter(new)}
+    return replace(after, **same) if same else after
 
 
 def _change(row: WorkloadRecord, before: WorkloadSpec, spec: WorkloadSpec, *, over: bool) -> Difference:

@@ -19,7 +19,7 @@ from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import RemoveSecret, SetSecret
 from swarmlet.errors import error, invalid_request
 from swarmlet.model.bringing import KeyView, SecretList, SecretView
-from swarmlet.model.oci import registry_of
+from swarmlet.model.oci import registry_names
 from swarmlet.model.records import SecretRecord
 from swarmlet.model.requests import SecretRequest
 from swarmlet.model.spec import CALLED, REGISTRY, Secret, Step
@@ -145,9 +145,10 @@ async def with_secrets(
     ]
     users: tuple[WorkloadSpec | Step, ...] = (spec, *(spec.before or ()))
     images = (user.image for user in users if user.image is not None and user.pushed is None)
-    for login in dict.fromkeys(REGISTRY + registry_of(image) for image in images):
-        secrets += [Secret(login)] if await store.read(queries.secret, login) is not None else []
-    return replace(spec, secrets=tuple(secrets))
+    for hosts in dict.fromkeys(map(registry_names, images)):
+        logins = [REGISTRY + host for host in hosts]
+        secrets += [Secret(login) for login in logins if await store.read(queries.secret, login)][:1]
+    return replace(spec, secrets=tuple(dict.fromkeys(secrets)))
 
 
 async def _read_view(call: Call, name: str) -> SecretView:

@@ -13,6 +13,7 @@ from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.kept_lines import KeptSource, kept_lines, not_here_yet
 from swarmlet.coordinator.api.replica_text import LATEST_MS, has_run, missing, range_of, unreadable
 from swarmlet.coordinator.collecting import Collecting
+from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.members.relay import GONE, BrokenStreamError
 from swarmlet.coordinator.state.workload_status import state_of
 from swarmlet.errors import NotFoundError, SwarmletError
@@ -100,6 +101,8 @@ class _Reading:
         self._seen: dict[_NodeSource, Seen] = {}
         #: The assignments with output, even if it is empty.
         self._with_output: set[str] = set()
+        #: The assignments that had ended when their node was asked.
+        self._read_ended: set[str] = set()
         #: Errors of the nodes that cannot be read from.
         self._broken: dict[str, SwarmletError] = {}
         self._changed = asyncio.Event()
@@ -110,25 +113,27 @@ class _Reading:
         follow = self._wanted.follow
         try:
             self._open(self._records(), is_start=True)
-            while self._tasks or (follow and not self._is_over()):
+            while self._tasks or (follow and (not self._is_over() or self._unread())):
                 if batch := self._batch():
                     yield batch
                 for source in [key for key, task in self._tasks.items() if task.done()]:
                     self._tasks.pop(source).result()
                 if follow:
-                    self._open(record for record in self._records() if record.state not in TERMINAL)
+                    self._open(self._unread())
                 if self._tasks or follow:
                     await self._wait(_LOOK_S if follow else None)
             if batch := self._batch() + self._missing_output():
                 yield batch
         finally:
-            for task in self._tasks.values():
-                task.cancel()
-            await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+            await cancel_all(self._tasks.values())
 
     def _records(self) -> list[AssignmentRecord]:
         latest = self._cluster.latest(self._row.workload_id)
         return [record for number, record in latest.items() if self._replica in {None, number}]
+
+    def _unread(self) -> list[AssignmentRecord]:
+        """Return the assignments that may have more output, also those that began and ended unnoticed."""
+        return [record for record in self._records() if record.assignment_id not in self._read_ended]
 
     def _is_over(self) -> bool:
         row = self._cluster.workloads.get(self._row.workload_id)
@@ -154,6 +159,7 @@ class _Reading:
 
     def _open(self, records: Iterable[AssignmentRecord], *, is_start: bool = False) -> None:
         """Read from each node of these assignments that is not read from yet."""
+        busy = set(self._tasks)
         for record in records:
             # The features of a node are unknown until it reconnects to this coordinator.
             plain = LINES not in self._cluster.features.get(record.node_uid, (LINES,))
@@ -161,6 +167,8 @@ class _Reading:
             source = _NodeSource(
                 record.node_uid, record.assignment_id if whole else record.workload_id, plain
             )
+            if source not in busy and record.state in TERMINAL:
+                self._read_ended.add(record.assignment_id)
             if source not in self._tasks:
                 if is_start:
                     self._merge.expect(str(source))

@@ -35,6 +35,7 @@ def test_a_bad_setting_shows_its_value_and_what_would_be_accepted():
 
 def test_a_value_reads_as_it_would_be_written():
     assert show.value_text(("a", "b")) == "a,b"
+    assert show.value_text(((80, 90), (443, 443))) == "80-90,443"
     assert show.value_text(1.5) == "1.5"
     assert show.value_text(1_000_000.0) == "1000000"
     assert show.value_text(value=False) == "false"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import socket
+import threading
 from pathlib import Path
 
 import pytest
@@ -30,9 +32,27 @@ def test_a_variable_that_was_typed_wins_over_the_files_and_the_last_file_over_th
 
 
 def test_what_is_wrong_is_told_with_the_file_and_the_line(tmp_path: Path) -> None:
-    (tmp_path / ".env").write_text("A=1\nB\n")
+    (tmp_path / ".env").write_text("A=1\nB: 2\n")
     with pytest.raises(UsageError, match=r"\.env has no NAME=VALUE in line 2"):
         read_env_file(f"{tmp_path}/.env")
     for name in ("absent", "", "a\0b"):
         with pytest.raises(UsageError, match="cannot be read"):
             read_env_file(f"{tmp_path}/{name}")
+
+
+def test_a_name_alone_passes_on_the_variable_of_this_shell(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TOKEN", "t")
+    monkeypatch.delenv("UNSET", raising=False)
+    args, rest = parse(build(), ["run", "-e", "TOKEN", "-e", "UNSET", "image"])
+    assert build_request(args, rest).env == {"TOKEN": "t"}
+
+
+def test_a_descriptor_is_read_as_it_is_also_a_socket_that_does_not_block() -> None:
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        ours.settimeout(0)
+        theirs.sendall(b"A=1\n")
+        later = threading.Timer(0.05, lambda: (theirs.sendall(b"B=2\n"), theirs.shutdown(socket.SHUT_WR)))
+        later.start()
+        assert read_env_file(f"/dev/fd/{ours.fileno()}") == {"A": "1", "B": "2"}
+        later.join()

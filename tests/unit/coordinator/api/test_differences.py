@@ -41,6 +41,13 @@ def test_what_nodes_are_not_told_touches_nothing_that_runs(change) -> None:
     assert difference({"mode": Mode.BATCH}, {**change, "env": {"A": "1"}}).change is Change.REPLACE
 
 
+def test_the_order_of_a_list_that_has_none_changes_nothing() -> None:
+    lists = {"constraints": ("arch!=armv7", "name!=x"), "volumes": (Volume("a", "/a"), Volume("b", "/b"))}
+    turned = {name: items[::-1] for name, items in lists.items()}
+    assert difference(lists, turned).change is Change.UNCHANGED
+    assert difference({"command": ("a", "b")}, {"command": ("b", "a")}).change is not Change.UNCHANGED
+
+
 def test_another_mode_is_more_than_an_adjustment() -> None:
     assert difference(SERVICE, {"mode": Mode.DAEMON}).change is Change.REPLACE
 

@@ -97,6 +97,14 @@ async def test_the_login_of_a_registry_goes_with_the_images_from_there(tmp_path)
         assert await client.error("PUT", "/v1/secrets/other%2Fx", value()) == (400, "SWL-608")
 
 
+async def test_every_name_of_docker_hub_means_it(tmp_path) -> None:
+    async with api(tmp_path) as client:
+        await client.ask("PUT", "/v1/secrets/registry%2Findex.docker.io", value(b"me:secret"))
+        for image in ("me/web", "docker.io/me/web", "registry-1.docker.io/me/web"):
+            _, work = await client.ask("POST", "/v1/workloads", {"kind": "container", "image": image})
+            assert [one["name"] for one in work["spec"]["secrets"]] == ["registry/index.docker.io"]
+
+
 async def test_a_dry_run_tells_a_changed_secret_from_one_that_is_the_same(tmp_path) -> None:
     async with api(tmp_path) as client:
         _, tried = await client.ask("PUT", "/v1/secrets/shop.code", value(dry_run=True))

@@ -1,0 +1,75 @@
+"""``stratoswarm run --attach``: shows a workload's output while it runs, on the streams that it wrote to."""
+
+from __future__ import annotations
+
+import threading
+from itertools import groupby
+
+from swarmlet.cli.admin.client import Admin, part
+from swarmlet.cli.admin.following import follow_lines
+from swarmlet.cli.admin.logs import Writer
+from swarmlet.cli.render import ReaderGoneError, Renderer
+from swarmlet.errors import SwarmletError
+from swarmlet.model.lines import Line, LineKind
+from swarmlet.model.views import WorkloadView
+
+_ERRORS = frozenset({LineKind.ERR, LineKind.ERR_PART})
+_REMARKS = frozenset({LineKind.NOTE, LineKind.ASIDE})
+
+
+class Attachment:
+    """Copies the output of a workload on a thread, while the command waits for the workload's end."""
+
+    def __init__(self, admin: Admin, render: Renderer) -> None:
+        """Read from ``admin`` and write to ``render``."""
+        self._admin = admin
+        self._render = render
+        self._thread: threading.Thread | None = None
+        self._failure: SwarmletError | ReaderGoneError | OSError | None = None
+
+    def observe(self, item: WorkloadView) -> None:
+        """Begin to copy once the workload has a replica.
+
+        Raises:
+            ReaderGoneError, OSError: The output cannot be written.
+        """
+        if self._thread is None and item.assignments:
+            self._thread = threading.Thread(target=self._copy, args=(item,), daemon=True)
+            self._thread.start()
+        if isinstance(self._failure, ReaderGoneError | OSError):
+            raise self._failure
+
+    def finish(self) -> None:
+        """Wait for the rest of the output of a workload that has ended.
+
+        Raises:
+            SwarmletError: A part of the output could not be read.
+            ReaderGoneError, OSError: The output cannot be written.
+        """
+        if self._thread is not None:
+            self._thread.join()
+        if self._failure is not None:
+            raise self._failure
+
+    def _copy(self, item: WorkloadView) -> None:
+        path, render = f"/v1/workloads/{part(item.workload_id)}/lines", self._render
+        writer = Writer(item.name if item.wanted > 1 else "", item.wanted - 1)
+        try:
+            for lines in follow_lines(
+                lambda query: self._admin.stream(path, **query), {"follow": "true"}, render.say
+            ):
+                self._write(lines, writer)
+        except (SwarmletError, ReaderGoneError, OSError) as failure:
+            self._failure = failure
+
+    def _write(self, lines: list[Line], writer: Writer) -> None:
+        render = self._render
+        for is_output, run in groupby(lines, lambda line: line.kind not in _ERRORS | _REMARKS):
+            if is_output:
+                render.raw(b"".join(writer.text(line, render) for line in run))
+                continue
+            for line in run:
+                if line.kind in _ERRORS:
+                    render.raw_aside(writer.text(line, render))
+                else:
+                    render.say(line.text.decode("utf-8", "replace"))
