@@ -26,6 +26,8 @@ MOST_VALUES: Final = 50_000
 _DEEPEST: Final = 50
 
 _LOADER: Final[Any] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+_OPENING: Final = (yaml.FlowSequenceStartToken, yaml.FlowMappingStartToken)
+_CLOSING: Final = (yaml.FlowSequenceEndToken, yaml.FlowMappingEndToken)
 _OUR_TAGS: Final = frozenset(
     f"tag:yaml.org,2002:{name}"
     for name in ("null", "bool", "int", "float", "str", "timestamp", "value", "merge", "map", "seq")
@@ -423,7 +425,7 @@ def scalars(text: str) -> Iterator[pasted.Scalar]:
     depth = 0
     with contextlib.suppress(yaml.YAMLError):
         for token in yaml.scan(text, Loader=_LOADER):
-            depth += (token.id in "[{") - (token.id in "]}")
+            depth += isinstance(token, _OPENING) - isinstance(token, _CLOSING)
             if depth > _DEEPEST:
                 return
             if isinstance(token, yaml.ScalarToken):
