@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import shutil
 import signal
 import socket
 import subprocess
@@ -532,3 +533,41 @@ def test_it_serves_without_standard_input_and_tells_how_to_reach_it_over_ssh(wor
     assert "Traceback" not in server.output
     server.process.send_signal(signal.SIGINT)
     assert server.process.wait(10) == 0
+
+
+@pytest.mark.skipif(shutil.which("nginx") is None, reason="nginx is not installed")
+def test_behind_a_proxy_the_page_works_in_a_folder_and_says_that_it_needs_https(
+    world: World, browser: Browser, tmp_path: Path
+) -> None:
+    secure, plain = free_port(), free_port()
+    key = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout key.pem -out cert.pem"
+    subprocess.run(key.split(), cwd=tmp_path, check=True, capture_output=True)
+    folders = "".join(
+        f"{kind}_temp_path {tmp_path};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+    )
+    (tmp_path / "nginx.conf").write_text(f"""
+daemon off; master_process off; pid nginx.pid; events {{}}
+http {{ access_log off; {folders} server {{
+  listen 127.0.0.1:{secure} ssl; listen 127.0.0.1:{plain};
+  ssl_certificate cert.pem; ssl_certificate_key key.pem;
+  location /swarm/ {{
+    proxy_pass https://{API}/; proxy_ssl_protocols TLSv1.3;
+    proxy_set_header X-Forwarded-User bea; proxy_set_header Host $http_host;
+    proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;
+}} }} }}""")
+    world.stratoswarm_ok("users", "invite", "bea", "--role", "operator")
+    proxy = world.start(["nginx", "-p", str(tmp_path), "-e", "stderr", "-c", "nginx.conf"], "nginx.log")
+    eventually((tmp_path / "nginx.pid").exists, "the proxy listening")
+    with Site(browser, f"https://127.0.0.1:{secure}/swarm/").tab() as tab:
+        page = tab.open("nodes/pi")
+        button(page, "No new work")
+        button(page, "Give it work again")
+        expect(page.get_by_role("button", name="No new work")).to_be_visible()
+    with Site(browser, f"http://127.0.0.1:{plain}/swarm/").tab() as tab:
+        expect(tab.page.get_by_role("alert")).to_contain_text("a proxy has to take HTTPS")
+        tab.page.route("**/main.js", lambda route: route.abort())
+        tab.page.reload()
+        expect(tab.page.get_by_text("script has not started")).to_be_visible()
+        tab.errors.clear()
+    proxy.stop()
+    world.stratoswarm_ok("users", "rm", "bea")

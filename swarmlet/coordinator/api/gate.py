@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
@@ -138,9 +139,12 @@ class Gate:
         if isinstance(visitor, Visitor) and self._proxies.has(visitor.seen):
             visitor.proven()  # many people share its address
         origin = request.headers.get("Origin")
-        if origin not in {None, f"https://{request.host}"}:
+        # The page's files are no secret, and without its script a browser would not show this refusal.
+        is_script = request.method == "GET" and re.fullmatch(r"(/vendor)?/\w+\.js", request.path)
+        if origin not in {None, f"https://{request.host}"} and not is_script:
             detail = f"a page of {str(origin)[:100]} sent it, and only the cluster's own page may"
-            raise invalid_request(detail, f"open  https://{request.host[:100]}/")
+            hint = "a proxy has to take HTTPS from browsers, and pass on their header Host"
+            raise invalid_request(detail, f"open  https://{request.host[:100]}/  ({hint})")
         try:
             response: web.StreamResponse = await handler(request)
         except SwarmletError as failure:

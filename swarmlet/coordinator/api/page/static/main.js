@@ -1,7 +1,7 @@
 // Begins the session, and shows the page that the address names.
 import { html, render, useEffect, useErrorBoundary, useRef, useState } from "./vendor/preact.js";
 import { say } from "./words.js";
-import { ask, begin, connect, hasCode, useLink, useTopic } from "./wire.js";
+import { ask, begin, connect, hasCode, refusal, useLink, useTopic } from "./wire.js";
 import { Command, Failure, Loading, Me, useMay } from "./parts.js";
 import { line } from "./shell.js";
 import { Fleet } from "./fleet.js";
@@ -127,13 +127,15 @@ function App() {
     <header><a class="brand" href="#/"><img src="icon.svg" alt="" width="24" height="24" /> ${cluster?.name || "StratoSwarm"}</a>
       <${Menu} entry=${entry} me=${me} />
     </header>
-    <div role="status">${["lost", "gone", "refused"].includes(link) && html`<p class="banner">${say(link)}</p>`}</div>
+    <div role="status">${!refusal && ["lost", "gone", "refused"].includes(link) && html`<p class="banner">${say(link)}</p>`}</div>
     <main id="content" tabindex="-1" ref=${content}>
       ${link === "signed-out" ? html`<${SignedOut} />`
+    : refusal ? html`<h1>StratoSwarm</h1><${Failure} why=${refusal} />`
     : Page ? html`<${Guarded} key=${address} me=${me} needs=${NEEDS[first]} page=${Page} path=${path} />` : html`<h1>${say("notFound")}</h1>`}
     </main><//>`;
 }
 
 const refused = await begin();
 connect();
+document.getElementById("unloaded").remove();
 render(html`<${App} />`, document.body);

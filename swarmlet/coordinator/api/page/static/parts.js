@@ -62,7 +62,7 @@ export function Advice({ text }) {
     const [, command, after] = /^((?:stratoswarm|swarmlet) [^,;:]+)([,;:]?)$/.exec(words) || [];
     return command ? html`<${Command} text=${command} />${after} ` : `${words} `;
   };
-  return html`<div class="next">${say("next")}: ${text.trim().split(/ {2,}|(?<=: )(?=stratoswarm |swarmlet )/).map(part)}</div>`;
+  return html`<div class="next">${say("next")}: ${text.trim().replace(/: (?=stratoswarm |swarmlet )/g, ":  ").split(/ {2,}/).map(part)}</div>`;
 }
 
 /** What was refused: what, what stayed as it was, and what to do. */

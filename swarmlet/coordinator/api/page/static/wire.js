@@ -3,8 +3,10 @@ import { useEffect, useState } from "./vendor/preact.js";
 import { say } from "./words.js";
 import { codeOf, newToken } from "./credentials.js";
 
+// A proxy may serve the page in a folder of its site, and several clusters beside each other.
+const FOLDER = new URL(".", location.href).pathname.slice(0, -1);
 // Where the browser keeps our session, for this tab and others.
-const SESSION = "stratoswarm";
+const SESSION = `stratoswarm${FOLDER}`;
 // What names a row of each topic.
 const KEYS = {
   cluster: "cluster_id", nodes: "node_uid", node: "node_uid", workloads: "workload_id", workload: "workload_id",
@@ -42,7 +44,7 @@ export async function begin() {
   try {
     if (kind === "i") await logIn(code);
     else {
-      const answer = await fetch("/session", { method: "POST", body: code });
+      const answer = await fetch(`${FOLDER}/session`, { method: "POST", body: code });
       if (answer.ok) localStorage.setItem(SESSION, await answer.text());
     }
   } catch (why) {
@@ -73,7 +75,7 @@ export async function ask(method, path, body, session = token()) {
   if (method !== "GET") headers["Idempotency-Key"] = crypto.randomUUID();
   let answer;
   try {
-    answer = await fetch(path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body) });
+    answer = await fetch(FOLDER + path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body) });
   } catch {
     throw new Refusal({ code: "", what: say("gone") });
   }
@@ -109,7 +111,7 @@ export const now = () => Date.now() + ahead;
 export function connect() {
   clearTimeout(pause);
   if (socket || document.hidden) return;
-  socket = new WebSocket(`${location.protocol === "https:" ? "wss" : "ws"}://${location.host}/v1/stream`);
+  socket = new WebSocket(`${location.protocol === "https:" ? "wss" : "ws"}://${location.host}${FOLDER}/v1/stream`);
   socket.onopen = () => {
     tell({ auth: token() });
     for (const [id, one] of watched) tell({ id, ...one.ask() });
@@ -118,6 +120,7 @@ export function connect() {
     const told = JSON.parse(data);
     if (told.at) ahead = told.at - Date.now();
     tries = 0;
+    refusal = null;
     setState("open");
     watched.get(told.id)?.hear(told);
     // What was refused may be there later, such as the output of work that waits.
@@ -129,6 +132,7 @@ export function connect() {
     if (document.hidden) return; // it goes on once somebody looks
     const wasThere = !["starting", "refused"].includes(state);
     const found = code !== NOBODY ? "lost" : !wasThere && await isServed() ? "refused" : "gone";
+    refusal = found === "refused" ? await refusalOfPage() : null;
     if (socket) return; // somebody looked meanwhile
     setState(found);
     pause = setTimeout(connect, Math.min(LONGEST_PAUSE_MS, 250 * 2 ** tries++));
@@ -137,8 +141,17 @@ export function connect() {
 
 /** Returns whether only the stream is kept away: some browsers take a certificate for pages alone, and some proxies pass none on. */
 async function isServed() {
-  if (location.protocol !== "https:") return false;
   try { return (await fetch("icon.svg", { cache: "no-store" })).ok; } catch { return false; }
+}
+
+/** Why the coordinator takes nothing from a page at this address, as behind a proxy that changes it; else null. */
+export let refusal = null;
+
+async function refusalOfPage() {
+  try { // a browser hides the answer to a stream, and names the page only in requests that change something
+    const answer = await fetch(`${FOLDER}/icon.svg`, { method: "POST" });
+    return answer.status === 400 ? new Refusal((await answer.json()).error) : null;
+  } catch { return null; }
 }
 
 function tell(what) {
