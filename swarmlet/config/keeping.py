@@ -34,15 +34,36 @@ def unfit(directory: str) -> SwarmletError | None:
 
     Other functions report a directory that is not writable.
     """
+    try:
+        return _probe(directory, b"")
+    except OSError:
+        return None
+
+
+def make_private(directory: str) -> None:
+    """Create a directory for secrets unless it exists, and check that it takes one and keeps it closed.
+
+    Raises:
+        SwarmletError: ``SWL-301`` when nothing can be written there, ``SWL-315`` when others could read it.
+    """
+    try:
+        os.makedirs(directory, mode=0o700, exist_ok=True)  # noqa: PTH103 - pathlib costs milliseconds
+        refusal = _probe(directory, b"a full disk takes an empty file")
+    except OSError as failure:
+        raise error("SWL-301", path=directory, detail=failure.strerror or "?") from None
+    if refusal is not None:
+        raise refusal
+
+
+def _probe(directory: str, content: bytes) -> SwarmletError | None:
     probe = f"{directory}/{_PROBE}"
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC | os.O_NOFOLLOW
     with contextlib.suppress(OSError):
         os.unlink(probe)  # noqa: PTH108 - left by a killed process
     try:
-        os.close(os.open(probe, flags, 0o600))
+        with open(os.open(probe, flags, 0o600), "wb") as file:  # noqa: PTH123 - a descriptor
+            file.write(content)
         return lost(probe)
-    except OSError:
-        return None
     finally:
         with contextlib.suppress(OSError):
             os.unlink(probe)  # noqa: PTH108

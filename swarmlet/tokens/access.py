@@ -15,6 +15,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import re
+from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 import msgspec
@@ -64,6 +65,23 @@ def invitation_text(invitation: Invitation) -> str:
     """Return an invitation as text."""
     content = msgspec.msgpack.encode(invitation)
     return INVITATION + _text(content + digest_of(content)[:_CHECKSUM])
+
+
+def read_pasted_invitation(text: str) -> Invitation | None:
+    """Return the content of an invitation, also as mails and chats leave it; ``None`` for another text."""
+    return next(filter(None, map(read_invitation, _as_typed(text))), None)
+
+
+def _as_typed(text: str) -> Iterator[str]:
+    """Yield what a pasted invitation may have been; its checksum tells which is right.
+
+    Programs break lines, add invisible characters and marks around it, and make dashes of one or two hyphens.
+    """
+    _, prefix, rest = text.replace("\\_", "_").partition(INVITATION)
+    for hyphens in ("--", "-"):
+        restored = re.sub("[\u2013\u2014]", hyphens, re.sub("[\u2010-\u2012\u2212]", "-", rest))
+        words = (restored, *restored.split()[:1])
+        yield from (prefix + re.sub(r"[^A-Za-z0-9_-]", "", word) for word in words)
 
 
 def read_invitation(text: str) -> Invitation | None:

@@ -134,8 +134,10 @@ def drafted(authority: str, token: str) -> Iterator[Path]:
     """Yield a directory with the secrets of a context; it is gone after the block unless it was kept.
 
     Raises:
-        SwarmletError: ``SWL-711``: nothing can be written there.
+        SwarmletError: ``SWL-711``: nothing can be written there, or others could read it.
     """
+    from swarmlet.config.keeping import lost  # noqa: PLC0415 - commands that only read a context do without
+
     with _writing("new"):
         contexts = directory() / "contexts"
         contexts.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -146,6 +148,14 @@ def drafted(authority: str, token: str) -> Iterator[Path]:
         with _writing("new"):
             _write(draft / _AUTHORITY, authority)
             _write(draft / _TOKEN, token + "\n")
+            if refusal := lost(str(draft / _TOKEN)):
+                detail = f"{contexts} is on {refusal.fields['system']}, where {refusal.fields['detail']}"
+                raise error(
+                    "SWL-711",
+                    name="new",
+                    detail=detail,
+                    hint="let XDG_CONFIG_HOME name a directory on another disk",
+                )
         yield draft
     finally:
         _remove(draft)

@@ -11,6 +11,7 @@ from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.admin.login import admitted
 from swarmlet.cli.render import Renderer
 from swarmlet.config.cluster_settings import ClusterConfig
+from swarmlet.config.keeping import make_private
 from swarmlet.errors import error
 from swarmlet.model import places
 from swarmlet.model.address import Address, parse_address
@@ -28,7 +29,8 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
     After an interruption the same invitation is good for another try.
 
     Raises:
-        SwarmletError: The invitation is not good, the directory has a cluster, or the connection fails.
+        SwarmletError: The invitation is not good, the directory has a cluster or cannot keep its keys, or
+            the connection fails.
     """
     from swarmlet.coordinator.backups.restore import is_taken, restore_backup  # noqa: PLC0415 - for this alone
     from swarmlet.coordinator.group.opening import take_place  # noqa: PLC0415
@@ -43,7 +45,7 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
         return
     if is_taken(directory):
         raise error("SWL-731", path=str(directory))
-    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    make_private(str(directory))  # before the invitation is used up
     token_file, copy = directory / _TOKEN, directory / _COPY
     admin, endpoint = admitted(text, render.say, token_file)
     request = _request(config, _own_host(endpoint), machine_name())

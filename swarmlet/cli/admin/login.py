@@ -18,7 +18,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.errors import Exit, SwarmletError, error, usage_error
 from swarmlet.model.names import is_node_name, to_node_name, with_number
 from swarmlet.model.people import LoginRequest, LoginView
-from swarmlet.tokens.access import Invitation, digest_of, read_invitation, token_text
+from swarmlet.tokens.access import Invitation, digest_of, read_pasted_invitation, token_text
 
 
 def add_login(parser: Parser) -> None:
@@ -101,7 +101,7 @@ def _read(text: str) -> Invitation:
     if text.startswith("swarm_join_"):
         detail = "that is the join token of a device, not an invitation"
         raise usage_error(detail, "on the device:  swarmlet join --token TOKEN")
-    invitation = read_invitation(text)
+    invitation = read_pasted_invitation(text)
     if invitation is None or not invitation.endpoints:
         detail = "the invitation is not whole: it was cut off or mistyped"
         raise usage_error(detail, "copy all of it, from  swarm_user_  to its end")

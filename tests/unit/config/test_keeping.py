@@ -11,7 +11,11 @@ from pathlib import Path
 import pytest
 
 from swarmlet.agent.place import datadir
+from swarmlet.cli.admin import context_files
+from swarmlet.cli.admin.entering import enter
+from swarmlet.cli.render import Renderer
 from swarmlet.clock import SystemClock
+from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.config.keeping import lost, unfit, what_is_lost
 from swarmlet.coordinator.authority.founding import init_cluster
 from swarmlet.errors import SwarmletError
@@ -76,6 +80,9 @@ def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
 USES: dict[str, Callable[[Path], object]] = {
     "a join": lambda path: datadir.check_writable(str(path)),
     "a new cluster": lambda path: init_cluster(path / "cluster", "test", SystemClock()),
+    "a further coordinator": lambda path: enter(
+        "unread", ClusterConfig(data_dir=str(path / "cluster")), Renderer()
+    ),
     "an identity that was carried there": lambda path: Vault(str(path)).load(),
 }
 
@@ -93,3 +100,11 @@ def test_a_place_that_keeps_no_secret_is_refused_by_name_and_nothing_is_left_the
     assert caught.value.code == "SWL-315"
     assert "fuse" in caught.value.fields["system"]
     assert sorted(place.rglob("[!c]*")) == before
+
+
+def test_a_login_notices_such_a_place_before_it_uses_its_invitation(
+    place: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(place))
+    with pytest.raises(SwarmletError, match="fuse"), context_files.drafted("", "token"):
+        pytest.fail("the invitation would be sent now")

@@ -9,6 +9,7 @@ from swarmlet.tokens.access import (
     digest_of,
     invitation_text,
     read_invitation,
+    read_pasted_invitation,
     read_token,
     token_text,
 )
@@ -37,3 +38,21 @@ def test_what_was_cut_or_mistyped_is_none(read, text) -> None:
     )
     assert read(text + "\n") is None
     assert read("") is None
+
+
+def test_an_invitation_is_read_as_mails_and_chats_leave_it() -> None:
+    meant = Invitation(("192.0.2.1:7947",), b"\xef\xbe\xfb" * 8 + b"\xff" * 8, bytes(16))
+    text = invitation_text(meant)
+    assert "--" in text
+    for pasted in (
+        f"\u201c{text}\u201d.",
+        f"`{text}`",
+        f"{text[:40]}\n> {text[40:]}\r\n",
+        f"{text[:30]}\u200b{text[30:]}\xa0",
+        text.replace("--", "\u2014"),
+        text.replace("-", "\u2013"),
+        text.replace("_", "\\_"),
+        f"stratoswarm login {text} and tell me",
+    ):
+        assert read_pasted_invitation(pasted) == meant, pasted
+    assert read_pasted_invitation(text[:-1]) is None
