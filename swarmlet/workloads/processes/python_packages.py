@@ -35,6 +35,28 @@ for folder, _, names in os.walk("."):
         if name.endswith(".py"):
             py_compile.compile(os.path.join(folder, name), quiet=2)
 """
+#: The directory among packages with their ``sitecustomize``; no import can have its name.
+_START = ".start"
+#: Puts packages where pip would: behind the standard library, before those of the interpreter, and with their
+#: ``.pth`` files. ``PYTHONPATH`` alone would let an old ``asyncio`` from PyPI hide the library's.
+_SITECUSTOMIZE = """
+import os, site, sys
+here = os.path.dirname(__file__)
+sys.path.remove(here)
+sites = [*site.getsitepackages(), site.getusersitepackages()]
+at = next((at for at, path in enumerate(sys.path) if path in sites), len(sys.path))
+behind = sys.path[at:]
+del sys.path[at:]
+site.addsitedir(os.path.dirname(here))
+sys.path += behind
+this = sys.modules.pop(__name__)
+try:
+    import sitecustomize
+except ModuleNotFoundError:
+    pass
+finally:
+    sys.modules.setdefault(__name__, this)
+"""
 
 
 def command_of(spec: WorkloadSpec) -> list[str]:
@@ -43,11 +65,11 @@ def command_of(spec: WorkloadSpec) -> list[str]:
 
 
 def variables_of(spec: WorkloadSpec, packages: str | None) -> dict[str, str]:
-    """Return variables that add ``packages`` to an interpreter's path, behind the workload's own entries."""
+    """Return variables that add ``packages`` to an interpreter's path, behind its library."""
     if spec.kind is not Kind.PYTHON:
         return {}
     env = {"PYTHONUNBUFFERED": spec.env.get("PYTHONUNBUFFERED", "1")}
-    places = filter(None, (spec.env.get("PYTHONPATH"), packages))
+    places = filter(None, (f"{packages}/{_START}", spec.env.get("PYTHONPATH")))
     return env | ({"PYTHONPATH": ":".join(places)} if packages else {})
 
 
@@ -112,6 +134,7 @@ class Packages:
         with self._directory_lock:
             final = self._root / name
             if final.is_dir():
+                _write_start(final)  # missing where 83b5fb21 unpacked them
                 return True
             if not files:
                 return False
@@ -125,6 +148,7 @@ class Packages:
             new.chmod(0o755)
             for file, content in files.items():
                 wheels.unpack(content, file.path, new)
+            _write_start(new)
             self._compile(new)
             new.rename(final)
             return True
@@ -135,7 +159,7 @@ class Packages:
         The compiler runs in a sandbox that can write only there, and as its own process, to save the agent's
         memory.
         """
-        command = [sys.executable, "-c", _COMPILE]
+        command = [sys.executable, "-P", "-c", _COMPILE]
         with contextlib.suppress(_native.NativeError):
             process = _native.spawn(command, {}, str(directory), readable=self._readable(command, ""))
             exit_poll = select.poll()
@@ -145,6 +169,19 @@ class Packages:
             process.poll()
             os.close(process.stdout_fd)
             os.close(process.stderr_fd)
+
+
+def _write_start(packages: Path) -> None:
+    """Write the module that adds packages to an interpreter's path, unless it is there."""
+    folder = packages / _START
+    if folder.is_dir():
+        return
+    new = packages / f"{_START}{_UNFINISHED}"
+    new.mkdir(exist_ok=True)
+    (new / "sitecustomize.py").write_text(_SITECUSTOMIZE)
+    (new / "sitecustomize.py").chmod(0o644)
+    new.chmod(0o755)
+    new.rename(folder)
 
 
 def _chosen(assignment: Assignment) -> PackagesOf | None:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
+import sys
 import zipfile
 from pathlib import Path
 
@@ -14,6 +16,7 @@ from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.spec import File
 from swarmlet.model.spec import Packages as PackagesOf
 from swarmlet.model.workload import Assignment, Kind
+from swarmlet.workloads.processes import python_packages
 from swarmlet.workloads.processes.python_packages import Packages, variables_of
 from tests.fakes.records import spec
 
@@ -61,8 +64,24 @@ def test_packages_for_another_interpreter_are_not_taken(tmp_path: Path) -> None:
         asyncio.run(packages.get(python("1", "one", Interpreter("cp399"))))
 
 
-def test_a_workload_finds_packages_behind_places_of_its_own() -> None:
-    own = spec(kind=Kind.PYTHON, env={"PYTHONPATH": "lib"})
-    assert variables_of(own, "/p") == {"PYTHONUNBUFFERED": "1", "PYTHONPATH": "lib:/p"}
+def test_packages_stand_where_pip_would_put_them(tmp_path: Path) -> None:
+    packages, lib = tmp_path / "packages", tmp_path / "lib"
+    files = {
+        packages / "asyncio.py": "raise SystemExit('it hides the library')",
+        packages / "msgspec.py": "print('before those of the interpreter')",
+        packages / "both.py": "raise SystemExit('it hides the workload')",
+        packages / "more.pth": "more",
+        packages / "more/by_pth.py": "print('by a .pth file')",
+        lib / "both.py": "",
+        lib / "sitecustomize.py": "print('its own start')",
+    }
+    for path, text in files.items():
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(text)
+    python_packages._write_start(packages)
+    own = spec(kind=Kind.PYTHON, env={"PYTHONPATH": str(lib)})
+    program = [sys.executable, "-c", "import asyncio, msgspec, both, by_pth"]
+    said = subprocess.check_output(program, env=variables_of(own, str(packages)), text=True)
+    assert said.splitlines() == ["its own start", "before those of the interpreter", "by a .pth file"]
     assert variables_of(own, None) == {"PYTHONUNBUFFERED": "1"}
     assert variables_of(spec(), None) == {}
