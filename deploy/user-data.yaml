@@ -82,9 +82,13 @@ runcmd:
     fi
   - |
     set -e
-    python3 -m venv /usr/local/lib/swarmlet
-    /usr/local/lib/swarmlet/bin/pip install --quiet swarmlet
-    ln -sf /usr/local/lib/swarmlet/bin/swarmlet /usr/local/bin/swarmlet
+    # Until a device without a clock has the time, apt and pip refuse what they fetch.
+    until python3 -m venv /usr/local/lib/swarmlet &&
+      /usr/local/lib/swarmlet/bin/pip install --quiet swarmlet &&
+      ln -sf /usr/local/lib/swarmlet/bin/swarmlet /usr/local/bin/swarmlet; do
+      sleep 20
+      apt-get update -qq && apt-get install -qq python3-venv || true
+    done
     systemctl daemon-reload
     systemctl enable swarmlet.service
     [ -e /run/swarmlet-restart ] || systemctl start --no-block swarmlet.service

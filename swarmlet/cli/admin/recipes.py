@@ -170,7 +170,17 @@ def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
     """Return the keys and the commands of user data that do the same as :func:`systemd`."""
     unit = "\n".join(line for line in AGENT_UNIT.splitlines() if not line.startswith("#"))
     start = "[ -e /run/swarmlet-restart ] || systemctl start --no-block swarmlet.service"
-    commands = ["set -e", *_install(), "systemctl daemon-reload", "systemctl enable swarmlet.service", start]
+    commands = [
+        "set -e",
+        "# Until a device without a clock has the time, apt and pip refuse what they fetch.",
+        "until " + " &&\n  ".join(_install()) + "; do",
+        "  sleep 20",
+        "  apt-get update -qq && apt-get install -qq python3-venv || true",
+        "done",
+        "systemctl daemon-reload",
+        "systemctl enable swarmlet.service",
+        start,
+    ]
     setup = [
         "package_update: true",
         "packages: [python3-venv]",
@@ -183,10 +193,10 @@ def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
 
 
 def _by_line(installer: Installer, token: str) -> str:
-    """Return commands that run the one line, again for some minutes while the network is not up."""
+    """Return commands that run the one line, again and again while the cluster does not answer."""
     return f"""\
-for pause in 0 5 10 20 40 80 160; do
-  sleep $pause
+pause=0
+while sleep $pause; do
   if command -v curl >/dev/null; then
     {one_line.curl(installer, token)}
   else
@@ -194,6 +204,7 @@ for pause in 0 5 10 20 40 80 160; do
   fi
   status=$?
   [ $status -eq {one_line.NO_SCRIPT} ] || break
+  [ $pause -ge 120 ] || pause=$((pause * 2 + 5))
 done
 [ $status -eq 0 ]
 """

@@ -176,6 +176,25 @@ def test_user_data_is_yaml_that_begins_as_cloud_init_wants_it() -> None:
     assert not [command for command in data["runcmd"] if TOKEN in command]
 
 
+def test_user_data_tries_again_until_a_device_without_a_clock_can_install(tmp_path: Path) -> None:
+    commands = yaml.safe_load(recipes.cloud_init(INVITATION))["runcmd"][-1]
+    device = f"""cd {tmp_path}
+sleep() {{ echo >>waited; }}
+ln() {{ :; }}
+systemctl() {{ echo "$@"; }}
+python3() {{ [ -e installed ]; }}
+"""
+    (tmp_path / "bin").mkdir()
+    programs = {"apt-get": '[ "$(wc -l <waited)" -ge 3 ] && touch installed', "pip": ""}
+    for name, text in programs.items():
+        (tmp_path / "bin" / name).write_text(f"#!/bin/sh\n{text}\n")
+        (tmp_path / "bin" / name).chmod(0o755)
+    script = f"PATH={tmp_path}/bin:$PATH\n{device}{commands.replace(recipes.VENV, str(tmp_path))}"
+    said = subprocess.check_output(["sh"], input=script, text=True, timeout=30)
+    assert "enable swarmlet.service" in said
+    assert (tmp_path / "waited").read_text() == "\n" * 3
+
+
 @pytest.mark.parametrize(
     ("line", "controllers", "changed"),
     [
