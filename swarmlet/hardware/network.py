@@ -87,12 +87,15 @@ _PPP: Final = "512"
 _ANDROID: Final = b"ANDROID_METERED".hex()
 
 
-def why_metered(reader: Reader, ask: Callable[[], bool | None]) -> str:
+def why_metered(
+    reader: Reader, ask: Callable[[], bool | None], describe: Callable[[int], str] = lambda _: ""
+) -> str:
     """Return why the connection counts as metered; empty when it does not.
 
     Args:
         reader: The files of the device.
         ask: Returns the answer of NetworkManager, which includes the user's own setting.
+        describe: Returns what systemd-networkd knows of the interface with an index.
     """
     routes = reader.text("/proc/net/route"), reader.text("/proc/net/ipv6_route")
     name = default_interface(*routes)
@@ -110,5 +113,9 @@ def why_metered(reader: Reader, ask: Callable[[], bool | None]) -> str:
     if reader.text(f"{folder}/type") == _PPP and len((reader.text("/proc/net/pppoe") or "").splitlines()) < 2:
         return f"{name} is {_KINDS['wwan']}"
     driver = (reader.text(f"{folder}/device/uevent") or "").partition("DRIVER=")[2].split("\n")[0]
-    lease = reader.text(f"/run/systemd/netif/leases/{reader.text(f'{folder}/ifindex')}") or ""
+    index = reader.text(f"{folder}/ifindex") or ""
+    # From systemd 262 on there is no such file.
+    lease = reader.text(f"/run/systemd/netif/leases/{index}") or (
+        describe(int(index)) if index.isdecimal() else ""
+    )
     return f"{name} is a phone's connection" if driver in _DRIVERS or _ANDROID in lease.lower() else ""

@@ -14,7 +14,7 @@ from swarmlet.hardware import parse_memory, parse_sensors, thermal
 from swarmlet.hardware.network import why_metered
 from swarmlet.hardware.power import read_supplies
 from swarmlet.hardware.reader import Reader
-from swarmlet.hardware.system_bus import is_metered
+from swarmlet.hardware.system_bus import describe_link, is_metered
 from swarmlet.model.health import Sample
 
 T = TypeVar("T")
@@ -98,7 +98,7 @@ class Sensors:
         """Return why the connection counts as metered; checked at every tenth reading."""
         if self._metered is None:
             if self._metered_looks % _LOOKS == 0:
-                self._why_metered = why_metered(self._reader, is_metered)
+                self._why_metered = why_metered(self._reader, is_metered, describe_link)
             self._metered_looks += 1
         return self._why_metered
 

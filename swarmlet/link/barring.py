@@ -12,11 +12,17 @@ import socket
 import struct
 from typing import Final
 
-#: The addresses at which clouds answer every client: Amazon's, Google's, Microsoft's and others', and
-#: Alibaba's.
+#: The addresses at which clouds answer every client.
 PLACES: Final = (
-    "169.254.169.254", "169.254.170.2", "169.254.170.23", "100.100.100.200",
-    "fd00:ec2::254", "fd00:ec2::23", "fd20:ce::254",
+    "169.254.169.254",  # most clouds
+    "169.254.170.2", "169.254.170.23", "fd00:ec2::254", "fd00:ec2::23",  # Amazon
+    "fd20:ce::254",  # Google
+    "168.63.129.16",  # Azure
+    "100.100.100.200",  # Alibaba
+    "169.254.0.23",  # Tencent
+    "fd00:c1::a9fe:a9fe",  # Oracle
+    "169.254.42.42", "fd00:42::42",  # Scaleway
+    "fd00:a9fe:a9fe::1", "fe80::a9fe:a9fe",  # Akamai, OpenStack
 )  # fmt: skip
 #: Before the rules that machines have; only the rule for their own addresses comes first (ip-rule(8)).
 _PRIORITY: Final = 4700

@@ -65,6 +65,12 @@ def test_files_tell_what_kind_of_connection_it_is(
     assert why_metered(reader, lambda: True) == f"NetworkManager says so of {name}"
 
 
+def test_a_hotspot_is_known_by_what_networkd_describes_where_it_keeps_no_file(tmp_path: Path) -> None:
+    reader = device(tmp_path, "wlan0", sys__class__net__wlan0__ifindex="3")
+    links = {3: '{"options": [{"tag": 43, "data": "414e44524f49445f4d455445524544"}]}'}
+    assert why_metered(reader, lambda: None, links.get) == "wlan0 is a phone's connection"
+
+
 def test_without_a_default_route_nothing_is_metered(tmp_path: Path) -> None:
     assert why_metered(Reader(str(tmp_path)), lambda: True) == ""
 
