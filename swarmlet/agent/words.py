@@ -60,6 +60,6 @@ def capabilities(profile: Profile) -> tuple[str, ...]:
     offers = []
     if profile.container_engine is not None:
         offers.append("docker")
-    if profile.capabilities.gpu_count:
+    if profile.capabilities.gpu_count or profile.gpus:  # a driver may come later
         offers.append("gpu")
     return tuple(offers)

@@ -25,7 +25,7 @@ def assemble(facts: DeviceFiles, host: Host, node_name: str | None, enforcement:
     """
     kind = judge(facts.signs)
     hardware = judge_hardware(facts, host, kind)
-    capabilities = judge_capabilities(facts, host, kind.name)
+    capabilities = judge_capabilities(facts, kind.name)
     mark = naming.fingerprint(facts.marks)
     name = node_name or naming.default_name(facts.hostname, kind.name, mark, container=facts.signs.container)
     return Profile(
@@ -60,11 +60,11 @@ def judge_hardware(facts: DeviceFiles, host: Host, kind: DeviceKind) -> Hardware
     )
 
 
-def judge_capabilities(facts: DeviceFiles, host: Host, kind: str | None) -> Capabilities:
+def judge_capabilities(facts: DeviceFiles, kind: str | None) -> Capabilities:
     """Return the device's features beside computing."""
-    count = parse_devices.count_gpus(facts.pci, facts.nvidia, kind)
+    usable = sum(found.card is not None for found in facts.gpus)
     return Capabilities(
-        gpu_count=count if host.gpus is None else max(len(host.gpus), count or 0),
+        gpu_count=None if facts.pci is None and not facts.gpus else usable,
         network_bandwidth_mbps=parse_devices.bandwidth(facts.route, facts.interfaces),
         battery_powered=facts.signs.battery,
         thermal_constraints=Thermal(

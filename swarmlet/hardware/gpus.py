@@ -57,10 +57,16 @@ def list_accelerators(
             entries.append(_of_nvidia(reader, slot, device, makers.count(NVIDIA)))
         else:
             entries.append(_of_others(reader, device, makers))
-    if not entries and any(name.startswith("nvidia,tegra") for name in compatible):
-        chip = next(name for name in compatible if name.startswith("nvidia,tegra"))
-        entries.append(Found(Gpu(f"NVIDIA {chip.partition(',')[2].title()}"), Card(TEGRA, TEGRA, 0)))
+    if not entries and (chip := _tegra(reader, compatible)):
+        entries.append(Found(Gpu(f"NVIDIA {chip}"), Card(TEGRA, TEGRA, 0)))
     return tuple(entries)
+
+
+def _tegra(reader: Reader, compatible: tuple[str, ...]) -> str | None:
+    """Return the name of a Jetson's processor; containers hide the device tree, but not the board's name."""
+    chips = (name.partition(",")[2].title() for name in compatible if name.startswith("nvidia,tegra"))
+    is_jetson = "jetson" in (reader.text("/sys/devices/soc0/machine") or "").lower()
+    return next(chips, "Tegra" if is_jetson else None)
 
 
 def cards(reader: Reader, pci: tuple[PciDevice, ...] | None, compatible: tuple[str, ...]) -> tuple[Card, ...]:
@@ -101,7 +107,7 @@ def _of_nvidia(reader: Reader, slot: str, device: PciDevice | None, index: int) 
     uuid = uuid if _UUID.match(uuid) else ""
     return Found(
         Gpu(_full_name("NVIDIA", properties.get("Model", ""))),
-        Card(uuid or slot, NVIDIA, index, (f"/dev/nvidia{minor}",), uuid),
+        Card(slot, NVIDIA, index, (f"/dev/nvidia{minor}",), uuid),
     )
 
 
@@ -118,9 +124,11 @@ def _of_others(reader: Reader, device: PciDevice, makers: list[str]) -> Found:
     named = _full_name(_MAKERS.get(device.vendor or "", ""), model) if model else _name_by_id(reader, device)
     if not nodes:
         return Found(Gpu(named, memory, "its driver does not run"))
+    if reader.exists("/dev/null") and not all(map(reader.exists, nodes)):  # where /dev is visible at all
+        return Found(Gpu(named, memory, f"the agent has no {nodes[0]}; in a container it needs  --device"))
     unique = reader.text(f"{folder}/unique_id") or ""
     uuid = f"GPU-{unique}" if re.match(r"[0-9a-f]{16}\Z", unique) and unique.strip("0") else ""
-    return Found(Gpu(named, memory), Card(uuid or device.slot, maker, makers.count(maker), nodes, uuid))
+    return Found(Gpu(named, memory), Card(device.slot, maker, makers.count(maker), nodes, uuid))
 
 
 def _full_name(maker: str, model: str) -> str | None:

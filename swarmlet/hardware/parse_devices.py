@@ -15,6 +15,11 @@ _ROUTE_UP = 0x1
 _NVIDIA, _AMD, _INTEL = "0x10de", "0x1002", "0x8086"
 #: The slots of an Intel processor's own graphics and neural units; a card of Intel's is behind a bridge.
 _INTEL_INTEGRATED, _INTEL_BUS = ":00:02.", ":00:"
+#: The first byte of the device ids of processors' graphics, which may be in any slot of a virtual machine.
+_IN_PROCESSORS = {
+    _INTEL: re.compile(r"0x(0[14acdf]|1[69]|22|3[1e]|4[56ce]|5[9a]|64|7d|8[7a]|9[ab]|a7|b0)"),
+    _AMD: re.compile(r"0x(1[134569]|9[6-9])"),
+}
 #: AMD's processors with graphics as large as a card's: Strix Halo.
 _AMD_LARGE = frozenset({"0x1586"})
 #: ATI's graphics for the consoles of servers: ES1000, Rage XL and the first Radeon.
@@ -72,11 +77,15 @@ def is_accelerator(device: PciDevice, encrypting: frozenset[str]) -> bool:
 
 def is_in_processor(device: PciDevice, encrypting: frozenset[str]) -> bool:
     """Return whether a device is the small graphics or neural unit of a processor; arguments as above."""
+    if device.vendor == _AMD and device.device in _AMD_LARGE:
+        return False
+    ids = _IN_PROCESSORS.get(device.vendor or "")
+    if ids and base_class(device.device_class) == _DISPLAY and ids.match(device.device or ""):
+        return True
     if device.vendor == _INTEL:
         is_neural = base_class(device.device_class) == _ACCELERATOR and _INTEL_BUS in device.slot
         return is_neural or _INTEL_INTEGRATED in device.slot
-    is_beside_encryption = device.slot.partition(".")[0] in encrypting
-    return device.vendor == _AMD and is_beside_encryption and device.device not in _AMD_LARGE
+    return device.vendor == _AMD and device.slot.partition(".")[0] in encrypting
 
 
 def accelerators(pci: tuple[PciDevice, ...] | None) -> tuple[PciDevice, ...]:
@@ -87,24 +96,6 @@ def accelerators(pci: tuple[PciDevice, ...] | None) -> tuple[PciDevice, ...]:
         if base_class(device.device_class) == _ENCRYPTION
     )
     return tuple(device for device in pci or () if is_accelerator(device, encrypting))
-
-
-def count_gpus(pci: tuple[PciDevice, ...] | None, nvidia: int, kind: str | None) -> int | None:
-    """Count the graphics processors and other accelerators that workloads can compute on.
-
-    Args:
-        pci: The PCI devices, ``None`` where no bus is visible at all.
-        nvidia: The number of cards of NVIDIA's driver, which lists them even in a container that hides the
-            bus.
-        kind: The kind of device: a Jetson has a graphics processor without a bus.
-
-    Returns:
-        ``None`` when neither a bus nor a driver is visible.
-    """
-    cards = len(accelerators(pci))
-    if not cards and (kind or "").startswith("jetson"):
-        cards = 1
-    return None if pci is None and not cards and not nvidia else max(cards, nvidia)
 
 
 def is_nvidia(device: PciDevice) -> bool:

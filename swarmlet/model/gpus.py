@@ -31,7 +31,7 @@ class Card(NamedTuple):
     """An accelerator that workloads can use.
 
     Attributes:
-        name: The name of the card on this machine, which stays the same after a restart.
+        name: Its PCI slot, which stays the same; NVIDIA's driver may not know the UUID before the first use.
         maker: The maker of its driver.
         number: Its number among the cards of its maker, as the maker's tools count.
         nodes: The device files of this card alone.

@@ -149,6 +149,9 @@ def choose(
     Raises:
         TooFewError: With the reason.
     """
+    # Containers of earlier agents name their cards by UUID.
+    slots = {card.uuid: card.name for card in cards if card.uuid}
+    held = {owner: [slots.get(name, name) for name in names] for owner, names in held.items()}
     own = tuple(card for card in cards if card.name in held.get(assignment_id, ()))
     if len(own) == count:
         return own

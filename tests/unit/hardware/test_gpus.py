@@ -10,6 +10,7 @@ import pytest
 from swarmlet.hardware import nvml
 from swarmlet.hardware.gather import cards
 from swarmlet.hardware.gpus import Found, Told, described
+from swarmlet.hardware.probe import probe
 from swarmlet.model.gpus import AMD, NVIDIA, OTHER, TEGRA, Card, Gpu, spoken
 from tests.fixtures import trees
 
@@ -30,12 +31,12 @@ def test_cards_of_nvidia_are_known_by_what_their_driver_says(tmp_path):
         (NVIDIA, 0, ("/dev/nvidia1",)),
         (NVIDIA, 1, ("/dev/nvidia0",)),
     ]
-    assert found[0].uuid == found[0].name == "GPU-6b0d7c1e-2f43-9a58-1c7d-0e5f4a3b2c1d"
+    assert (found[0].name, found[0].uuid) == ("0000:3b:00.0", "GPU-6b0d7c1e-2f43-9a58-1c7d-0e5f4a3b2c1d")
 
 
 def test_cards_of_others_are_known_by_the_files_that_their_driver_makes(tmp_path):
     first, *others = cards(trees.load_tree("gpu_mi300x_server").plant(tmp_path))
-    assert first == Card("GPU-5e2a9b7c3f1d2e40", AMD, 0, ("/dev/dri/renderD128",), "GPU-5e2a9b7c3f1d2e40")
+    assert first == Card("0000:1b:00.0", AMD, 0, ("/dev/dri/renderD128",), "GPU-5e2a9b7c3f1d2e40")
     assert len(others) == 7
     assert [one.maker for one in cards(trees.load_tree("jetson_orin_nano").plant(tmp_path / "j"))] == [TEGRA]
 
@@ -43,6 +44,27 @@ def test_cards_of_others_are_known_by_the_files_that_their_driver_makes(tmp_path
 def test_a_card_without_a_driver_is_told_and_never_given(tmp_path):
     root = trees.load_tree("workstation_two_sockets").plant(tmp_path)
     assert cards(root) == ()
+    profile = probe(root)
+    assert (profile.capabilities.gpu_count, len(profile.gpus)) == (0, 1)
+    assert "gpu_compute" not in profile.classification.suitability
+
+
+def test_a_card_whose_device_file_the_agent_lacks_does_not_count(tmp_path):
+    tree = trees.load_tree("gpu_mi300x_server")
+    tree.files.update({"/dev/null": b"", "/dev/dri/renderD128": b""})
+    profile = trees.profile_of(tree, tmp_path)
+    assert profile.capabilities.gpu_count == 1
+    assert "/dev/dri/renderD136" in profile.gpus[1].lacks
+
+
+def test_a_card_keeps_its_name_when_its_driver_learns_the_uuid(tmp_path):
+    tree = trees.load_tree("server")
+    used = cards(tree.plant(tmp_path / "used"))
+    for path, text in tree.files.items():
+        if path.startswith("/proc/driver/nvidia"):
+            tree.files[path] = text.replace(b"GPU-", b"GPU-????")
+    fresh = cards(tree.plant(tmp_path / "fresh"))
+    assert [(card.name, card.uuid) for card in fresh] == [(card.name, "") for card in used]
 
 
 @pytest.mark.parametrize(

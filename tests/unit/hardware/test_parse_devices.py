@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from swarmlet.hardware.parse_devices import (
     Interface,
     PciDevice,
+    accelerators,
     bandwidth,
-    count_gpus,
     default_interface,
     hardware_addresses,
     has_nvidia,
@@ -33,31 +33,30 @@ HEADER = "Iface Destination Gateway Flags RefCnt Use Metric Mask MTU Window IRTT
 
 
 @pytest.mark.parametrize(
-    ("pci", "nvidia", "kind", "count"),
+    ("pci", "count"),
     [
-        ((NVIDIA, NVIDIA._replace(slot="0000:af:00.0"), CONSOLE), 0, None, 2),
-        ((INTEGRATED,), 0, None, 0),
-        ((INTEGRATED, ARC), 0, None, 1),
-        ((AMD,), 0, None, 1),
-        ((MI300X,) * 8 + (CONSOLE,), 0, "server", 8),
-        ((MI300X, MI300X._replace(slot="0000:1b:02.0", virtual=True)), 0, "server", 1),
-        ((GAUDI, GAUDI), 0, "server", 2),
-        ((ATI_CONSOLE,), 0, "server", 0),
-        ((INTEGRATED, NEURAL), 0, "laptop", 0),
-        (CEZANNE, 0, "laptop", 0),
-        ((*CEZANNE, AMD), 0, "desktop", 1),
-        ((CEZANNE[0]._replace(device="0x1586"), CEZANNE[1]), 0, "desktop", 1),
-        ((), 1, None, 1),
-        (None, 1, None, 1),
-        ((NVIDIA,), 1, None, 1),
-        ((), 0, "jetson_orin_nano", 1),
-        (None, 0, "jetson_orin_nano", 1),
-        ((), 0, None, 0),
-        (None, 0, None, None),
+        ((NVIDIA, NVIDIA._replace(slot="0000:af:00.0"), CONSOLE), 2),
+        ((INTEGRATED,), 0),
+        ((INTEGRATED, ARC), 1),
+        ((AMD,), 1),
+        ((MI300X,) * 8 + (CONSOLE,), 8),
+        ((MI300X, MI300X._replace(slot="0000:1b:02.0", virtual=True)), 1),
+        ((GAUDI, GAUDI), 2),
+        ((ATI_CONSOLE,), 0),
+        ((INTEGRATED, NEURAL), 0),
+        (CEZANNE, 0),
+        ((*CEZANNE, AMD), 1),
+        ((CEZANNE[0]._replace(device="0x1586"), CEZANNE[1]), 1),
+        ((PciDevice("0000:00:01.0", "0x030000", "0x1002", "0x9874"),), 0),  # Carrizo
+        ((AMD._replace(device="0x164e"),), 0),  # a Ryzen's, given to a virtual machine
+        ((ARC._replace(device="0x46d1"),), 0),  # an N100's, likewise
+        ((ARC._replace(device="0x56a0"), AMD._replace(device="0x744c")), 2),
+        ((), 0),
+        (None, 0),
     ],
 )
-def test_what_can_compute_is_counted(pci, nvidia, kind, count):
-    assert count_gpus(pci, nvidia, kind) == count
+def test_what_can_compute_is_counted(pci, count):
+    assert len(accelerators(pci)) == count
 
 
 def test_the_library_is_asked_only_where_a_card_is():

@@ -166,3 +166,10 @@ def test_nobody_gets_a_card_before_it_is_known_what_containers_have() -> None:
     for gpus, answer in ((1, ev.Hold(rc.WAITS_GPUS)), (0, ev.Begin())):
         new = replica(name="new", workload="new", kind=Kind.PROCESS, resources=Resources(gpus=gpus))
         assert rc.gate(new, held, Limits(), confirmed=True) == answer
+
+
+def test_a_card_that_a_container_of_an_earlier_agent_names_by_uuid_is_in_use() -> None:
+    first, second = TITAN._replace(name="0000:3b:00.0"), TESLA._replace(name="0000:af:00.0")
+    held = {"old": (first.uuid,)}
+    assert choose("new", 1, (first, second), held) == (second,)
+    assert choose("old", 1, (second, first), held) == (first,)
