@@ -177,7 +177,7 @@ _PROCESSES = """\
 |---|---|---|
 | the system and its program to read, its own directory (`$HOME`) to write | Landlock, Linux 5.13 | before that: what its user may read and write |
 | its own `/tmp`, `/var/tmp`, `/dev/shm` and terminals, which disappear when it ends | mounts that only it sees, if the agent is root or the kernel lets other users make user namespaces | in most containers, in the unit of `deploy/`, and on Ubuntu 24.04 if the agent is not root: only `$TMPDIR`, and no locks of Python's `multiprocessing` |
-| the memory that it asked for, or all that the node allows workloads | a control group, for all its processes together | a limit for each process |
+| the memory that it asked for, or all that the node allows workloads | a control group, for all its processes together | a limit for each process; the agent measures the sum every few seconds, also that of processes and containers, and kills the replica that grew beyond it |
 | the same for processor time | a control group | the agent pauses it for moments after it has used its share (`pauses`) |
 | 256 processes and threads; if it needs more and fails, `inspect` says so | a control group | a limit of its user, if the agent is root |
 | the disk space that the node allows all workloads together | a limit of the kernel for each file; the agent counts all files, more often while they grow fast | |
@@ -212,7 +212,7 @@ _PROFILE = """\
 | `hardware.architecture` | `x86_64`, `arm64`, `armv7`, `armv6`, `x86`, or the kernel's own name; of the program, not the kernel, where they differ |
 | `hardware.device_type` | `raspberry_pi_4`, `jetson_orin_nano`, `laptop`, `desktop`, `server`, `embedded_pc`, `virtual_machine`, the model of another board, `board` when its container hides the model, or `container` when its container hides the hardware or it is a part of a server |
 | `hardware.device_type_reason` | the sign that decided, where the model does not say it: a battery counts for more than what firmware calls a device |
-| `capabilities.gpu_count` | graphics processors and other accelerators to compute on: cards, and a Jetson's; not what only shows pictures |
+| `capabilities.gpu_count` | graphics processors and other accelerators that work can use: cards whose driver runs, and a Jetson's; not a processor's own graphics. `gpus` also lists the other cards, with what they lack |
 | `capabilities.network_bandwidth_mbps` | link speed of the interface of the default route; `null` on wireless and virtual ones |
 | `capabilities.battery_powered` | whether it has a battery of its own |
 | `capabilities.thermal_constraints` | where it slows down and how warm it is; of a Raspberry Pi the firmware's 85 degrees |

@@ -175,7 +175,7 @@ SETTINGS: tuple[Setting, ...] = (
         "leave about 150 MB for the system and the agent. It limits each workload and their sum; the "
         "cluster places work that does not fit on another node or lets it wait. A workload without --memory "
         "counts as an eighth of it and may use what the others leave free",
-        related="not every kernel can enforce it: see enforcement in swarmlet profile-hardware",
+        related="where the kernel cannot limit the sum, the agent measures it and kills a replica",
         flag="--max-memory-mb", default_shown="none",
     ),
     Setting(

@@ -17,6 +17,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from swarmlet.errors import SwarmletError, error
+from swarmlet.model.shares import PARTS
 from swarmlet.model.spec import File, size_of
 from swarmlet.model.workload import Resources
 
@@ -108,6 +109,51 @@ def _wanted(requested: str | None, flag: str) -> str:
 
 def _cores(count: float | None) -> str:
     return f"{count or 0:g} core{'' if count == 1 else 's'}"
+
+
+class MemoryUse(NamedTuple):
+    """The megabytes that a replica uses, and those that it asked for."""
+
+    used: float
+    requested: int | None = None
+
+
+def out_of_memory(
+    uses: Mapping[str, MemoryUse], before: Mapping[str, MemoryUse], limits: Limits
+) -> dict[str, str]:
+    """Return the replicas that must end for their memory, each with the reason.
+
+    Those end that use more than they asked for. While the others together use more than the node lends, the
+    one ends that grew most since ``before``, of those that use more than they count as.
+    """
+    ending = {
+        name: f"it used {use.used:.0f} MB of memory and asked for {use.requested} MB; ask for more (--memory)"
+        for name, use in uses.items()
+        if use.requested is not None and use.used > use.requested
+    }
+    if (lent := limits.memory_mb) is None:
+        return ending
+    rest = {name: use for name, use in uses.items() if name not in ending}
+
+    def blame(name: str) -> tuple[bool, float]:
+        used, requested = uses[name]
+        return used > (requested or lent / PARTS), used - before.get(name, MemoryUse(0.0)).used
+
+    while (total := sum(use.used for use in rest.values())) > lent:
+        name = max(rest, key=blame)
+        ending[name] = (
+            f"it used {rest.pop(name).used:.0f} MB of memory and all workloads {total:.0f} MB, but this node "
+            f"lends {lent:g} MB ({MEMORY_KEY}); with --memory it runs where there is room"
+        )
+    return ending
+
+
+def memory_left(uses: Mapping[str, MemoryUse], limits: Limits) -> float:
+    """Return the megabytes that replicas may take before one of them must end."""
+    left = [use.requested - use.used for use in uses.values() if use.requested is not None]
+    if limits.memory_mb is not None:
+        left.append(limits.memory_mb - sum(use.used for use in uses.values()))
+    return min(left, default=0.0)
 
 
 def storage_refusal(used_bytes: int, limits: Limits) -> SwarmletError | None:

@@ -35,7 +35,7 @@ class Machine:
     """The usage of all processes of this machine, read once."""
 
     def __init__(self) -> None:
-        self._own = _text("/proc/self/cgroup")
+        self._own = read_text("/proc/self/cgroup")
         names = (entry.name for entry in os.scandir("/proc") if entry.name.isdigit())
         self._all = {int(name): process for name in names if (process := _look(name))}
 
@@ -56,18 +56,19 @@ class Machine:
 
 def _look(name: str) -> _Process | None:
     """Return the usage of a process (proc(5)); ``None`` when it has just ended."""
-    stat = _text(f"/proc/{name}/stat").rpartition(")")[2].split()
-    pages = _text(f"/proc/{name}/statm").split()
+    stat = read_text(f"/proc/{name}/stat").rpartition(")")[2].split()
+    pages = read_text(f"/proc/{name}/statm").split()
     if len(stat) < 15 or len(pages) < 3:
         return None
     # The time of the process, and of children that it has waited for. Pages of files do not count: they are
     # shared, or can be dropped.
     cpu_s = sum(map(int, stat[11:15])) / _TICKS
     memory_mb = max(0, int(pages[1]) - int(pages[2])) * _PAGE_MB
-    return _Process(_text(f"/proc/{name}/cgroup"), int(stat[3]), cpu_s, memory_mb)
+    return _Process(read_text(f"/proc/{name}/cgroup"), int(stat[3]), cpu_s, memory_mb)
 
 
-def _text(path: str) -> str:
+def read_text(path: str) -> str:
+    """Return a file of /proc; empty when its process has ended or may not be read."""
     try:
         with open(path, encoding="utf-8", errors="replace") as file:  # noqa: PTH123 - for each process
             return file.read()

@@ -62,7 +62,7 @@ Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
 class _Activity:
     """The tasks, timers and current run of one replica."""
 
-    __slots__ = ("check", "is_ending", "kind", "last", "run", "spec", "task", "timers")
+    __slots__ = ("check", "is_ending", "kind", "last", "out_of_memory", "run", "spec", "task", "timers")
 
     def __init__(self, assignment: Assignment) -> None:
         self.kind = assignment.spec.kind
@@ -73,6 +73,8 @@ class _Activity:
         self.task: asyncio.Task[None] | None = None
         self.run: Run | None = None
         self.is_ending = False
+        #: Why the agent killed the run for its memory; empty when it did not.
+        self.out_of_memory = ""
         self.timers: dict[ev.Timer, asyncio.TimerHandle] = {}
 
 
@@ -100,6 +102,7 @@ class Runner:
         self._activities: dict[Key, _Activity] = {}
         self._logs = logs
         self._closing = False
+        self._memory_watch: asyncio.Task[None] | None = None
         #: Describes how much of a specification's files is here while one is being received.
         self.coming: Callable[[Iterable[File]], str] = lambda _: ""
         #: Ended replicas whose files or containers are still being removed.
@@ -274,10 +277,36 @@ class Runner:
         await self._until_exit(key, activity, run, attempt)
 
     async def _until_exit(self, key: Key, activity: _Activity, run: Run, attempt: int) -> None:
+        self._watch_memory(activity)
         outcome = await run.wait()
+        if (reason := activity.out_of_memory) and not outcome.success:
+            outcome = outcome._replace(out_of_memory=True, detail=f"killed: out of memory: {reason}")
+        activity.out_of_memory = ""
         _stop_health_check(activity)
         activity.run, activity.last = None, outcome
         self._feed(key, ev.Exited(attempt, outcome))
+
+    def _watch_memory(self, started: _Activity) -> None:
+        """Watch the memory of all replicas if the one that started has a limit."""
+        is_watched = self._memory_watch is not None and not self._memory_watch.done()
+        if is_watched or effective(started.spec.resources, self._limits).memory_mb is None:
+            return
+        from swarmlet.workloads.memory_watch import Running, watch  # noqa: PLC0415 - only with a limit
+
+        def running() -> Running:
+            return {
+                key.assignment_id: (activity.run, activity.spec.resources.memory_mb)
+                for key, activity in self._activities.items()
+                if activity.run is not None
+            }
+
+        def kill(run: Run, reason: str) -> None:
+            for activity in self._activities.values():
+                if activity.run is run:
+                    activity.out_of_memory = reason
+                    self._spawn(run.kill())
+
+        self._memory_watch = self._spawn(watch(running, self._limits, kill))
 
     def _ask(
         self, key: Key, activity: _Activity, check: HealthCheck | None, attempt: int, *, well: bool = False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -9,9 +10,11 @@ from swarmlet.model.spec import File
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.limits import (
     Limits,
+    MemoryUse,
     StorageLook,
     effective,
     files_refusal,
+    out_of_memory,
     refusal,
     storage_refusal,
     waits_for,
@@ -120,3 +123,19 @@ def test_files_are_counted_again_only_when_it_can_matter() -> None:
     assert look.is_stale(look.free - 500_000_000, 120.0)
     assert look.is_stale(look.free - 1, 130.0), "what was freed beside it hides what was written"
     assert not look.is_stale(look.free - 500_000_000, 109.0), "counting takes more than a tenth of the time"
+
+
+@pytest.mark.parametrize(
+    ("uses", "before", "ending"),
+    [
+        ({"a": (120, None), "b": (120, None)}, {}, []),
+        ({"a": (200, None), "b": (100, None)}, {"a": (200, None)}, ["b"]),  # what ran before goes on
+        ({"a": (200, 200), "b": (100, None)}, {"b": (100, None)}, ["b"]),  # within what it asked for
+        ({"a": (250, None), "b": (10, None)}, {"a": (250, None)}, ["a"]),  # within what it counts as
+        ({"a": (65, 64), "b": (200, None)}, {}, ["a"]),
+        ({"a": (200, None), "b": (201, None), "c": (202, None)}, {}, ["c", "b"]),
+    ],
+)
+def test_replicas_end_until_the_others_fit_into_the_lent_memory(uses, before, ending) -> None:
+    now, earlier = ({name: MemoryUse(*use) for name, use in given.items()} for given in (uses, before))
+    assert list(out_of_memory(now, earlier, Limits(memory_mb=256))) == ending
