@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from swarmlet.manifests.compose_build import Build, build_of
 from swarmlet.manifests.compose_fields import Around, Ask
@@ -22,6 +22,8 @@ from swarmlet.manifests.compose_variables import Missing, fill
 from swarmlet.manifests.compose_volumes import NO_PATHS, Paths, placed
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.model.names import to_node_name
+
+_PROJECT: Final = "COMPOSE_PROJECT_NAME"
 
 
 class Converted(NamedTuple):
@@ -73,7 +75,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     lost, faults = list[Fault](), list[Fault]()
     is_own = missing is None
     missing = missing or Missing(lost, faults)
-    app = fill(top.get("name", Value(1, "name", project)), variables, missing)
+    app, variables = _application(top, project, variables, missing, lost)
     secrets, sources = keep_secrets(parts_of(fill(top.get("secrets", app), variables, missing)), text_of(app))
     context = Around(
         variables,
@@ -154,6 +156,16 @@ def grouped(notices: Iterable[Fault]) -> Iterator[Fault]:
         else:
             place = f"{key} ({entries} of {len(services)} services)"
             yield Fault(first.line, place if entries else f"{key} of {len(services)} services", text)
+
+
+def _application(
+    top: Mapping[str, Value], project: str, variables: Mapping[str, str], missing: Missing, lost: list[Fault]
+) -> tuple[Value, Mapping[str, str]]:
+    """Return the name of the application, and the variables with that of Compose for the name."""
+    app = fill(top.get("name", Value(1, "name", project)), variables, missing)
+    if "name" in top and variables.get(_PROJECT, text_of(app)) != text_of(app):
+        lost.append(app.fault(f"names the application, and {_PROJECT} does not: leave one of them out"))
+    return app, {_PROJECT: text_of(app), **variables}
 
 
 def _key(notice: Fault) -> str:

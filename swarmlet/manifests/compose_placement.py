@@ -9,6 +9,7 @@ from swarmlet.manifests.compose_fields import Fields
 from swarmlet.manifests.compose_values import items_of, parts_of, text_of
 from swarmlet.manifests.document import Value
 from swarmlet.model.spec import MOST_PIDS
+from swarmlet.model.update_policy import MOST_UNAVAILABLE
 
 _ALL_GPUS: Final = "nodes have different numbers of GPUs: say how many each replica needs,  count: 1"
 #: Keys in ``deploy`` that change nothing here: Swarm's network, its pace, and what it sets aside.
@@ -164,7 +165,9 @@ class Placement(Fields):
     def _deploy_update_config(self, value: Value) -> None:
         for name, entry in parts_of(value).items():
             if name == "parallelism":
-                self._part("update", value, max_unavailable=entry)
+                # 0 means all at once.
+                count = entry._replace(content=str(MOST_UNAVAILABLE)) if text_of(entry) == "0" else entry
+                self._part("update", value, max_unavailable=count)
             elif name == "order":
                 self._part("update", value, order=entry)
             elif name == "monitor":

@@ -186,6 +186,11 @@ class Service(Placement):
             parts = parts_of(entry)
             if text_of(parts.get("type")) == "tmpfs" and "target" in parts:
                 self._on_tmpfs(parts["target"])
+            elif (kind := text_of(parts.get("type"))) in {"cluster", "image", "npipe"}:
+                self._refuse(
+                    parts["type"],
+                    f"there are no mounts of type {kind}: use a volume, a folder, or files in the image",
+                )
             else:
                 volumes.append(entry)
         self._fields["volumes"] = value._replace(content=volumes)
@@ -222,7 +227,7 @@ class Service(Placement):
     def _on_expose(self, value: Value) -> None:
         """Take the first port as that of the workload; Compose opens none of them either."""
         first = (items_of(value) or [value])[0]
-        self._fields["port"] = first._replace(content=text_of(first).partition("/")[0])
+        self._fields["port"] = first._replace(content=re.split("[-/]", text_of(first))[0])
 
     def _on_ports(self, value: Value) -> None:
         """Take both forms: ``8080:80``, and a map of ``target`` and ``published``."""

@@ -9,6 +9,9 @@ from msgspec import UNSET, UnsetType
 
 from swarmlet.model.spec import DAY_S, limits
 
+#: The highest ``max_unavailable``.
+MOST_UNAVAILABLE = 1000
+
 
 class Order(enum.StrEnum):
     """Whether the new copy of a replica begins before the old one ends."""
@@ -46,7 +49,7 @@ class UpdateFields(msgspec.Struct, frozen=True, gc=False):
     """
 
     order: Order = Order.AUTO
-    max_unavailable: Annotated[int, limits(ge=0, le=1000)] = 1
+    max_unavailable: Annotated[int, limits(ge=0, le=MOST_UNAVAILABLE)] = 1
     canary: Annotated[int, limits(ge=0, le=1000)] = 0
     healthy_for_s: Annotated[float, limits(ge=0, le=DAY_S)] = 10.0
     deadline_s: Annotated[float, limits(ge=1, le=7 * DAY_S)] = 600.0

@@ -61,6 +61,18 @@ def one(service: str, **more: str) -> SubmitRequest:
     return workloads["web"]
 
 
+def test_corners_of_the_specification_mean_what_it_says() -> None:
+    web = one("""environment: [APP=$COMPOSE_PROJECT_NAME], expose: [3000-3002],
+      deploy: {update_config: {parallelism: 0}}""")
+    assert (web.env, web.port, web.update.max_unavailable) == ({"APP": "shop"}, 3000, 1000)
+    _, _, (wrong,) = read_all(
+        "services: {web: {image: web, volumes: [{type: image, source: a, target: /a}]}}"
+    )
+    assert "no mounts of type image" in wrong
+    _, (lost,), _ = read_all("{name: shop, services: {web: {image: web}}}", COMPOSE_PROJECT_NAME="other")
+    assert "COMPOSE_PROJECT_NAME does not" in lost
+
+
 def test_what_has_a_counterpart_is_mapped() -> None:
     web = one("""
       command: serve --port 80,
