@@ -180,3 +180,12 @@ def test_edits_keep_what_a_deploy_file_says_and_a_finished_job_is_deleted(k: Nam
     k("uncordon", node)
     k("delete", "job/once")
     assert k("get", "jobs") == ""
+
+
+def test_deleting_a_file_works_when_its_namespace_comes_first(k: Namespaced) -> None:
+    name = f"{k.name}-own"
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
+    file = listed(namespace, PAGE | {"metadata": {"name": "page", "namespace": name}})
+    k.kubectl(*APPLY, stdin=file)
+    assert k.kubectl("delete", "-f", "-", stdin=file).count("deleted") == 2
+    assert k.kubectl.run("-n", name, "delete", "cm", "other").returncode == 1

@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus
 
+from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.kube.reconciling import Reconciler
 from swarmlet.coordinator.api.kube.records import Record
 from swarmlet.coordinator.api.kube.staging import Staging
 from swarmlet.coordinator.api.kube.status import StatusError
 from swarmlet.coordinator.api.roles import Role
+from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.errors import error
 from swarmlet.manifests.kubernetes.names import DEFAULT, Key, namespace_of, secret_name
 from swarmlet.model.names import few
 from swarmlet.model.records import WorkloadRecord
 
 _DESTROY = "stratoswarm volume ls  shows it,  stratoswarm volume rm  destroys it"
+_RECENT_MS = 60_000
+#: When objects were deleted with their namespace.
+_taken_along: weakref.WeakKeyDictionary[StateWriter, dict[Key, int]] = weakref.WeakKeyDictionary()
 
 
 async def remove(
@@ -46,6 +52,20 @@ async def remove(
         await Reconciler(staging, stored, key).remove()
 
 
+def went_with_namespace(call: Call, key: Key) -> bool:
+    """Return whether a missing object was just deleted with its namespace.
+
+    Kubernetes empties a namespace slowly, so ``kubectl delete -f`` still finds the objects that follow it.
+    """
+    return key in _recent(call)
+
+
+def _recent(call: Call) -> dict[Key, int]:
+    oldest_ms = call.services.clock.wall_ms() - _RECENT_MS
+    deleted = _taken_along.get(call.services.state_writer, {})
+    return {key: at_ms for key, at_ms in deleted.items() if at_ms > oldest_ms}
+
+
 async def _remove_namespace(staging: Staging, stored: Mapping[Key, Record], name: str) -> None:
     access = staging.call.access
     if name == DEFAULT:
@@ -58,6 +78,10 @@ async def _remove_namespace(staging: Staging, stored: Mapping[Key, Record], name
     workloads = staging.call.services.cluster.workloads.values()
     rows = [row for row in workloads if not row.stopping and namespace_of(row.spec.app) == name]
     await _stop(staging, rows)
+    services = staging.call.services
+    _taken_along[services.state_writer] = _recent(staging.call) | dict.fromkeys(
+        keys, services.clock.wall_ms()
+    )
     for key in keys:
         staging.records[key] = None
         if key.kind == "Secret":

@@ -14,6 +14,7 @@ from swarmlet.coordinator.api.kube import bodies, hiding, mirror, ownership, pat
 from swarmlet.coordinator.api.kube.call import KubeCall, is_set, json_response
 from swarmlet.coordinator.api.kube.object_change import ObjectChange
 from swarmlet.coordinator.api.kube.records import lock_of
+from swarmlet.coordinator.api.kube.removal import went_with_namespace
 from swarmlet.coordinator.api.kube.staging import is_committed
 from swarmlet.coordinator.api.kube.status import Object, StatusError, bad_request, not_found, sentence_of
 from swarmlet.errors import NotFoundError, UsageError, WorkError
@@ -196,7 +197,12 @@ async def deleted(kube: KubeCall, options: object) -> tuple[str, list[str]]:
         await _check_deletion(change, options)
         await change.remove()
 
-    change = await _change(kube, _key(kube), stage, options)
+    try:
+        change = await _change(kube, _key(kube), stage, options)
+    except StatusError as refusal:
+        if refusal.code == HTTPStatus.NOT_FOUND and went_with_namespace(kube.call, _key(kube)):
+            return "", []
+        raise
     return (change.live or {})["metadata"]["uid"], change.warnings
 
 
