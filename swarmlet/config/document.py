@@ -72,6 +72,7 @@ _PLACES = """\
 | 5353 | UDP | the coordinator, and a device while it looks for a cluster: mDNS | likewise |
 | 8080 | TCP | the agent on loopback: `/health`, `/cluster/status`, `/metrics` | always |
 | 9090 | TCP | the agent on loopback: `/metrics` alone | with `SWARM_METRICS_PORT=9090` |
+| 7947 | UDP | several coordinators: a new address of another one, by broadcast | while one of them is missing |
 | 7947 | TCP | the coordinator: people and programs on other machines, over HTTPS | with `STRATOSWARM_API=0.0.0.0` |
 | 443 | TCP | the coordinator: the same service as on 7946 | with `STRATOSWARM_SECOND_PORT=443` |
 

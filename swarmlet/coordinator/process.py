@@ -23,7 +23,7 @@ from swarmlet.coordinator.api.certificates import Own
 from swarmlet.coordinator.api.opening import ApiWish
 from swarmlet.coordinator.api.proxies import Proxies
 from swarmlet.coordinator.host import tuning
-from swarmlet.coordinator.host.addresses import usual_bind
+from swarmlet.coordinator.host.addresses import ANY_IPV4, usual_bind
 from swarmlet.coordinator.host.ended import note_end
 from swarmlet.coordinator.host.listening import Flood, ListenOptions
 from swarmlet.coordinator.host.tasks import wait_for_first, waits_of
@@ -128,6 +128,8 @@ def _api(config: ClusterConfig) -> ApiWish | None:
     if config.api is None:
         return None
     address, proxies = parse_address(config.api), Proxies(config.api_proxy, config.api_proxy_header)
+    if address.host == ANY_IPV4:  # all addresses, also of a machine that has IPv6 only
+        address = address._replace(host=usual_bind())
     if config.api_cert is None or config.api_key is None:
         if config.api_cert != config.api_key:
             detail = "a certificate of your own needs both STRATOSWARM_API_CERT and STRATOSWARM_API_KEY"

@@ -128,7 +128,7 @@ async def _lead_or_follow(means: Means, group: Group, stop: asyncio.Event) -> No
     left = asyncio.Event()
     leaving = asyncio.create_task(_leave(means.store, group, stop, left))
     try:
-        await wait_for_first(group.run(), _take_turns(means, group, stop, left))
+        await wait_for_first(group.run(searches=means.config.announce), _take_turns(means, group, stop, left))
     finally:
         await cancel_all((following, leaving))
         await group.close()

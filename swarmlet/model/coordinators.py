@@ -76,6 +76,7 @@ class CoordinatorView(View, frozen=True, kw_only=True):
 
     ``behind`` counts the changes that the coordinator has not received; ``None`` while it does not answer.
     ``trouble`` says why it leads only if no other one can, such as a full disk or a wrong clock.
+    ``new_api`` is the address of the answering coordinator while the others know it at ``api``.
     """
 
     name: str
@@ -87,6 +88,7 @@ class CoordinatorView(View, frozen=True, kw_only=True):
     added_ms: int
     version: str = ""
     trouble: str = ""
+    new_api: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class CoordinatorList(View, frozen=True, kw_only=True):
@@ -131,6 +133,13 @@ def _survival(group: CoordinatorList) -> str:
                 "the others choose which one decides, if they reach each other; look again in a few seconds"
             )
             return f"nobody decides now: {down}{choice}"
+        if moved := next((member for member in coordinators if member.new_api), None):
+            return (
+                f"nobody decides now: {down}{moved.name} has {moved.new_api} now, and the others look for it"
+                f" at {moved.api}; work goes on. Coordinators that run on one network find each other by"
+                " broadcast within seconds; else give them their old addresses again, or go on with this"
+                " one:  stratoswarm cluster recover"
+            )
         return (
             f"nobody decides now: {down}nothing new is decided until more than half of those that vote"
             " answer, and work goes on; start them, or if they are lost for good:"

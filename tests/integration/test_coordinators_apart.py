@@ -120,3 +120,21 @@ def _suffer(
     time.sleep(length_s)
     over()
     group.settle()
+
+
+def test_coordinators_find_each_other_after_all_got_other_addresses(tmp_path: Path) -> None:
+    with Network() as net, three(tmp_path, [net.host(name) for name in NAMES]) as group:
+        group.settings["STRATOSWARM_ANNOUNCE"] = "true"
+        for member in group.members.values():
+            member.process.kill()
+            member.process.wait()
+        for number, (name, host) in enumerate(group.hosts.items(), 201):
+            host.move(f"{host.address.rpartition('.')[0]}.{number}")
+            group.run(name)
+
+        def known(name: str) -> set[str]:
+            items = (group.asked(name, "/v1/coordinators") or {}).get("items", ())
+            return {one["api"] for one in items if one["answers"] and "new_api" not in one}
+
+        wanted = {group.api(name) for name in NAMES}
+        eventually(lambda: all(known(name) == wanted for name in NAMES), "all at their new addresses", 120)

@@ -362,3 +362,28 @@ def test_silence_is_said_by_each_way(lan: Lan) -> None:
         assert "no network" in way(view, name)["why"]
     # A device whose firewall lets nothing out: what the kernel says is passed on.
     assert "swarmlet" in lan.run(lan.one, "discover", "--help").stdout
+
+
+#: Announces the names in its arguments, prints those that another machine has, and answers until it is ended.
+NAMING = """
+import asyncio, json, sys
+from swarmlet.coordinator.discovery import mdns
+from swarmlet.link.interfaces import interfaces
+from swarmlet.model.announcement import Announcement
+
+async def main():
+    what = Announcement(cluster_id=sys.argv[1] * 32)
+    published = await mdns.publish(what, mdns.place("0.0.0.0", interfaces()), 7946)
+    print("taken", json.dumps(await published.name(dict.fromkeys(sys.argv[2:], 80))), flush=True)
+    await asyncio.Event().wait()
+
+asyncio.run(main())
+"""
+
+
+def test_a_host_name_that_another_machine_has_is_left_to_it(lan: Lan) -> None:
+    printer = lan.start([sys.executable, "-c", NAMING, "a", "printer"], "printer.log", lan.one)
+    eventually(lambda: "taken {}" in printer.output, "the printer having its name")
+    ours = lan.start([sys.executable, "-c", NAMING, "b", "printer", "shop"], "ours.log", lan.two)
+    eventually(lambda: "}" in ours.output, "the names being asked for")
+    assert json.loads(ours.output.partition("taken ")[2]) == {"printer": lan.one.address}

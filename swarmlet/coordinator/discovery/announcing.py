@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping
 from swarmlet.clock import Clock
 from swarmlet.coordinator.discovery import mdns
 from swarmlet.coordinator.discovery.responder import Answerer, Responder
-from swarmlet.link.interfaces import Interface, interfaces
+from swarmlet.link.interfaces import Interface, interfaces, own_addresses
 from swarmlet.model import inquiry
 from swarmlet.model.announcement import Announcement
 
@@ -92,11 +92,9 @@ class Announcing:
         return [f"devices cannot find the cluster by broadcast: {trouble}"] if trouble else []
 
     async def _multicast(self, present: tuple[Interface, ...], port: int) -> list[str]:
-        place = mdns.place(self._bind, present)
+        place = mdns.place(self._bind, present, own_addresses())
         if place == self._published_place:
-            if self._published is not None:
-                await self._published.name(self._names())
-            return []
+            return await self._announce_names()
         await self._withdraw()
         if not place.bound:
             return []
@@ -108,8 +106,14 @@ class Announcing:
             detail = getattr(fault, "strerror", None) or str(fault) or type(fault).__name__
             return [f"devices cannot find the cluster by mDNS: {detail.lower()}"]
         self._published_place = place
-        await self._published.name(self._names())
-        return []
+        return await self._announce_names()
+
+    async def _announce_names(self) -> list[str]:
+        taken = {} if self._published is None else await self._published.name(self._names())
+        return [
+            f"{name}.local is not announced, because {address} has that name; choose another one for  mdns:"
+            for name, address in taken.items()
+        ]
 
     async def _withdraw(self) -> None:
         published, self._published, self._published_place = self._published, None, None

@@ -1,7 +1,7 @@
 """Announces the cluster by multicast DNS (RFC 6762, RFC 6763); the coordinator's only user of ``zeroconf``.
 
-It publishes and never browses. The library also answers unicast questions from any sender. So the kernel
-drops questions that came over a router, and only devices on the link get an answer.
+It publishes, and asks only whether a name is free. The library also answers unicast questions from any
+sender. So the kernel drops questions that came over a router, and only devices on the link get an answer.
 """
 
 from __future__ import annotations
@@ -10,12 +10,12 @@ import asyncio
 import contextlib
 import ipaddress
 import socket
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from swarmlet.link import multicast
 from swarmlet.link.datagrams import keep_on_link
-from swarmlet.link.interfaces import Interface
+from swarmlet.link.interfaces import Interface, Own, interfaces, own_addresses
 from swarmlet.model.announcement import SERVICE, Announcement, to_strings
 from swarmlet.model.names import to_node_name
 
@@ -29,6 +29,10 @@ _NAME_LENGTH = 40
 _GOODBYE_S = 2.0
 #: Service type of published ports, which network browsers show as web sites.
 _WEB = "_http._tcp.local."
+#: Questions for a host name before it counts as free, and the seconds after each (RFC 6762, section 8.1).
+_PROBES, _PROBE_S = 3, 0.4
+#: The types A and AAAA, and the class IN (RFC 1035, RFC 3596).
+_ADDRESS_TYPES, _INTERNET = (1, 28), 1
 
 
 class AnnouncedAddresses(NamedTuple):
@@ -38,24 +42,37 @@ class AnnouncedAddresses(NamedTuple):
     bound: tuple[str | int, ...]
 
 
-def place(bind: str, present: tuple[Interface, ...]) -> AnnouncedAddresses:
+def place(bind: str, present: tuple[Interface, ...], own: Collection[Own] = ()) -> AnnouncedAddresses:
     """Return where to announce a coordinator that listens on ``bind``; an empty place means nowhere.
 
     Args:
         bind: An IP address; ``0.0.0.0`` and ``::`` are any.
         present: The interfaces that lead to other machines.
+        own: The addresses of this machine; browsers cannot use link-local ones.
     """
     ip = ipaddress.ip_address(bind)
+    ipv6 = [
+        item
+        for item in own
+        if ":" in item.address and (item.lasts if ip.is_unspecified else item.address == bind)
+    ]
     usable = [
         interface
         for interface in present
-        if ip.is_unspecified or bind in (interface.address, interface.link_local)
+        if ip.is_unspecified
+        or bind in (interface.address, interface.link_local)
+        or any(item.interface == interface.name for item in ipv6)
     ]
     ipv4 = [interface.address for interface in usable if interface.address is not None]
     if ip.version == 4:
         return AnnouncedAddresses(tuple(ipv4[:MOST_ADDRESSES]), tuple(ipv4))
     with_ipv6 = [interface for interface in usable if interface.link_local is not None]
-    addresses = [*ipv4, *(str(interface.link_local) for interface in with_ipv6)]
+    routed = [
+        item.address for item in ipv6 if any(item.interface == interface.name for interface in with_ipv6)
+    ]
+    if routed and not ip.is_unspecified:
+        return AnnouncedAddresses((bind,), tuple(interface.number for interface in with_ipv6))
+    addresses = [*ipv4, *routed, *(str(interface.link_local) for interface in with_ipv6)]
     return AnnouncedAddresses(
         tuple(addresses[:MOST_ADDRESSES]), (*ipv4, *(interface.number for interface in with_ipv6))
     )
@@ -72,20 +89,61 @@ class Published:
         self._where = where
         self._named: dict[str, Any] = {}
 
-    async def name(self, names: Mapping[str, int]) -> None:
-        """Announce this machine also as ``NAME.local`` for each name, with the service on its port."""
+    async def name(self, names: Mapping[str, int]) -> dict[str, str]:
+        """Announce this machine also as ``NAME.local`` for each name, with the service on its port.
+
+        Returns:
+            The names that are not announced because another machine has them, each with its address.
+        """
         from zeroconf import ServiceInfo  # noqa: PLC0415 - only while announcing
 
         for name in [address for address, info in self._named.items() if names.get(address) != info.port]:
             with contextlib.suppress(Exception):
                 await self._responder.async_unregister_service(self._named.pop(name))
+        taken = await self._taken([name for name in names if name not in self._named])
         for name, port in names.items():
-            if name not in self._named:
+            if name not in self._named and name not in taken:
                 addresses = [_packed(address) for address in self._where.addresses]
                 self._named[name] = info = ServiceInfo(
                     _WEB, f"{name}.{_WEB}", port=port, server=f"{name}.local.", addresses=addresses
                 )
                 await _register(self._responder, info)
+        return taken
+
+    async def _taken(self, names: Collection[str]) -> dict[str, str]:
+        """Ask the network for host names; return those that another machine answers for, with its address."""
+        from zeroconf import (  # type: ignore[attr-defined] # noqa: PLC0415 - public, though not in __all__
+            DNSAddress,
+            DNSOutgoing,
+            DNSQuestion,
+            current_time_millis,
+        )
+
+        if not names:
+            return {}
+        library, asked_ms = self._responder.zeroconf, current_time_millis()
+        await library.async_wait_for_start()
+        for _ in range(_PROBES):
+            query = DNSOutgoing(0)
+            for name in names:
+                for kind in _ADDRESS_TYPES:
+                    query.add_question(DNSQuestion(f"{name}.local.", kind, _INTERNET))
+            library.async_send(query)
+            await asyncio.sleep(_PROBE_S)
+        own = {item.address for item in own_addresses()} | {item.link_local for item in interfaces()}
+        taken: dict[str, str] = {}
+        for name in names:
+            answers = {
+                str(ipaddress.ip_address(record.address))
+                for record in library.cache.entries_with_name(f"{name}.local.")
+                if isinstance(record, DNSAddress)
+                and len(record.address) in {4, 16}
+                and record.created >= asked_ms
+                and not record.is_expired(current_time_millis())
+            }
+            if others := answers - own:
+                taken[name] = min(others, key=lambda address: (":" in address, address))
+        return taken
 
     async def withdraw(self) -> None:
         """Withdraw the announcement, and close the sockets."""

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from swarmlet._native import Engine, NativeError, ServerTls
 from swarmlet.clock import Clock, SystemClock
 from swarmlet.config.holders import holder_of
-from swarmlet.coordinator.host.addresses import reached_at
+from swarmlet.coordinator.host.addresses import ANY, ANY_IPV4, reached_at, usual_bind
 from swarmlet.coordinator.host.numbers import read_number, write_number
 from swarmlet.errors import SwarmletError, error, from_native
 from swarmlet.model.address import Address, is_loopback, parse_address
@@ -95,6 +95,9 @@ class Listening:
         """Return why other machines cannot reach the cluster, if they cannot."""
         if self._chosen or not _is_local_only(self.endpoints):
             return ()
+        if self.bound and parse_address(self.bound[0]).host == ANY_IPV4 and usual_bind() == ANY:
+            why = "it listens on IPv4, and the machine has IPv6 only (start it again with  --bind :: )"
+            return (f"only this machine can reach the cluster: {why}",)
         return (
             "only this machine can reach the cluster: it has no other address (set STRATOSWARM_ADVERTISE)",
         )

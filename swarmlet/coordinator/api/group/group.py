@@ -29,6 +29,7 @@ from swarmlet.coordinator.api.group.peers import Peers
 from swarmlet.coordinator.api.group.places import AddressExchange
 from swarmlet.coordinator.api.group.programs import Programs
 from swarmlet.coordinator.api.group.relaying import Relaying
+from swarmlet.coordinator.api.group.searching import AddressSearch
 from swarmlet.coordinator.api.group.voting_nodes import Shared, VotingNodes
 from swarmlet.coordinator.api.group.watchdog import Watchdog, Watched
 from swarmlet.coordinator.group.leadership import Leadership
@@ -129,9 +130,10 @@ class Group:
             )
         )  # fmt: skip
         self.places = AddressExchange(own.number, others, leadership, self.membership.record_place)
+        self._search = AddressSearch(own.number, key, others, self.places)
         self._listing = Listing(
             own.number, quorum, leadership, others, self._peers, self.ballots, self.devices, self.watchdog,
-            self.ear.versions,
+            self.ear.versions, self.places,
         )  # fmt: skip
         #: Called when the coordinators or the nodes that vote change.
         self.on_changed: Callable[[], None] = lambda: None
@@ -147,13 +149,23 @@ class Group:
         self.outranking.add(app, self.ear)
         self.keys.add(app, self.ear)
         self.places.add(app, self.ear)
+        self._search.add(app, self.ear)
         self.programs.add(app)
         app.router.add_post(_LEAD_PATH, self.ear.answering(self._give_lead))
 
-    async def run(self) -> None:
-        """Watch this coordinator, and copy the others' keys and files, until stopped."""
+    async def run(self, *, searches: bool) -> None:
+        """Watch this coordinator, and copy the others' keys and files, until stopped.
+
+        With ``searches`` the coordinators find each other's new addresses by broadcast.
+        """
         watching = asyncio.wrap_future(self._peers.run(self.watchdog.run()))
-        await wait_for_first(watching, self._keep_in_sync())
+        searching = [self._search.run(self._misses_one, self.reload)] if searches else []
+        await wait_for_first(watching, self._keep_in_sync(), *searching)
+
+    def _misses_one(self) -> bool:
+        """Return whether a coordinator may be elsewhere; after a swap the wrong one answers at an address."""
+        others = {other.number for other in self._others.all()}
+        return not self.leadership.role.leader or not others <= self._peers.heard() & self.ear.connected()
 
     async def ready(self) -> None:
         """Wait until this coordinator serves as the leader and has the newest keys.
@@ -203,7 +215,7 @@ class Group:
     async def reload(self) -> None:
         """Read the coordinators and the nodes that vote from the database, and connect to them."""
         previous = self._others.records
-        self._others.put(await self._store.read(queries.coordinators))
+        self._others.put(self._search.corrected(await self._store.read(queries.coordinators)))
         self._peers.put(self._others.records.values())
         if await self.devices.reload() or self._others.records != previous:
             self.on_changed()

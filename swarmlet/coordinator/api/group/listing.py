@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
+from msgspec import UNSET
+
 from swarmlet import __version__
 from swarmlet._native import Quorum
 from swarmlet.coordinator.api.group.ballots import Ballots
 from swarmlet.coordinator.api.group.others import OtherCoordinators
 from swarmlet.coordinator.api.group.peers import Peers
+from swarmlet.coordinator.api.group.places import AddressExchange
 from swarmlet.coordinator.api.group.voting_nodes import VotingNodes
 from swarmlet.coordinator.api.group.watchdog import Watchdog
 from swarmlet.coordinator.group.fitness import DISK_FULL, NO_REPORT, Report
@@ -33,6 +36,7 @@ class Listing(NamedTuple):
     voting_nodes: VotingNodes
     watchdog: Watchdog
     versions: Mapping[int, str]
+    places: AddressExchange
 
     def members(self, called: Callable[[str], str]) -> CoordinatorList:
         """Return all members; ``called`` returns the name of a node."""
@@ -52,6 +56,7 @@ class Listing(NamedTuple):
                 added_ms=record.added_ms,
                 version=__version__ if number == self.own else self.versions.get(number, ""),
                 trouble=reports.get(number, NO_REPORT).trouble,
+                new_api=(number == self.own and self.places.unrecorded()) or UNSET,
             )
             for number, record in self.others.records.items()
         ]

@@ -64,6 +64,11 @@ class AddressExchange:
             recorded.api if recorded and still_there(recorded.api, self.bound, reached, own) else reached[0]
         )
 
+    def unrecorded(self) -> str:
+        """Return the address of this coordinator if the others know another one; else an empty text."""
+        recorded = self._others.records.get(self._own)
+        return "" if recorded is None or recorded.api == (api := self.api()) else api
+
     async def send_own(self, leader: CoordinatorRecord) -> None:
         """Send the place of this coordinator to the leader, if it changed.
 

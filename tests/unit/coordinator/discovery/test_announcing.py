@@ -10,7 +10,7 @@ from swarmlet.clock import SystemClock
 from swarmlet.coordinator.discovery import announcing, mdns
 from swarmlet.coordinator.discovery.announcing import Announcing
 from swarmlet.coordinator.discovery.mdns import MOST_ADDRESSES, AnnouncedAddresses, place
-from swarmlet.link.interfaces import Interface
+from swarmlet.link.interfaces import Interface, Own
 from swarmlet.model.announcement import Announcement
 
 ETH = Interface("eth0", 2, "10.0.0.1", "fe80::1")
@@ -80,3 +80,9 @@ def test_what_fails_is_said_once_and_tried_again(monkeypatch, caplog):
 
     asyncio.run(run())
     assert [record.getMessage() for record in caplog.records] == ["it is so"]
+
+
+@pytest.mark.parametrize(("bind", "addresses"), [("::", ("fd00::2", "fe80::2")), ("fd00::2", ("fd00::2",))])
+def test_a_machine_with_ipv6_only_is_announced_with_an_address_that_browsers_can_use(bind, addresses):
+    own = (Own("fd00::99", "eth1", lasts=False), Own("fd00::2", "eth1"))
+    assert place(bind, (SIX,), own) == AnnouncedAddresses(addresses, (4,))
