@@ -606,7 +606,8 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "image-not-found", WorkError, Exit.FAILED,
         "the image {image} is not on the node and cannot be pulled: {detail}",
         "nothing else was started",
-        "check the image's name, or load it on the node; a private registry needs  stratoswarm secret set registry/HOST",
+        "check the image's name, or load it on the node; an image of your machine needs  stratoswarm image push IMAGE,"
+        "  a private registry needs  stratoswarm secret set registry/HOST",
     ),
     "SWL-503": CatalogueEntry(
         "engine-missing", WorkError, Exit.FAILED,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pwd
+import re
 import time
 from pathlib import Path
 from typing import Final
@@ -40,6 +41,17 @@ def end_lingering(user: str) -> None:
 def lingers(user: str) -> bool:
     """Return whether a user's systemd runs without a login."""
     return Path("/var/lib/systemd/linger", user).exists()
+
+
+def manager_of(cgroups: str) -> str | None:
+    """Return the user whose systemd has the process with these lines of ``/proc/PID/cgroup``, if one has."""
+    found = re.search(r"/user@(\d+)\.service/", cgroups)
+    if found is None:
+        return None
+    try:
+        return pwd.getpwuid(int(found[1])).pw_name
+    except KeyError:
+        return found[1]
 
 
 class Systemd(Manager):

@@ -6,7 +6,8 @@ import contextlib
 import re
 import sys
 
-_SECRET = rb"(?i)(?<=swarm_(?:join|user)_)[^\0]+"
+_KINDS = ("swarm_join_", "swarm_user_", "swarm_api_")
+_SECRET = rb"(?i)(?:(?<=swarm_(?:join|user)_)|(?<=swarm_api_))[^\0]+"
 #: The fields ``arg_start`` and ``arg_end`` behind the program's name in ``/proc/PID/stat``, proc(5).
 _START, _END = 45, 46
 
@@ -16,7 +17,7 @@ def hide_tokens() -> None:
 
     Where the kernel forbids this write, the tokens stay. The command that reads a token prints a warning.
     """
-    if not any(kind in word.lower() for word in sys.argv for kind in ("swarm_join_", "swarm_user_")):
+    if not any(kind in word.lower() for word in sys.argv for kind in _KINDS):
         return
     with contextlib.suppress(OSError):
         with open("/proc/self/stat", "rb") as status:  # noqa: PTH123 - pathlib costs milliseconds at every start

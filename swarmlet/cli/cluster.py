@@ -106,7 +106,7 @@ def build() -> Parser:
         commands,
         "login",
         "login.add_login",
-        "use a cluster on another machine, with an invitation",
+        "use a cluster on another machine, with an invitation or a token",
         only=_NONE,
     )
     _contexts(commands)
@@ -136,6 +136,7 @@ def _cluster(commands: argparse._SubParsersAction[Parser]) -> None:
     ):
         _local(group, name, add, text, only=_ADMIN_SETTINGS)
     _admin(group, "members", "members.add_members", "list, add and remove coordinators, so that one may fail")
+    _admin(group, "coordinators", "members.add_members", "the same as  members ; for devices see  nodes")
     _admin(
         group, "update", "cluster_update.add_update", "give the coordinators a release, and then the nodes"
     )
@@ -227,13 +228,16 @@ def _nodes(commands: argparse._SubParsersAction[Parser]) -> None:
     _admin(group, "approve", "pairing.add_approve", "approve the device that shows this code")
     _admin(group, "deny", "pairing.add_deny", "refuse a device that waits for your approval")
     _admin(group, "rtt", "nodes.add_rtt", "show the round trip between two nodes")
-    _admin(group, "rm", "nodes.add_rm", "remove a node, whose certificate the cluster then refuses")
+    _admin(group, "rm", "nodes.add_rm", "remove nodes, whose certificates the cluster then refuses")
     _admin(group, "allow", "nodes.add_allow", "let blocked hardware join again")
     _admin(
         group,
         "readmit",
         "nodes.add_readmit",
         "let a node back that was away for more than 90 days, or allow it more",
+    )
+    _admin(
+        group, "grant", "nodes.add_readmit", "allow a node more, such as docker or gpu; the same as  readmit"
     )
     _admin(group, "update", "node_update.add_update", "give nodes the cluster's agent, by waves")
     _admin(group, "rename", "nodes.add_rename", "give a node another name")

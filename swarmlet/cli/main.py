@@ -101,10 +101,14 @@ def _handle_sigterm() -> None:
 
 def _catalogued(failure: Exception) -> SwarmletError:
     """Return the entry of the catalogue for an exception that no part of the program expected."""
+    from swarmlet.config.pip_commands import PACKAGES, missing_package  # noqa: PLC0415 - only after a failure
+
     if isinstance(failure, UnicodeEncodeError):
         # The system passes arguments as bytes; bytes that are no text cannot be sent.
         detail = "an argument is not valid UTF-8 text"
         return usage_error(detail, "write it in UTF-8")
+    if isinstance(failure, ModuleNotFoundError) and (module := str(failure.name).split(".")[0]) in PACKAGES:
+        return missing_package("this command", module)
     if isinstance(failure, PermissionError) and isinstance(failure.filename, str):
         return error("SWL-301", path=failure.filename, detail="its owner keeps other users out")
     if isinstance(failure, OSError) and failure.errno in _FULL:

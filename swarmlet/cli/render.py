@@ -232,7 +232,9 @@ def from_yaml(data: bytes) -> Any:
     try:
         import yaml  # noqa: PLC0415 - few commands need it
     except ImportError:
-        raise error("SWL-403", feature="reading YAML", package="pyyaml", extra="coordinator") from None
+        from swarmlet.config.pip_commands import missing_package  # noqa: PLC0415 - rarely needed
+
+        raise missing_package("reading YAML", "yaml") from None
     try:
         return yaml.safe_load(data)
     except yaml.YAMLError as fault:
@@ -248,7 +250,9 @@ def to_yaml(value: Any) -> str:
     try:
         import yaml  # noqa: PLC0415 - only for -o yaml
     except ImportError:
-        raise error("SWL-403", feature="-o yaml", package="pyyaml", extra="coordinator") from None
+        from swarmlet.config.pip_commands import missing_package  # noqa: PLC0415 - rarely needed
+
+        raise missing_package("-o yaml", "yaml") from None
     simple = msgspec.json.decode(msgspec.json.encode(value))
     text = str(yaml.safe_dump(simple, sort_keys=False, allow_unicode=True))
     # Control characters are written as escapes, so that the values stay what they are.

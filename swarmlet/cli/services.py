@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 import shlex
 from typing import TYPE_CHECKING, Any, Final
 
-from swarmlet.boot.service import AGENT, KEPT, at_boot
+from swarmlet.boot.service import AGENT, CLUSTER, KEPT, at_boot
 from swarmlet.cli.advice import place_of, placed
+from swarmlet.cli.settings import node_to_show
 from swarmlet.config import installation, service_settings
 from swarmlet.config.check import default_data_dir
 from swarmlet.config.load import Program, find_place, foreign_variable, in_container
@@ -87,6 +89,22 @@ def last_line(program: Program[Any], args: argparse.Namespace, *options: str) ->
     return f"this {thing} ends with the machine or your login; to start it at every boot:  {command}"
 
 
+def logout_warning() -> str:
+    """Return a warning if this process ends with its user's last logout, as below a desktop's terminal."""
+    from pathlib import Path
+
+    from swarmlet.boot import systemd
+    from swarmlet.boot.reading import text_of
+
+    user = systemd.manager_of(text_of(Path("/proc/self/cgroup")))
+    if user is None or is_kept() or systemd.lingers(user):
+        return ""
+    return (
+        f"systemd ends it and its work some seconds after {user} logs out;"
+        f" to keep it running then:  loginctl enable-linger {user}"
+    )
+
+
 def _is_on_path(name: str) -> bool:
     return any(os.access(f"{directory}/{name}", os.X_OK) for directory in os.get_exec_path())
 
@@ -95,8 +113,6 @@ def with_service(failure: SwarmletError) -> SwarmletError:
     """Return a failure of ``swarmlet`` with the advice for a service, or for another user's node."""
     if failure.code not in _ADVISED or "because" in failure.fields:  # no service starts a removed node
         return failure
-    from swarmlet.boot import present
-
     directory = failure.fields.get("path", "").removesuffix("/identity")
     manager = None if failure.code == "SWL-307" else service_of(AGENT, directory)
     first = ""
@@ -104,11 +120,37 @@ def with_service(failure: SwarmletError) -> SwarmletError:
         first = f"nothing, as {manager.name} keeps it running; for other settings add --at-boot"
     elif manager is not None:
         first = f"{at_boot(AGENT)}  starts its service;  {manager.log_command}  says why it ended"
-    elif failure.code == "SWL-307" and (others := present.find(AGENT)):
-        directory, uid = others[0]
-        ways = {0: "with sudo", os.geteuid(): f"with --data-dir {directory}"}
-        first = f"the same command {ways.get(uid, 'as its owner')}, for the node in {directory}"
+    elif failure.code == "SWL-307":
+        first = other_node(directory)
     return error(failure.code, **{**failure.fields, "first": f"{first};  or  "}) if first else failure
+
+
+def service_of_node(directory: str) -> Manager | None:
+    """Return the manager of this user's service that runs a node: its own, or that of its cluster."""
+    from swarmlet.boot import present
+
+    cluster = present.cluster_of(directory)
+    return service_of(AGENT, directory) if cluster is None else service_of(CLUSTER, cluster)
+
+
+def settings_of_agent(args: argparse.Namespace) -> tuple[Manager | None, dict[str, str]]:
+    """Return the service of the node that a command is about, and the variables that its agent has."""
+    manager = None
+    with contextlib.suppress(SwarmletError):  # the command itself reports wrong settings
+        manager = service_of_node(node_to_show(args).data_dir)
+    return manager, with_settings_of(manager)
+
+
+def other_node(directory: str) -> str:
+    """Return how a command reaches this machine's node if ``directory`` has none; else an empty text."""
+    from swarmlet.boot import present
+
+    others = [] if present.has_data(AGENT, directory) else present.find(AGENT)
+    if not others:
+        return ""
+    found, uid = others[0]
+    ways = {0: "with sudo", os.geteuid(): f"with --data-dir {found}"}
+    return f"the same command {ways.get(uid, 'as its owner')}, for the node in {found}"
 
 
 def with_settings_of(manager: Manager | None) -> dict[str, str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from swarmlet.config import cluster_settings, node_settings, service_settings
 from swarmlet.config.cluster_settings import ClusterConfig
@@ -33,9 +33,9 @@ def add_settings(
     add_flags(group, keys, [key.field for key in keys])  # type: ignore[arg-type] # a group adds as a parser does
 
 
-def load_node_settings(args: argparse.Namespace) -> Loaded[Config]:
+def load_node_settings(args: argparse.Namespace, environ: Mapping[str, str] | None = None) -> Loaded[Config]:
     """Return the node's settings for these arguments; ``SWL-401`` names all that is wrong."""
-    return load(NODE, taken_flags(args, node_settings.SETTINGS), args.config_file)
+    return load(NODE, taken_flags(args, node_settings.SETTINGS), args.config_file, environ)
 
 
 def load_cluster_settings(args: argparse.Namespace) -> Loaded[ClusterConfig]:

@@ -144,7 +144,7 @@ class CredentialView(View, frozen=True, kw_only=True):
     expires_ms: int
     expired: bool = False
     used_ms: int | None = None
-    #: Of an invitation: the API addresses of the cluster for other machines, and the SHA-256 of their
+    #: Of a new one: the API addresses of the cluster for other machines, and the SHA-256 of their
     #: authority.
     endpoints: tuple[str, ...] = ()
     pin: bytes = b""

@@ -66,7 +66,8 @@ def _closed(path: str, readable: Collection[str], directory: str) -> str:
     if is_open:
         return ""
     if _is_there(real):
-        return f"workloads may read {_show(path)} only with SWARM_READABLE_DIRS"
+        bring = ";  run --python  brings a script along" if path.endswith(".py") else ""
+        return f"workloads may read {_show(path)} only with SWARM_READABLE_DIRS{bring}"
     # A word that looks like a path may be a pattern, for example; a new file needs an existing directory.
     if place == "/" or not _is_there(place):
         return ""

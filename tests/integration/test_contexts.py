@@ -201,3 +201,24 @@ def test_the_last_administrator_goes_only_once_somebody_has_agreed(cluster: Worl
         assert "bob is the last administrator" in refused.stderr
     cluster.stratoswarm_ok("users", "rm", "bob", "--yes")
     assert cluster.view("users", "ls")["items"] == []
+
+
+def test_a_token_logs_in_by_the_command_that_came_with_it(cluster: World, tmp_path: Path) -> None:
+    made = cluster.stratoswarm("users", "token", "ci", "--role", "operator")
+    token = made.stdout.encode()
+    words = made.stderr.partition("| stratoswarm ")[2].splitlines()[0].split()
+    job = Person(cluster, tmp_path / "job")
+    for wrong, given, said in (
+        (["login", "-"], token, "add --server and --pin"),
+        (words[:-2], token, "add --pin"),
+        ([*words[:-1], "0" * 64], token, "SWL-712"),
+        (words, token[:-4], "not whole"),
+        (words, b"", "the token is empty"),
+    ):
+        refused = job.run(*wrong, stdin=given)
+        assert (refused.returncode != 0, said in refused.stderr.decode()) == (True, True), refused.stderr
+    for _ in range(2):
+        assert job.ok(*words, stdin=token).endswith(b" as ci (operator)\n")
+    job.ok("run", "--name", "built", "-d", "--", "true")
+    assert job.ok("ps", "-a", "-o", "name") == b"built\n"
+    assert b"expired" not in job.ok("context", "ls")

@@ -277,7 +277,9 @@ class Member:
         )
         self._connection_status.lost(trouble, now + wait_s, now)
         # Warn only when a problem begins or changes: a night without network must not fill the log.
-        level = logging.WARNING if was_connected or not is_repeated else logging.DEBUG
+        # A leave reports its own result, and the cluster closes the connection of a node that has left.
+        is_news = (was_connected or not is_repeated) and not self._leaving
+        level = logging.WARNING if is_news else logging.DEBUG
         extra = {"code": trouble.code, "retry_s": round(wait_s, 1), "next": trouble.next}
         _log.log(level, "not connected: %s", trouble.what, extra=extra)
 

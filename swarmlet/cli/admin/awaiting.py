@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -18,6 +19,8 @@ from swarmlet.model.workload import TERMINAL
 
 #: Seconds for a workload to be placed and started when the user does not wait for its end.
 PLACE_S = 30.0
+#: Seconds in which a program that misses a file has ended.
+_FIRST_S = 1.5
 #: Replicas, or nodes, that a message names one by one.
 _ONE_BY_ONE = 4
 
@@ -47,6 +50,15 @@ def until_placed(admin: Admin, path: str, item: WorkloadView, render: Renderer) 
         render.say(_waiting(item))
     else:
         raise no_node_fits(item)
+    return item
+
+
+def after_first_moments(admin: Admin, path: str, item: WorkloadView) -> WorkloadView:
+    """Return a workload after the moments in which a program that misses its file fails."""
+    until = time.monotonic() + _FIRST_S
+    while item.state is WorkloadState.RUNNING and time.monotonic() < until:
+        time.sleep(_FIRST_S / 10)
+        item = admin.get(WorkloadView, path)
     return item
 
 

@@ -32,7 +32,7 @@ _LONGEST: Final = 64 * 1024
 
 
 class ContextInfo(msgspec.Struct, frozen=True):
-    """The stored facts of a context."""
+    """The stored facts of a context; ``expires_ms`` is 0 for a token whose end is not known here."""
 
     endpoints: tuple[str, ...]
     cluster: str

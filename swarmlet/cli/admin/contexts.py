@@ -91,7 +91,7 @@ def ls(args: argparse.Namespace, render: Renderer) -> Exit:
 
     def row(item: dict[str, Any]) -> list[str]:
         until = item.get("expires_ms")
-        good_for = "-" if until is None else age(until - now_ms) if until > now_ms else "expired"
+        good_for = "-" if not until else age(until - now_ms) if until > now_ms else "expired"
         cells = [str(item.get(name, "-")) for name in ("cluster", "user", "endpoint")]
         return ["*" if item["chosen"] else "", item["name"], *cells, item.get("trouble", good_for)]
 

@@ -17,7 +17,7 @@ from swarmlet.cli.admin.contexts import meant
 from swarmlet.cli.admin.up_record import Record, writing
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.services import is_kept, last_line, service_of
+from swarmlet.cli.services import is_kept, last_line, logout_warning, service_of
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.cli.words import instant
 from swarmlet.clock import SystemClock
@@ -477,6 +477,8 @@ def _detach(args: argparse.Namespace, directory: str, render: Renderer) -> Exit 
             _pass_on_node(output, render)
             render.say(f"the cluster runs in the background (process {child.pid}, log {log})")
             render.say("to stop it: stratoswarm down")
+            if warning := logout_warning():
+                render.warn(warning)
             _say_when_it_ends(args, render)
             return Exit.DONE
         for message in (up.WAITS, up.ALONE):

@@ -20,6 +20,7 @@ from swarmlet.cli.admin.rolling import follow
 from swarmlet.cli.admin.shells import unreplaced
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
+from swarmlet.config.pip_commands import missing_package
 from swarmlet.errors import Exit, SwarmletError, error, usage_error
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.names import few
@@ -272,7 +273,7 @@ def read_manifests(
     try:
         from swarmlet.cli.admin import manifest_files  # noqa: PLC0415 - loads yaml
     except ImportError:
-        raise error("SWL-403", feature="deploy", package="pyyaml", extra="coordinator") from None
+        raise missing_package("deploy", "yaml") from None
     files = manifest_files.chosen(args.file, read, render.warn)
     if not files:
         if option := next((name for name in _FOR_MANIFESTS if getattr(args, name)), None):

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from swarmlet.cli.admin import tables
+from swarmlet.cli.admin import legends, tables
 from swarmlet.cli.admin.client import Admin, riding
 from swarmlet.cli.admin.listing import without_next
 from swarmlet.cli.parser import Parser, add_common, add_output
@@ -47,13 +47,15 @@ def events(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     """Show what happened to nodes since the coordinator started, by lease and by gossip; oldest first."""
     if args.send is not None:
         admin.change(EventList, "POST", "/v1/events", EventRequest(text=args.send))
-        render.say("sent; nodes receive it within a second")
+        render.say("sent; nodes pass it on to each other, which takes some seconds behind NAT")
         return Exit.DONE
     page = without_next(admin.get(EventList, "/v1/events", limit=str(args.limit)))
     if args.follow and args.output != "table":
         _print_each(page.items, args.output, render)
     else:
         render.emit(page, args.output, table=lambda _wide: tables.events(page.items), names=list)
+    if args.output == "table":
+        legends.explain(render, tables.words_in(*(f"{event.what} {event.detail}" for event in page.items)))
     while args.follow:
         last = page.items[-1].sequence if page.items else 0
         page = _after(admin, args.output, render, last) or page

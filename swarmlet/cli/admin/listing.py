@@ -13,6 +13,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 import msgspec
 from msgspec import UNSET
 
+from swarmlet.cli.admin import tables
 from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.admin.polling import show_updates
 from swarmlet.cli.admin.tables import Table
@@ -119,13 +120,20 @@ def _put(kind: ItemKind[Row], parts: Iterable[Page[Row]], output: str, render: R
     """Print pages as they arrive, as one listing."""
     columns = _Columns(render)
     notes: tuple[str, ...] = ()
+    words: set[str] = set()
     for page in parts:
         if output == "name":
             for item in page.items:
                 render.out(kind.name(item))
         else:
-            columns.put(*kind.table(page.items, output == "wide"))
+            headers, rows = kind.table(page.items, output == "wide")
+            columns.put(headers, rows)
+            words.update(tables.words_in(*(cell for row in rows for cell in row[1:])))
         notes = page.notes or ()
+    if words:
+        from swarmlet.cli.admin import legends  # noqa: PLC0415 - most listings need none
+
+        legends.explain(render, words)
     for note in notes:
         render.warn(note)
 

@@ -1,4 +1,4 @@
-"""``stratoswarm login``: exchange an invitation for a token of one's own."""
+"""``stratoswarm login``: exchange an invitation for a token of one's own, or use a program's token."""
 
 from __future__ import annotations
 
@@ -12,13 +12,15 @@ from pathlib import Path
 from swarmlet.cli.admin import context_files
 from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.admin.context_files import LOCAL, ContextInfo
+from swarmlet.cli.admin.token_options import WHOLE_COMMAND, server_of, token_of
 from swarmlet.cli.admin.ways import There
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import Exit, SwarmletError, error, usage_error
 from swarmlet.model.names import is_node_name, to_node_name, with_number
-from swarmlet.model.people import LoginRequest, LoginView
-from swarmlet.tokens.access import Invitation, digest_of, read_pasted_invitation, token_text
+from swarmlet.model.people import Granted, LoginRequest, LoginView, MeView
+from swarmlet.model.views import ClusterView
+from swarmlet.tokens.access import TOKEN, Invitation, digest_of, read_pasted_invitation, token_text
 
 
 def add_login(parser: Parser) -> None:
@@ -27,7 +29,16 @@ def add_login(parser: Parser) -> None:
     parser.add_argument(
         "invitation",
         metavar="INVITATION",
-        help="what  stratoswarm users invite  printed; - reads it from a pipe",
+        help="what  stratoswarm users invite  printed, or with --server a token of  users token ;"
+        " - reads it from a pipe",
+    )
+    parser.add_argument(
+        "--server",
+        metavar="HOST[:PORT]",
+        help="for a token: the cluster's addresses, with commas between them",
+    )
+    parser.add_argument(
+        "--pin", metavar="SHA256", help="for a token: the cluster's authority, as  users token  printed it"
     )
     parser.add_argument("--name", metavar="NAME", help="what the cluster is called here (its own name)")
     parser.set_defaults(run=login)
@@ -38,6 +49,38 @@ def login(args: argparse.Namespace, render: Renderer) -> Exit:
     if args.name == LOCAL or (args.name and not is_node_name(args.name)):
         detail = f"--name {args.name[:40]!r}: small letters, digits and inner hyphens, and not {LOCAL}"
         raise usage_error(detail, "--name home")
+    name, role, facts = _by_token(args, render) if args.server else _by_invitation(args, render)
+    context_files.choose(name)
+    render.out(f"logged in to {facts.cluster} as {facts.user} ({role.value})")
+    render.say(
+        f"commands use it from now on; for the cluster of this machine: stratoswarm context use {LOCAL}"
+    )
+    render.say("next: stratoswarm nodes ls")
+    return Exit.DONE
+
+
+def _by_token(args: argparse.Namespace, render: Renderer) -> tuple[str, Granted, ContextInfo]:
+    """Store a context with a token that the cluster accepts; return its name, the role and its facts."""
+    token, (endpoints, pin) = token_of(args.invitation), server_of(args.server, args.pin)
+    authority = _authority(Invitation(endpoints, pin, b""))
+    from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
+
+    admin = Admin(There(endpoints, client_context(authority), token), say=render.say)
+    try:
+        me = admin.get(MeView, "/v1/me")
+    except SwarmletError as failure:
+        if failure.code != "SWL-712" or pin:
+            raise
+        raise error(failure.code, **failure.fields, instead=f"add --pin: {WHOLE_COMMAND}") from None
+    cluster = "cluster" if me.role is Granted.SCRAPER else admin.get(ClusterView, "/v1/cluster").name
+    name, facts = args.name or _free_name(cluster, authority), ContextInfo(endpoints, cluster, me.name, 0)
+    with context_files.drafted(authority, token) as draft:
+        context_files.keep(draft, name, facts)
+    return name, me.role, facts
+
+
+def _by_invitation(args: argparse.Namespace, render: Renderer) -> tuple[str, Granted, ContextInfo]:
+    """Exchange an invitation for a token and store its context; return as :func:`_by_token`."""
     invitation = _read(args.invitation)
     authority = _authority(invitation)
     from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
@@ -51,13 +94,7 @@ def login(args: argparse.Namespace, render: Renderer) -> Exit:
         name = args.name or _free_name(account.cluster, authority)
         facts = ContextInfo(invitation.endpoints, account.cluster, account.user.name, account.expires_ms)
         context_files.keep(draft, name, facts)
-    context_files.choose(name)
-    render.out(f"logged in to {account.cluster} as {account.user.name} ({account.user.role.value})")
-    render.say(
-        f"commands use it from now on; for the cluster of this machine: stratoswarm context use {LOCAL}"
-    )
-    render.say("next: stratoswarm nodes ls")
-    return Exit.DONE
+    return name, account.user.role, facts
 
 
 def admitted(text: str, say: Callable[[str], None], kept: Path) -> tuple[Admin, str]:
@@ -101,6 +138,9 @@ def _read(text: str) -> Invitation:
     if text.startswith("swarm_join_"):
         detail = "that is the join token of a device, not an invitation"
         raise usage_error(detail, "on the device:  swarmlet join --token TOKEN")
+    if TOKEN in text:
+        detail = "that is a token, which does not say where its cluster is"
+        raise usage_error(detail, f"add --server and --pin: {WHOLE_COMMAND}")
     invitation = read_pasted_invitation(text)
     if invitation is None or not invitation.endpoints:
         detail = "the invitation is not whole: it was cut off or mistyped"

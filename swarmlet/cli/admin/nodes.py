@@ -82,6 +82,9 @@ def inspect(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     if args.output in ("table", "wide"):
         for label, value in _facts(node):
             render.out(f"{label + ':':<14}{value}")
+        from swarmlet.cli.admin import legends  # noqa: PLC0415 - most listings need none
+
+        legends.explain(render, tables.words_in(node.state, node.reason))
     else:
         render.emit(node, args.output, table=lambda _wide: ([], []), names=lambda: [node.name])
     return Exit.DONE
@@ -190,7 +193,7 @@ def rtt(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
 def add_rm(parser: Parser) -> None:
     """Add the options of ``nodes rm``."""
     add_common(parser)
-    parser.add_argument("node", help="its whole name, or the beginning of its id")
+    parser.add_argument("node", nargs="+", help="its whole name, or the beginning of its id")
     parser.add_argument(
         "--block", action="store_true", help="also refuse its hardware until you run  stratoswarm nodes allow"
     )
@@ -207,10 +210,14 @@ def _add_leave_volumes(parser: Parser) -> None:
 
 
 def rm(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
-    """Remove a node: its certificates are refused from now on and its work ends."""
+    """Remove nodes: their certificates are refused from now on and their work ends."""
+    return with_each(args.node, lambda name: _remove(name, args, admin, render), render)
+
+
+def _remove(name: str, args: argparse.Namespace, admin: Admin, render: Renderer) -> None:
     flags = {"block": args.block, "leave-volumes": args.leave_volumes}
-    query = "&".join(f"{name}=true" for name, is_set in flags.items() if is_set)
-    node = admin.change(NodeView, "DELETE", f"/v1/nodes/{part(args.node)}" + (f"?{query}" if query else ""))
+    query = "&".join(f"{flag}=true" for flag, is_set in flags.items() if is_set)
+    node = admin.change(NodeView, "DELETE", f"/v1/nodes/{part(name)}" + (f"?{query}" if query else ""))
     render.out(node.name)
     render.say(f"removed {node.name}; the cluster refuses its certificate from now on")
     if node.profile.volumes:
@@ -220,7 +227,6 @@ def rm(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         render.say(
             f"its hardware cannot join again; to allow it: stratoswarm nodes allow {node.node_uid[:8]}"
         )
-    return Exit.DONE
 
 
 def add_allow(parser: Parser) -> None:

@@ -7,7 +7,7 @@ import os
 from swarmlet.boot import managers
 from swarmlet.boot.manager import Manager
 from swarmlet.cli.admin.admin_socket import socket_of
-from swarmlet.cli.services import directory_of, home
+from swarmlet.cli.services import directory_of, home, sudo
 from swarmlet.config import service_settings
 from swarmlet.config.check import Environment, default_data_dir
 from swarmlet.config.load import foreign_variable
@@ -39,6 +39,9 @@ def of_service(socket: str) -> str:
     manager = managers.installed(_PROGRAM, home())
     if manager is None or socket_of(directory_of(manager)) != socket:
         return ""
+    if not manager.is_running():
+        start = f"{sudo(os.geteuid())}stratoswarm up"
+        return f"{start}  starts its service, which is stopped;  {manager.log_command}  says why it ended"
     return f"the same command in a moment, as its service may be restarting; its log:  {manager.log_command}"
 
 

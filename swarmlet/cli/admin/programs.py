@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+import os
+import shlex
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
@@ -33,6 +35,21 @@ def with_files(
     if args.python is not None:
         request = with_script(admin, request, args.python, args.requirements, say)
     return request
+
+
+def unbrought_file(request: SubmitRequest) -> str:
+    """Return a word of a process's command that names a user's file on this machine, which stays here."""
+    if request.image or request.files:
+        return ""
+    homes = ("/home/", "/Users/", f"{os.path.expanduser('~').rstrip('/') or '/root'}/")  # noqa: PTH111 - never fails
+    named = (word for word in request.command[1:] if word.startswith(homes) or not word.startswith("/"))
+    return next((word for word in named if os.path.isfile(word)), "")  # noqa: PTH113 - never fails
+
+
+def how_to_bring(file: str) -> str:
+    """Return the advice for a workload that failed without a file of this machine."""
+    way = f"--python {shlex.quote(file)}" if file.endswith(".py") else f"--file {shlex.quote(file)}"
+    return f"{file} is a file of this machine; to bring it to the node, into the workload's directory:  {way}"
 
 
 def with_script(

@@ -82,6 +82,7 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
     serves, look = f"{item.running} of {item.wanted} replicas run", awaiting.why_failed(item)
     if item.version != expected.version:
         serves = f"version {item.version} {'serves' if item.running else 'does not run either'}"
+        serves += f" (with {item.spec.image}; versions count deployments)" if item.spec.image else ""
         look = f"stratoswarm logs --previous {item.name}"
     elif item.update is not None and item.update.phase is Phase.PAUSED:
         serves = "the update is paused, and earlier replicas go on"

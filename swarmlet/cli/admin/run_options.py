@@ -60,7 +60,7 @@ def add_options(parser: Parser) -> None:
         dest="constraints",
         **_MANY,
         metavar="EXPR",
-        help="run only on nodes like this: zone==garden, arch!=armv7, name==pi-1 (repeat for more)",
+        help="run only on nodes like this: zone==garden, arch!=armv7, 'name==pi-*' (repeat for more)",
     )
     add("--cpu", dest="resources.cpu", type=number, metavar="CORES", help="cores each replica may use")
     add(
@@ -107,7 +107,12 @@ def add_options(parser: Parser) -> None:
         help="a file or folder from this machine that it finds in its directory, or at TARGET below it "
         "(repeat for more)",
     )
-    add("--port", type=whole, metavar="PORT", help="the port on which its program listens (SWARM_PORT)")
+    add(
+        "--port",
+        type=whole,
+        metavar="PORT",
+        help="the port on which its program listens (SWARM_PORT); to open it to others see --publish",
+    )
     add(
         "--publish",
         "-p",
@@ -115,7 +120,8 @@ def add_options(parser: Parser) -> None:
         **_MANY,
         type=_port,
         metavar="[PUBLISHED:]PORT",
-        help="pass a port of the coordinator on to this port of the replicas that are well (repeat for more)",
+        help="pass a port of the coordinator on to this port of the replicas that are well (repeat for more);"
+        " a port of the node itself is  host:  in a deploy file",
     )
     add("--user", "-u", metavar="UID[:GID]", help="the user of a container; root needs a node that allows it")
     add(
@@ -217,8 +223,8 @@ def _add_purpose(parser: Parser) -> None:
     mode.add_argument(
         "--mode",
         choices=[str(one) for one in Mode],
-        help="how to run it: as a service, a batch of tasks, a daemon on every node, a singleton that "
-        "never runs twice, or by a schedule (without it --restart decides)",
+        help="how to run it: as a service, a batch of tasks, a daemon (on every node, as --global), a "
+        "singleton that never runs twice, or by a schedule (without it --restart decides)",
     )
     mode.add_argument(
         "--global",

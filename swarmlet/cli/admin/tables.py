@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 
 from swarmlet.cli.words import age, gigabytes, instant, percent_of
@@ -64,6 +65,11 @@ def status_of(node: NodeRow | NodeView) -> str:
     if node.mesh is not None and node.mesh.note:
         words.append("alive" if node.mesh.state == "alive" else "no-udp")
     return ",".join(words)
+
+
+def words_in(*texts: str) -> list[str]:
+    """Return the words about nodes in states and reasons that ``legends.py`` explains."""
+    return re.findall(r"\b(?:suspect|lease)\b", " ".join(texts))
 
 
 def events(items: Sequence[EventView]) -> Table:

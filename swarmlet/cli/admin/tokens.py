@@ -15,6 +15,7 @@ from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import instant, whole
+from swarmlet.config.pip_commands import missing_package
 from swarmlet.errors import Exit, error, usage_error
 from swarmlet.model.brief import Page, TokenRow
 from swarmlet.model.requests import MintRequest, RevokeRequest
@@ -250,7 +251,7 @@ def _code(text: str) -> Any:
     try:
         import segno  # noqa: PLC0415 - only for QR codes
     except ImportError:
-        raise error("SWL-403", feature="--qr", package="segno", extra="coordinator") from None
+        raise missing_package("--qr", "segno") from None
     return segno.make(text, error="l")
 
 

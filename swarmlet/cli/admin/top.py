@@ -6,6 +6,7 @@ import argparse
 import sys
 import time
 
+from swarmlet.cli.admin import legends
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.polling import show_updates
 from swarmlet.cli.parser import Parser, add_common, add_output
@@ -54,6 +55,8 @@ def top(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
             ),
             names=lambda: (f"{replica.workload}.{replica.replica}" for replica in items),
         )
+        if items and args.output in {"table", "wide"}:
+            legends.explain(render, ["LIMIT"])
         for node, why in current.silent.items():
             render.warn(f"{node} says nothing: {why}")
 

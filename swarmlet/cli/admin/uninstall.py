@@ -15,6 +15,7 @@ from swarmlet.cli.at_boot import deletion
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import home, sudo
 from swarmlet.config import installation, service_settings
+from swarmlet.config.pip_commands import uninstall_command
 from swarmlet.errors import usage_error
 
 
@@ -48,7 +49,7 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
     if users:
         render.say(f"kept the program, which runs what is in {' and in '.join(users)}")
     elif installation.launcher() is None:
-        render.say("pip installed the program; to remove it:  pip uninstall swarmlet")
+        render.say(f"pip installed the program; to remove it:  {uninstall_command()}")
     if os.geteuid() and managers.installed(CLUSTER, None) is not None:
         render.say("root has a cluster as a service; to uninstall that one, the same command with sudo")
     if present.has_data(CLUSTER, directory):

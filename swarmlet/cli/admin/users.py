@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import shlex
 
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.confirm import agree
@@ -197,6 +198,11 @@ def token(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     render.out(token_text(secret))
     until = instant(credential.expires_ms)
     render.say(f"{user.name} ({user.role.value}) can use it until {until}; it is not shown again")
+    if credential.endpoints:
+        pin = f" --pin {credential.pin.hex()}" if credential.pin else ""
+        servers = shlex.quote(",".join(credential.endpoints))
+        render.say("for commands on another machine, as in CI, with the token in the variable TOKEN:")
+        render.say(f'  echo "$TOKEN" | stratoswarm login - --server {servers}{pin}')
     render.say(f"to revoke it: stratoswarm users revoke {credential.credential_id}")
     return Exit.DONE
 

@@ -6,6 +6,7 @@ import argparse
 from collections import defaultdict
 from collections.abc import Sequence
 
+from swarmlet.cli.admin import legends, tables
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.cli.parser import Parser, add_common
@@ -49,6 +50,10 @@ def why(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         render.out(f"and {len(wanted) - len(shown)} more; to see one, stratoswarm why {item.name} N")
     if not wanted:
         render.out(item.placement_note or "the cluster has not placed a replica yet")
+    words = tables.words_in(item.reason, *(no.reason for decision in shown for no in decision.refused))
+    words += ["points"] if any(decision.scores for decision in shown) else []
+    words += ["VERSION"] if item.update is not None and item.update.failed is not None else []
+    legends.explain(render, words)
     if item.remedy:
         render.advise("next: ", item.remedy)
     return Exit.DONE
@@ -91,10 +96,15 @@ def explained(decision: PlacementView) -> list[str]:
 
 def _praise(score: ScoreView) -> str:
     parts = sorted(score.parts.items(), key=lambda item: -item[1])
-    return ", ".join(f"{name} {value:+.2f}" for name, value in parts if value) or "the only one that fits"
+    return (
+        ", ".join(f"{legends.score_part(name)} {value:+.2f}" for name, value in parts if value)
+        or "the only one that fits"
+    )
 
 
 def _worse(best: ScoreView, other: ScoreView) -> str:
     gaps = {name: best.parts.get(name, 0.0) - value for name, value in other.parts.items()}
     name = max(gaps, key=lambda part: gaps[part], default="")
-    return name if gaps.get(name, 0.0) > 0 else "both are equally good, so the name decides"
+    return (
+        legends.score_part(name) if gaps.get(name, 0.0) > 0 else "both are equally good, so the name decides"
+    )

@@ -55,7 +55,7 @@ def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
         if args.wait:
             item = awaiting.until_over(admin, path, item, render, limit)
         elif not args.detach:
-            item = awaiting.until_placed(admin, path, item, render)
+            item = _until_started(admin, path, item, render, programs.unbrought_file(request))
         else:
             awaiting.delay_reporter(render)(item)
     except KeyboardInterrupt:
@@ -77,6 +77,16 @@ def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
         return Exit.FAILED
     ports.print_addresses(admin, item, render)
     return Exit.DONE
+
+
+def _until_started(admin: Admin, path: str, item: WorkloadView, render: Renderer, file: str) -> WorkloadView:
+    """Wait until a workload is placed; if it names a ``file`` of this machine, also see whether it fails."""
+    item = awaiting.until_placed(admin, path, item, render)
+    if file:
+        item = awaiting.after_first_moments(admin, path, item)
+        if item.state is WorkloadState.FAILED:
+            render.say(programs.how_to_bring(file))
+    return item
 
 
 def _refuse_contradictions(args: argparse.Namespace) -> None:

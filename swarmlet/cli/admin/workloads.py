@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from functools import partial
 
-from swarmlet.cli.admin import apps, awaiting, ports, tables
+from swarmlet.cli.admin import apps, awaiting, legends, ports, tables
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.for_each import with_each
 from swarmlet.cli.admin.polling import wait_until
@@ -47,6 +47,9 @@ def inspect(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     if item.placement_note:
         render.out("")
         render.out(item.placement_note)
+    words = tables.words_in(item.reason, *(replica.reason for replica in item.assignments))
+    words += ["EPOCH", "VERSION"] if item.assignments else []
+    legends.explain(render, [*words, "points"] if item.placement else words)
     return Exit.DONE
 
 
@@ -114,7 +117,7 @@ def _show_placement(decision: PlacementView, render: Renderer) -> None:
         f"replica {decision.replica}: {'on ' + decision.node if decision.node else 'waits, no node fits'}"
     )
     for score in decision.scores:
-        parts = ", ".join(f"{key} {value:+.2f}" for key, value in score.parts.items())
+        parts = ", ".join(f"{legends.score_part(key)} {value:+.2f}" for key, value in score.parts.items())
         render.out(f"  {score.node}: {score.total:.2f} ({parts})")
     for refusal in decision.refused:
         render.out(f"  {refusal.node}: no, {refusal.reason} [{refusal.filter}]")

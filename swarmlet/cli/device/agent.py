@@ -12,7 +12,7 @@ from msgspec import structs
 from swarmlet.cli.device.credentials import settle
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.services import last_line, service_of
+from swarmlet.cli.services import last_line, other_node, service_of, settings_of_agent
 from swarmlet.cli.settings import add_settings, load_node_settings
 from swarmlet.config import node_settings
 from swarmlet.config.load import NODE, as_variables
@@ -290,10 +290,17 @@ def test_connection(args: argparse.Namespace, render: Renderer) -> Exit:
     from swarmlet.agent.connection import reach  # noqa: PLC0415 - as above
     from swarmlet.cli.device.token_input import take_token  # noqa: PLC0415 - as above
 
-    config = load_node_settings(args).config
+    is_own = not (args.token or args.token_file)  # a token may be of another cluster than the service's
+    loaded = load_node_settings(args, settings_of_agent(args)[1] if is_own else None)
+    config = loaded.config
     token = take_token(args.token, args.token_file, render)
     settle(config)
-    checks = complete(reach.test_connection(config, reach.cluster_facts(config, token)))
+    known = reach.cluster_facts(config, token)
+    is_lost = not (known.endpoints or config.cluster or loaded.chosen("data_dir"))
+    if is_lost and (other := other_node(config.data_dir)):
+        hint = f"{other};  or  swarmlet test-connection --cluster HOST:PORT"
+        raise usage_error("no address to test is known", hint)
+    checks = complete(reach.test_connection(config, known))
     view = {"apiVersion": API_VERSION, "items": checks}
     render.emit(view, args.output, table=lambda _wide: _reach_table(checks), names=list)
     if any(check.trusted or (check.reached and check.trusted is None) for check in checks):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import contextlib
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -12,14 +11,14 @@ from swarmlet.cli.device.agent import complete
 from swarmlet.cli.device.credentials import settle
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.services import service_of, with_settings_of
-from swarmlet.cli.settings import add_settings, node_to_show
+from swarmlet.cli.services import other_node, settings_of_agent
+from swarmlet.cli.settings import add_settings
 from swarmlet.config import node_settings
 from swarmlet.config.load import NODE, examine
 from swarmlet.config.node_settings import Config
 from swarmlet.config.resolve import Resolution
 from swarmlet.config.show import taken_flags
-from swarmlet.errors import Exit, SwarmletError
+from swarmlet.errors import Exit
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -48,12 +47,10 @@ def doctor(args: argparse.Namespace, render: Renderer) -> Exit:
     from swarmlet.doctor import checks  # noqa: PLC0415 - only this command
     from swarmlet.doctor.look import gather_facts  # noqa: PLC0415 - only this command
 
-    manager = None
-    with contextlib.suppress(SwarmletError):  # the checks report wrong settings
-        manager = service_of(NODE.name, node_to_show(args).data_dir)
-    flags = taken_flags(args, node_settings.SETTINGS)
-    settings = examine(NODE, flags, args.config_file, with_settings_of(manager))
+    manager, variables = settings_of_agent(args)
+    settings = examine(NODE, taken_flags(args, node_settings.SETTINGS), args.config_file, variables)
     config = usable(settings)
+    other = "" if settings.origins["data_dir"].kind != "default" else other_node(config.data_dir)
     token = take_token(args.token, args.auth_token_file or config.auth_token_file, render)
     settle(config)
     report = checks.examine(complete(gather_facts(config, settings, token)))
@@ -62,6 +59,8 @@ def doctor(args: argparse.Namespace, render: Renderer) -> Exit:
         runs = "runs the agent" if manager.is_running() else "has stopped the agent"
         boot = "starts it at boot" if manager.starts_at_boot() else "does not start it at boot"
         render.say(f"{manager.name} {runs} and {boot}, with the settings in {manager.settings}")
+    if other:
+        render.warn(f"this machine has a node that these checks do not see; next: {other}")
     failed = sum(finding.state == checks.FAILED for finding in report.findings)
     warned = sum(finding.state == checks.WARNING for finding in report.findings)
     render.say(

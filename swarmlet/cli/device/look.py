@@ -7,7 +7,8 @@ import argparse
 from swarmlet.cli.device.credentials import settle
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.settings import add_settings, load_node_settings
+from swarmlet.cli.services import settings_of_agent
+from swarmlet.cli.settings import add_settings, load_node_settings, node_to_show
 from swarmlet.cli.words import instant
 from swarmlet.config import node_settings
 from swarmlet.config.load import NODE, examine
@@ -33,7 +34,7 @@ def profile(args: argparse.Namespace, render: Renderer) -> Exit:
     """Print this device's profile, as the cluster will see it."""
     from swarmlet.hardware.probe import probe  # noqa: PLC0415 - only this command probes
 
-    config = load_node_settings(args).config
+    config = load_node_settings(args, settings_of_agent(args)[1]).config
     settle(config)
     hardware = probe(
         node_name=config.node_name,
@@ -57,7 +58,8 @@ def add_config_show(parser: Parser) -> None:
 
 def config_show(args: argparse.Namespace, render: Renderer) -> Exit:
     """Print every setting, good or bad, with its origin."""
-    settings = examine(NODE, taken_flags(args, node_settings.SETTINGS), args.config_file)
+    manager, variables = settings_of_agent(args)
+    settings = examine(NODE, taken_flags(args, node_settings.SETTINGS), args.config_file, variables)
     settings_rows = rows(node_settings.SETTINGS, node_settings.PREFIX, settings)
     columns = [
         "NAME",
@@ -76,6 +78,8 @@ def config_show(args: argparse.Namespace, render: Renderer) -> Exit:
     ]
     view = {"apiVersion": API_VERSION, "items": [row._asdict() for row in settings_rows]}
     render.emit(view, args.output, table=lambda _wide: (columns, table), names=list)
+    if manager is not None:
+        render.say(f"the environment includes {manager.settings}, with which {manager.name} runs the agent")
     for warning in settings.warnings:
         render.warn(warning)
     return Exit.USAGE if settings.problems else Exit.DONE
@@ -171,7 +175,7 @@ def identity_show(args: argparse.Namespace, render: Renderer) -> Exit:
     from swarmlet._native import IdentityStore, NativeError  # noqa: PLC0415 - only this command
     from swarmlet.errors import from_native  # noqa: PLC0415 - only this command
 
-    config = load_node_settings(args).config
+    config = node_to_show(args)
     directory = config.data_dir
     settle(config)
     try:

@@ -13,6 +13,7 @@ from swarmlet.boot.service import AGENT, CLUSTER
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import home, sudo
 from swarmlet.config import installation, service_settings
+from swarmlet.config.pip_commands import uninstall_command
 from swarmlet.model.names import few
 from swarmlet.workloads.persistence.volume_notes import Notes
 
@@ -51,7 +52,7 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
         with Changes() as changes:
             removed += map(str, program.uninstall_agent(home(), changes))
         if installation.launcher() is None:
-            render.say("pip installed the program; to remove it:  pip uninstall swarmlet")
+            render.say(f"pip installed the program; to remove it:  {uninstall_command()}")
         removed += map(str, program.remove_unpacked(home()))
     os.sync()
     if removed or not clusters:

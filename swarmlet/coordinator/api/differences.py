@@ -79,7 +79,8 @@ def _difference(
     if (row.spec.app, row.spec.own_name) != (app, spec.own_name):
         if over:
             return Difference(Change.CREATE, spec)
-        raise error("SWL-505", name=spec.name)
+        way = f"give it another name in the file, or  stratoswarm stop {spec.name}  and deploy again"
+        raise error("SWL-505", name=spec.name, instead=way)
     before = cluster.whole_spec(row.workload_id, row.rollout.next)
     difference = _change(row, before, _ordered_as(before, begun_before(before, spec)), over=over)
     if difference.change is Change.UNCHANGED and has_failed(cluster, row):

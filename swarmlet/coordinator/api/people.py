@@ -131,7 +131,7 @@ async def add_credential(call: Call) -> CredentialView:
         )
     )
     view = _credential(record, now_ms)
-    if not invites or reach is None:
+    if reach is None:
         return view
     return replace(view, endpoints=reach.endpoints, pin=reach.pin)
 

@@ -19,6 +19,7 @@ from swarmlet.model.health import Health
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, UpdateView
+from swarmlet.model.spec import Mode
 from swarmlet.model.views import AssignmentView, PlacementView, WorkloadState, WorkloadView
 from swarmlet.model.workload import OnPartition
 
@@ -27,6 +28,7 @@ _NOT_KEPT = (
     "why it was placed there is not known any more: the scores of decisions are kept in memory, since the"
     " coordinator's last start and for the newest 1000 workloads"
 )
+_EVERYWHERE = "it has one replica on every node that fits (--global, mode: daemon), so no nodes were compared"
 
 
 def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadStatus:
@@ -86,7 +88,7 @@ def workload_view(
         spec=shown_spec(next_version) if next_version else workload.spec,
         assignments=tuple(_assignment_view(cluster, record) for record in records),
         placement=placement,
-        placement_note=_NOT_KEPT if records and not placement else "",
+        placement_note=_placement_note(workload) if records and not placement else "",
         succeeded=status.succeeded,
         waits_for=UNSET if prospect is None else prospect.waits_for,
         remedy=UNSET if prospect is None else prospect.remedy,
@@ -95,6 +97,11 @@ def workload_view(
         leaving=workload.rollout.leaving,
         stuck=workload.rollout.stuck,
     )
+
+
+def _placement_note(workload: WorkloadRecord) -> str:
+    """Return why a workload with replicas has no scores of nodes."""
+    return _EVERYWHERE if workload.spec.mode is Mode.DAEMON else _NOT_KEPT
 
 
 def update_view(cluster: ClusterState, workload: WorkloadRecord) -> UpdateView | None:

@@ -19,6 +19,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.constraints import Constraint, label_of
 from swarmlet.model.devices import Lent, asked, entries_for, find_lent
+from swarmlet.model.features import APART, OPENS
 from swarmlet.model.features import names as every_feature
 from swarmlet.model.health import Health
 from swarmlet.model.membership import Availability, NodeState
@@ -96,6 +97,11 @@ class _Cure(NamedTuple):
     how: str
 
 
+def _enabled(facts: NodeFacts, feature: str) -> NodeFacts:
+    """Return a node with a feature that its owner can turn on; agents of ``c0fc4cf`` have none."""
+    return facts._replace(features=(*facts.features, feature)) if facts.features else facts
+
+
 _CURES = (
     _Cure(
         lambda facts: facts._replace(availability=Availability.ACTIVE), "stratoswarm nodes uncordon {name}"
@@ -121,6 +127,14 @@ _CURES = (
     _Cure(lambda facts: facts._replace(gpu=True), "stratoswarm nodes readmit {name} --allow gpu"),
     _Cure(lambda facts: facts._replace(device=True), "stratoswarm nodes readmit {name} --allow device"),
     _Cure(lambda facts: facts._replace(engine=True), "start Docker or Podman on {name}"),
+    _Cure(
+        lambda facts: _enabled(facts, OPENS),
+        "add the port to SWARM_HOST_PORTS on {name}, and start its agent again",
+    ),
+    _Cure(
+        lambda facts: _enabled(facts, APART),
+        "run the agent on {name} as root and outside a container, so that it may change the routing",
+    ),
     _Cure(lambda facts: facts._replace(features=every_feature()), "update swarmlet on {name}"),
 )
 
@@ -153,13 +167,14 @@ def _device_remedy(cluster: ClusterState, demand: Demand) -> str:
     sources = [asked(device).source for device in demand.devices]
     for facts, groups in _ready_first(cluster):
         missing = entries_for(source for source in sources if find_lent(facts.lent, source) is None)
-        lending = facts._replace(lent=tuple(map(Lent, sources)))
+        lending = facts._replace(lent=tuple(map(Lent, sources)), device=True)
         if not demand.devices or not _would_fit(demand, lending):
             continue
         for node in _nodes_meeting(cluster, demand, groups):
+            allow = "" if facts.device else f"stratoswarm nodes readmit {node.name} --allow device; "
             if missing:
-                return f"add {missing} to SWARM_DEVICES on {node.name}, and start its agent again"
-            return f"run  swarmlet doctor  on {node.name}, which says what helps"
+                return f"{allow}add {missing} to SWARM_DEVICES on {node.name}, and start its agent again"
+            return f"{allow}run  swarmlet doctor  on {node.name}, which says what helps"
     return ""
 
 

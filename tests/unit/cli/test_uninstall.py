@@ -92,7 +92,10 @@ def test_no_answer_leads_to_the_own_service_or_to_roots(home, monkeypatch):
     assert other_clusters.with_others(away, is_named=True) is away
     assert "creates a second one" in other_clusters.beside_roots_service()
     monkeypatch.setattr(managers, "installed", lambda _program, of: service if of else None)
+    service.is_running = lambda: True
     assert "may be restarting; its log:  tail it" in other_clusters.with_others(away).next
+    service.is_running = lambda: False
+    assert other_clusters.with_others(away).next.startswith("stratoswarm up  starts its service")
 
 
 @pytest.mark.parametrize(("name", "word"), [("SUDO_USER", "sudo "), ("DOAS_USER", "doas "), ("OTHER", "")])

@@ -88,6 +88,14 @@ def test_what_waits_is_told_from_what_never_fits(nodes, asked, waits_for) -> Non
             {"devices": ("i2c",)},
             "run  swarmlet doctor  on n, which says what helps",
         ),
+        (
+            [node()],
+            {"devices": ("i2c",)},
+            (
+                "stratoswarm nodes readmit n --allow device; add i2c to SWARM_DEVICES on n, and"
+                " start its agent again"
+            ),
+        ),
         ([node()], {"constraints": ("zone==garden",)}, "stratoswarm nodes label n zone=garden"),
         ([node(labels={"a": "b"})], {"constraints": ("a!=b", "c==d")}, "stratoswarm nodes label n a- c=d"),
         (
@@ -155,3 +163,17 @@ def test_replicas_that_keep_their_own_port_from_each_other_are_told_how_each_has
     assert "replica 0 of w itself has port 8000" in found.remedy
     cluster.put_node(node("m"))
     assert prospect_of(cluster, web).remedy == "", "another node has room for it"
+
+
+@pytest.mark.parametrize(
+    ("features", "remedy"),
+    [
+        (names(opens=False), "add the port to SWARM_HOST_PORTS on n, and start its agent again"),
+        ((), "update swarmlet on n"),
+    ],
+)
+def test_a_port_of_the_node_needs_its_owner_or_a_newer_agent(features, remedy) -> None:
+    cluster, nas = ClusterState(CLUSTER), node(profile=profile(engine="docker 27"), capabilities=("docker",))
+    cluster.load([nas], [], [])
+    cluster.put_features(nas.node_uid, features)
+    assert prospect_of(cluster, workload(**IMAGE, ports=(Port(port=80, host=8000),))).remedy == remedy

@@ -1,0 +1,37 @@
+"""Explains the words of tables and reasons that do not explain themselves, below them and on stderr."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from swarmlet.cli.render import Renderer
+
+#: The explanation for each word.
+_MEANINGS: Final = {
+    "suspect": "suspect: the node's heartbeats are late; its work stays there until it is down",
+    "lease": "a lease lapses when a node has sent no heartbeat for that long; the node then counts as down",
+    "EPOCH": "EPOCH counts how often the replica was given to a node",
+    "VERSION": "a VERSION counts the deployments of the workload; it is not the tag of its image",
+    "LIMIT": "LIMIT is the most memory that the replica may use (--memory)",
+    "points": "the numbers are points: of the nodes that fit, the one with the most gets the replica",
+}
+#: Plain words for parts of a node's score, whose names programs read.
+_PARTS: Final = {
+    "spares GPUs": "takes no GPU node from other work",
+    "mains": "not on battery",
+    "keeps limits": "can enforce its limits",
+}
+
+
+def explain(render: Renderer, words: Iterable[str]) -> None:
+    """Print the meaning of each known word among ``words``, once."""
+    shown = set(words)
+    for word, meaning in _MEANINGS.items():
+        if word in shown:
+            render.say(meaning)
+
+
+def score_part(name: str) -> str:
+    """Return a part of a node's score in plain words."""
+    return _PARTS.get(name, name)

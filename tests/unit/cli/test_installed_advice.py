@@ -1,0 +1,96 @@
+"""Advice fits the way in which the program was installed and started."""
+
+from __future__ import annotations
+
+import os
+import sys
+from types import SimpleNamespace
+
+import pytest
+
+from swarmlet.boot import managers, present, systemd
+from swarmlet.cli import node, services
+from swarmlet.cli.admin import legends, programs, tables
+from swarmlet.cli.main import guarded
+from swarmlet.cli.render import Renderer
+from swarmlet.model.workload import Kind
+from swarmlet.model.workload_requests import SubmitRequest
+
+
+@pytest.mark.parametrize(
+    ("mark", "command"),
+    [
+        ("pyvenv.cfg", f"{sys.executable} -m pip install"),
+        ("pipx_metadata.json", "pipx install --force"),
+        ("uv-receipt.toml", "uv tool install --force"),
+    ],
+)
+def test_a_missing_package_is_installed_by_the_tool_that_installed_the_program(
+    mark, command, tmp_path, monkeypatch, capfd
+):
+    def run() -> int:
+        raise ModuleNotFoundError(name="cryptography")
+
+    (tmp_path / mark).touch()
+    monkeypatch.setattr(sys, "prefix", str(tmp_path))
+    assert guarded([], run) == 2
+    assert f"next: {command} 'swarmlet[coordinator]'" in capfd.readouterr().err
+
+
+@pytest.fixture
+def home(tmp_path, monkeypatch):
+    for name in [name for name in os.environ if "SWARM_" in name or name.startswith("XDG_")]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr(os, "geteuid", lambda: 1000)
+    return tmp_path
+
+
+def test_the_settings_shown_are_those_of_the_service(home, monkeypatch, capfd):
+    settings = home / ".config/swarmlet/swarmlet.env"
+    settings.parent.mkdir(parents=True)
+    settings.write_text(f"SWARM_DATA_DIR={home}/node-data\nSWARM_CLUSTER=nas.example:7000\n")
+    service = SimpleNamespace(program="swarmlet", name="systemd", home=str(home), settings=settings)
+    monkeypatch.setattr(managers, "installed", lambda *_: service)
+    assert node.main(["config", "show"]) == 0
+    said = capfd.readouterr()
+    assert "nas.example:7000" in said.out
+    assert f"{settings}, with which systemd runs the agent" in said.err
+
+
+@pytest.mark.parametrize("words", [["test-connection"], ["identity", "show"], ["status"]])
+def test_a_user_is_sent_to_the_node_of_root(words, home, monkeypatch, capfd):
+    monkeypatch.setattr(managers, "installed", lambda *_: None)
+    monkeypatch.setattr(present, "find", lambda _program: [present.Found(f"{home}/roots", 0)])
+    assert node.main(words) != 0
+    assert f"next: the same command with sudo, for the node in {home}/roots" in capfd.readouterr().err
+
+
+def test_a_process_below_a_users_systemd_is_told_of_lingering(monkeypatch):
+    below = "0::/user.slice/user-0.slice/user@0.service/app.slice/vte-spawn-1.scope\n"
+    assert systemd.manager_of(below) == "root"
+    assert systemd.manager_of("0::/user.slice/user-0.slice/session-4.scope\n") is None
+    monkeypatch.setattr(systemd, "manager_of", lambda _cgroups: "ada")
+    monkeypatch.setattr(services, "is_kept", lambda: False)
+    monkeypatch.setattr(systemd, "lingers", lambda _user: False)
+    assert services.logout_warning().endswith("loginctl enable-linger ada")
+    monkeypatch.setattr(systemd, "lingers", lambda _user: True)
+    assert services.logout_warning() == ""
+
+
+def test_a_script_of_this_machine_is_found_in_a_command(home):
+    (home / "x.py").touch()
+    script = programs.unbrought_file(
+        SubmitRequest(kind=Kind.PROCESS, command=("python3", "-u", f"{home}/x.py"))
+    )
+    assert programs.how_to_bring(script).endswith(f"--python {home}/x.py")
+    assert (
+        programs.unbrought_file(SubmitRequest(kind=Kind.PROCESS, command=("cat", "/etc/passwd", "x" * 9000)))
+        == ""
+    )
+
+
+def test_words_of_reasons_are_explained_once_and_beside_the_data(capfd):
+    legends.explain(Renderer(), tables.words_in("suspect,cordoned", "suspect", "a new release"))
+    said = capfd.readouterr()
+    assert (said.out, [line.partition(":")[0] for line in said.err.splitlines()]) == ("", ["suspect"])
