@@ -753,6 +753,11 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "install NVIDIA's container toolkit there; then for Docker  nvidia-ctk runtime configure  and restart it, "
         "for Podman  nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml",
     ),
+    "SWL-548": CatalogueEntry(
+        "disk-noexec", WorkError, Exit.FAILED,
+        "the node {node} cannot run programs that work brings: its data directory is mounted noexec",
+        "nothing was started", "on {node}: mount it without noexec, or set SWARM_DATA_DIR",
+    ),
     "SWL-555": CatalogueEntry(
         "device-missing", WorkError, Exit.FAILED,
         "{device} of the node {node} cannot be used: {detail}",

@@ -1,7 +1,7 @@
 """Reads the output to keep from the nodes as it comes, and writes it to disk (``logbook.py``).
 
-It reads like any other client, so no workload waits for it. After an interruption it continues from its last
-line; lines that a node could not keep meanwhile are marked as dropped in the output.
+A workload that writes faster waits for it (``workloads/output_rate.py``). After an interruption it continues
+from its last line; lines that a node could not keep meanwhile are marked as dropped in the output.
 """
 
 from __future__ import annotations
@@ -9,10 +9,10 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, nullcontext
 from typing import Final
 
-from swarmlet.coordinator.logbook import AGENTS, Logbook
+from swarmlet.coordinator.logbook import AGENTS, Logbook, Mark
 from swarmlet.coordinator.members.relay import GONE, BrokenStreamError, Stream
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.features import EXPORTS, LINES
@@ -50,6 +50,8 @@ class _KeptOutput:
         self.kept = kept
         self.waiting: list[Line] = []
         self.writing = asyncio.Lock()
+        #: Whether the last lines could not be written.
+        self.is_stuck = False
 
 
 class Collecting:
@@ -89,8 +91,28 @@ class Collecting:
             return
         async with book.writing:
             lines, book.waiting = sorted(book.waiting, key=lambda line: line.at_ms), []
-            if lines and not await self._write_lines(workload_id, book, lines):
+            book.is_stuck = bool(lines) and not await self._write_lines(workload_id, book, lines)
+            if book.is_stuck:
                 book.waiting = lines + book.waiting
+
+    async def stored_end(self, workload_id: str) -> Mark:
+        """Write the received lines of a workload to disk, and return the place behind them."""
+        await self.settle(workload_id)
+        book = self._outputs.get(workload_id)
+        async with nullcontext() if book is None else book.writing:
+            return await asyncio.to_thread(self.logbook.end, workload_id)
+
+    def is_stuck(self, workload_id: str) -> bool:
+        """Return whether the disk refused the last lines of a workload."""
+        book = self._outputs.get(workload_id)
+        return book is not None and book.is_stuck
+
+    def reads_rest(self, workload_id: str) -> bool:
+        """Return whether all replicas of a workload have ended, and a node is still sending their output."""
+        records = list(self._cluster.of_workload(workload_id))
+        tasks = (self._tasks.get((record.node_uid, workload_id)) for record in records)
+        has_ended = all(record.state in TERMINAL for record in records)
+        return has_ended and any(task is not None and not task.done() for task in tasks)
 
     async def unsent_lines(
         self, workload_id: str, replica: int | None, seen: Seen
@@ -209,6 +231,8 @@ class Collecting:
                         is_from_node = record is not None and record.node_uid == node_uid
                         if is_from_node and book.seen.is_new(line):
                             book.waiting.append(line)
+                    if len(book.waiting) > _MOST_WAITING:
+                        await asyncio.shield(self.settle(workload_id))  # a cancelled write would lose lines
                     while len(book.waiting) > _MOST_WAITING:  # noqa: ASYNC110 - the disk sends no event
                         await asyncio.sleep(EVERY_S)
         except BrokenStreamError as broken:

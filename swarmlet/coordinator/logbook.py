@@ -10,12 +10,13 @@ from __future__ import annotations
 
 import contextlib
 import gzip
+import io
 import os
 import time
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from swarmlet.model.lines import Line, Reader, Seen, UnreadableError, encode
 
@@ -28,6 +29,16 @@ AGENTS: Final = "agent-"
 #: The file with the name of the workload.
 _NAME: Final = "name"
 _PIECE: Final = 256 * 1024
+
+
+class Mark(NamedTuple):
+    """A place between two parts of the stored output: the start time of a file, and an offset in it."""
+
+    start_ms: int = -1
+    offset: int = 0
+
+
+BEGINNING: Final = Mark()
 
 
 class Logbook:
@@ -71,12 +82,25 @@ class Logbook:
             target.write(data)
         return True
 
-    def read(self, workload_id: str, since_ms: int = 0) -> Iterator[list[Line]]:
-        """Yield the lines of a workload, starting with the file that covers the time ``since_ms``."""
+    def end(self, workload_id: str) -> Mark:
+        """Return the place behind the stored lines of a workload."""
+        for file in self._files_of(self._directory / workload_id)[-1:]:
+            with contextlib.suppress(OSError):
+                return Mark(_start_ms(file), file.stat().st_size)
+        return BEGINNING
+
+    def read(
+        self, workload_id: str, since_ms: int = 0, begin: Mark = BEGINNING, end: Mark | None = None
+    ) -> Iterator[list[Line]]:
+        """Yield a workload's lines between two marks, starting with the file that covers ``since_ms``."""
         files = self._files_of(self._directory / workload_id)
         first = max((index for index, path in enumerate(files) if _start_ms(path) <= since_ms), default=0)
         for file in files[first:]:
-            yield from _read_file(file)
+            start_ms = _start_ms(file)
+            if begin.start_ms <= start_ms and (end is None or start_ms <= end.start_ms):
+                low = begin.offset if start_ms == begin.start_ms else 0
+                high = end.offset if end is not None and start_ms == end.start_ms else None
+                yield from _read_file(file, low, high)
 
     def stored_state(self, workload_id: str) -> Seen:
         """Return the state of the stored lines of a workload."""
@@ -145,9 +169,12 @@ def _free_start_ms(directory: Path, at_ms: int) -> int:
     return max(at_ms, last + 1)
 
 
-def _read_file(file: Path) -> Iterator[list[Line]]:
-    """Yield the lines of a file up to its end or to the first damage."""
+def _read_file(file: Path, low: int = 0, high: int | None = None) -> Iterator[list[Line]]:
+    """Yield the lines between two offsets of a file, up to the first damage."""
     reader = Reader()
-    with contextlib.suppress(EOFError, OSError, zlib.error, UnreadableError), gzip.open(file) as packed:
+    with (
+        contextlib.suppress(EOFError, OSError, zlib.error, UnreadableError),
+        gzip.open(io.BytesIO(file.read_bytes()[low:high])) as packed,
+    ):
         while data := packed.read1(_PIECE):
             yield list(reader.feed(data))

@@ -83,6 +83,16 @@ def data_directory(facts: Facts) -> Iterator[Finding]:
         yield _finding("data directory", OK, f"{disk.path} {state}")
 
 
+def starts(facts: Facts) -> Iterator[Finding]:
+    """Report faults of this device that keep work from starting."""
+    if facts.disk.noexec:
+        why = f"{facts.disk.path} is mounted noexec: programs that work brings cannot run"
+        yield _finding("programs", WARNING, why, MEANINGS[Ailment.NOEXEC].help)
+    if fault := facts.device.start_fault:
+        fix = "mend that; the node counts as well again when work has started, or after 10 minutes"
+        yield _finding("work", WARNING, f"it did not start: {fault}", fix)
+
+
 def free_space(facts: Facts) -> Iterator[Finding]:
     """Check that there is disk space for workloads."""
     free, total = facts.disk.free_bytes, facts.disk.total_bytes
@@ -386,6 +396,7 @@ def _finding(check: str, state: str, found: str, fix: str = "") -> Finding:
 
 
 CHECKS: tuple[Callable[[Facts], Iterator[Finding]], ...] = (
-    settings, data_directory, free_space, identity, ports, cluster, clock, mtu, metered, gossip, desktop,
-    engine, python, memory_limits, isolation, device_tree, devices, folders, secrets, power, temperature,
+    settings, data_directory, free_space, starts, identity, ports, cluster, clock, mtu, metered, gossip,
+    desktop, engine, python, memory_limits, isolation, device_tree, devices, folders, secrets, power,
+    temperature,
 )  # fmt: skip

@@ -28,6 +28,7 @@ class Disk(NamedTuple):
     fleeting: Fleeting | None = None  # the reason why files in it would not last
     free_bytes: int | None = None
     total_bytes: int | None = None
+    noexec: bool = False
 
 
 class Membership(NamedTuple):
@@ -76,6 +77,7 @@ class Device(NamedTuple):
     folders: tuple[tuple[ListedFolder, FoundFolder], ...] = ()  # the folders that its owner lends
     there: tuple[str, ...] = ()  # the known devices of this machine, by path
     python_closed: str = ""  # the path that keeps workloads from this program's Python
+    start_fault: str = ""  # why the running agent lately could not start work
 
 
 class User(NamedTuple):

@@ -67,6 +67,7 @@ async def gather_facts(config: Config, settings: Resolution, token: _native.Toke
             folders=tuple((folder, find_folder(folder, config.data_dir)) for folder in config.folders),
             there=devices.there(),
             python_closed=interpreter.closed_at(),
+            start_fault="" if agent is None else agent.start_fault,
         ),
         engine=engine.find_engine(config.docker_host),
         user=facts.User(os.geteuid(), _CLOCK.wall_ms()),
@@ -97,7 +98,8 @@ def _disk(path: str) -> facts.Disk:
     elif not os.access(place, os.W_OK | os.X_OK, effective_ids=True):
         owner = f"{os.geteuid()}:{os.getegid()}"
         trouble = (f"{place} cannot be written by user {os.geteuid()}", f"sudo chown {owner} {place}")
-    return facts.Disk(path, exists, trouble, how_fleeting(path), sample.disk_free, sample.disk_total)
+    sizes = sample.disk_free, sample.disk_total
+    return facts.Disk(path, exists, trouble, how_fleeting(path), *sizes, noexec=sample.disk_noexec)
 
 
 def _membership(path: str) -> facts.Membership:

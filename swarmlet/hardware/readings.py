@@ -114,6 +114,7 @@ class Sensors:
             disk_free=status.f_bavail * status.f_frsize,
             disk_total=status.f_blocks * status.f_frsize,
             disk_read_only=is_stopped or bool(status.f_flag & os.ST_RDONLY),
+            disk_noexec=bool(status.f_flag & os.ST_NOEXEC),
         )
 
 

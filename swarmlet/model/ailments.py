@@ -20,6 +20,8 @@ class Ailment(enum.StrEnum):
     READ_ONLY = "disk-read-only"
     UNWRITABLE = "disk-unwritable"
     FULL = "disk-full"
+    CANNOT_START = "cannot-start"
+    NOEXEC = "disk-noexec"
     BATTERY = "battery-low"
     VOLTAGE = "low-voltage"
     HOT = "hot"
@@ -37,6 +39,7 @@ class Meaning(NamedTuple):
         leaves_s: Seconds of the ailment after which a service moves to another node; each such period moves
             one more.
         healthy: Whether nothing is wrong, and the cluster only spares the node.
+        reaction: The cluster's reaction, where the other attributes do not say it.
     """
 
     words: str
@@ -44,6 +47,7 @@ class Meaning(NamedTuple):
     idle: bool = False
     leaves_s: int | None = None
     healthy: bool = False
+    reaction: str = ""
 
     @property
     def rule(self) -> str:
@@ -51,7 +55,7 @@ class Meaning(NamedTuple):
         if self.healthy:
             return "other nodes get new work first, and none moves here by itself"
         if self.leaves_s is None:
-            return "it gets no new work" if self.idle else ""
+            return "it gets no new work" if self.idle else self.reaction
         first = "it gets no new work"
         if not self.idle:
             first = "others get new work first, a batch gives it fewer tasks"
@@ -64,6 +68,16 @@ MEANINGS = {
     ),
     Ailment.UNWRITABLE: Meaning("it cannot write its disk", "look into its system log", idle=True),
     Ailment.FULL: Meaning("its disk is full", "stop the workload that fills its disk", idle=True),
+    Ailment.CANNOT_START: Meaning(
+        "work did not start there by a fault of its own",
+        "run  swarmlet doctor  on the node",
+        reaction="others get new work first, and what waits there moves to them",
+    ),
+    Ailment.NOEXEC: Meaning(
+        "its data directory is mounted noexec",
+        "mount it without noexec, or set SWARM_DATA_DIR",
+        reaction="it gets no work that brings its own program",
+    ),
     Ailment.BATTERY: Meaning("its battery is nearly empty", "plug it in", idle=True, leaves_s=60),
     Ailment.VOLTAGE: Meaning(
         "its supply voltage is too low",
@@ -80,6 +94,9 @@ MEANINGS = {
 }
 #: The ailments that reduce the workloads of a node while they last.
 STRAINS = frozenset(ailment for ailment, meaning in MEANINGS.items() if meaning.leaves_s is not None)
+
+#: Codes of failed starts that lie with the node alone: its disk, its engine, its kernel.
+NODE_FAULTS = ("SWL-301", "SWL-302", "SWL-503", "SWL-508", "SWL-548")
 
 #: The most names that a node can report, and their form: no name can disturb a table.
 _MOST = 8

@@ -52,6 +52,7 @@ class Sample(NamedTuple):
     disk_free: int | None = None
     disk_total: int | None = None
     disk_read_only: bool = False
+    disk_noexec: bool = False
     throttles_at_c: float | None = None
     low_voltage: bool | None = None
     battery_left: float | None = None  # percent, while the device lives on its battery

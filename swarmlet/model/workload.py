@@ -410,7 +410,7 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     """One replica on one node, as desired. ``epoch`` fences every older assignment of the same replica.
 
     ``published`` has the ports of a container that the coordinator leads to. They are no part of ``spec``, as
-    their change restarts nothing.
+    their change restarts nothing. Nor is ``kept``, which says that the coordinator reads all of its output.
     """
 
     assignment_id: str
@@ -420,6 +420,7 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     spec: WorkloadSpec
     stop: bool = False
     published: tuple[Port, ...] | UnsetType = UNSET
+    kept: bool | UnsetType = UNSET
 
 
 class Observation(msgspec.Struct, frozen=True, gc=False):

@@ -56,6 +56,7 @@ def judge(sample: Sample, before: Collection[Ailment] = ()) -> Verdict:
         finding
         for finding in (
             _disk(sample, before),
+            _noexec(sample),
             _battery(sample, before),
             _voltage(sample),
             _heat(sample, before),
@@ -89,6 +90,13 @@ def _disk(sample: Sample, before: Collection[Ailment]) -> _Finding | None:
             Ailment.NEARLY_FULL, f"the disk is nearly full: {free_mb} MB are free", "free some space"
         )
     return None
+
+
+def _noexec(sample: Sample) -> _Finding | None:
+    if not sample.disk_noexec:
+        return None
+    why = "the data directory is mounted noexec: programs that work brings cannot run"
+    return _Finding(Ailment.NOEXEC, why, MEANINGS[Ailment.NOEXEC].help)
 
 
 def _battery(sample: Sample, before: Collection[Ailment]) -> _Finding | None:

@@ -57,3 +57,4 @@ class StatusView(View, frozen=True, kw_only=True):
     uptime_seconds: float
     notes: tuple[str, ...] = ()
     enforcement: Enforcement | None = None
+    start_fault: str = ""

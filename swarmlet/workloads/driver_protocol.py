@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
 from swarmlet.errors import SwarmletError
+from swarmlet.model.ailments import NODE_FAULTS
 from swarmlet.model.devices import Listed
 from swarmlet.model.folders import ListedFolder
 from swarmlet.model.gpus import Card
@@ -19,7 +20,7 @@ from swarmlet.workloads.output import LogBuffer
 
 #: Failures that may pass by themselves: an engine that starts late, a full disk, a used port, no process, an
 #: unplugged device.
-PASSING: frozenset[str] = frozenset({"SWL-301", "SWL-302", "SWL-304", "SWL-503", "SWL-508", "SWL-555"})
+PASSING: frozenset[str] = frozenset({*NODE_FAULTS, "SWL-304", "SWL-555"})
 
 #: Failures of :meth:`Driver.prepare` that are no fault of the workload: all that this node lends is in use.
 WAITING: frozenset[str] = frozenset({"SWL-506"})

@@ -21,8 +21,12 @@ _BY_TIME = attrgetter("at_ms")
 class LineReader:
     """Reads the buffer of one replica. The time of a line is that of its end."""
 
-    def __init__(self, tag: str, buffer: LogBuffer, wanted: Range) -> None:
-        """Begin with the last ``wanted.tail`` lines, but with no line older than ``wanted.since_ms``."""
+    def __init__(self, tag: str, buffer: LogBuffer, wanted: Range, *, keeps: bool = False) -> None:
+        """Begin with the last ``wanted.tail`` lines, but with no line older than ``wanted.since_ms``.
+
+        ``keeps`` says that the reader is the coordinator that keeps the output.
+        """
+        self._keeps = keeps
         self._tag = tag
         self._buffer = buffer
         self._since_ms = wanted.since_ms or 0
@@ -69,6 +73,7 @@ class LineReader:
     def _new_parts(self) -> Iterator[OutputPart]:
         """Yield the output since the last call, with the remarks between it."""
         last = self._buffer.end
+        self._confirm()
         while self._offset < last:
             for part in self._buffer.parts(self._offset):
                 yield from self._remarks(part.offset)
@@ -76,8 +81,13 @@ class LineReader:
                     dropped = b"%d bytes dropped" % (part.offset - self._offset)
                     yield OutputPart(part.offset, _DROPPED, part.at_ms, dropped)
                 self._offset = part.offset + len(part.data)
+                self._confirm()
                 yield part
         yield from self._remarks(self._offset)  # the buffer may have grown since
+
+    def _confirm(self) -> None:
+        if self._keeps and self._buffer.keeper is not None:
+            self._buffer.keeper.has_read(self._offset)
 
     def _remarks(self, until: int) -> Iterator[OutputPart]:
         for number, note in self._buffer.notes(self._next_note):
@@ -112,6 +122,8 @@ async def read_lines(
     changes: Changes,
     goes_on: Callable[[], bool],
     wanted: Range,
+    *,
+    keeps: bool = False,
 ) -> AsyncGenerator[bytes, None]:
     """Yield the output of several replicas in encoded lines, ordered by time, at most 32 KiB at once.
 
@@ -120,6 +132,7 @@ async def read_lines(
         changes: Counts the changes of all these buffers.
         goes_on: Says whether more replicas may begin to write; followers wait for them.
         wanted: The range of lines; replicas that are added later are read from their beginning.
+        keeps: Whether the reader is the coordinator that keeps the output.
     """
     readers: dict[str, LineReader] = {}
     is_first = True
@@ -127,7 +140,9 @@ async def read_lines(
         count, current = changes.count, buffers()
         over = not wanted.follow or (not goes_on() and all(buffer.closed for buffer in current.values()))
         readers |= {
-            tag: LineReader(tag, buffer, wanted) for tag, buffer in current.items() if tag not in readers
+            tag: LineReader(tag, buffer, wanted, keeps=keeps)
+            for tag, buffer in current.items()
+            if tag not in readers
         }
         lines: Iterable[Line] = merge(*(reader.lines(over=over) for reader in readers.values()), key=_BY_TIME)
         if is_first:

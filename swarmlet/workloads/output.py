@@ -2,8 +2,8 @@
 
 A buffer keeps raw bytes with their stream, their time and their offset since the beginning, so that a reader
 (``line_reader.py``) always knows how much it missed. A follower has no queue: it holds an offset and reads
-when it is ready, so a slow follower costs nothing. This module uses no disk and no socket. Use a buffer in
-one event loop, not from several threads.
+when it is ready, so a slow follower costs nothing. A replica waits only for a coordinator that keeps its
+output. This module uses no disk and no socket. Use a buffer in one event loop, not from several threads.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple, Protocol
 
 from swarmlet.clock import SystemClock
+from swarmlet.workloads.output_rate import Keeper
 
 wall_ms = SystemClock().wall_ms
 
@@ -27,6 +28,8 @@ REMARK = 0
 BUFFER_BYTES = 256 * 1024
 #: Lines kept of each replica.
 BUFFER_LINES = 10_000
+#: Most bytes of a buffer whose output the coordinator keeps and has not read yet.
+_UNREAD_BYTES = 2 * 1024 * 1024
 #: About the most bytes that are read at once.
 CHUNK_BYTES = 32 * 1024
 #: Pieces are filled up to this many bytes, so that many small writes do not become many objects.
@@ -157,6 +160,12 @@ class LogBuffer:
         self.closed = False
         #: Copies all further output.
         self.copier: Copier | None = None
+        #: How far the coordinator has read, if it keeps the output.
+        self.keeper: Keeper | None = None
+
+    def pause(self, now: float) -> float:
+        """Return the seconds for which the writer waits at ``now`` before it asks again; 0 to write on."""
+        return 0.0 if self.keeper is None else self.keeper.pause(self.end, now)
 
     @property
     def start(self) -> int:
@@ -286,9 +295,17 @@ class LogBuffer:
 
     def _evict(self) -> None:
         while len(self._pieces) > 1 and (self._cost > self._max_bytes or self._lines > self._max_lines):
+            if self._is_awaited(self._pieces[0]):
+                return
             oldest = self._pieces.popleft()
             self._cost -= len(oldest.data) + _PIECE_COST + _TIME_COST * len(oldest.times or ())
             self._lines -= oldest.lines
+
+    def _is_awaited(self, piece: _Piece) -> bool:
+        keeper = self.keeper
+        if keeper is None or keeper.is_away:
+            return False
+        return piece.end > keeper.offset and self._cost <= _UNREAD_BYTES
 
     def _notify(self) -> None:
         self.changes.notify()

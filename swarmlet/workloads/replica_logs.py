@@ -13,6 +13,7 @@ from swarmlet.model.lines import AGENT, NOBODY, Range
 from swarmlet.model.workload import Kind
 from swarmlet.workloads.line_reader import read_lines, read_text
 from swarmlet.workloads.output import KILLED, STDOUT, LogBuffer, LogBuffers, OutputPart
+from swarmlet.workloads.output_rate import Keeper
 from swarmlet.workloads.persistence.kept_output import KeptOutput
 from swarmlet.workloads.persistence.surviving import Surviving
 from swarmlet.workloads.replica import Replica
@@ -50,15 +51,17 @@ class ReplicaLogs:
             self._agent.note("the agent was started", at_ms)
         self._agent.append(STDOUT, line.encode("utf-8", "replace") + b"\n", at_ms)
 
-    def open(self, assignment_id: str, *, dies_with_agent: bool = False) -> LogBuffer:
+    def open(self, assignment_id: str, *, dies_with_agent: bool = False, kept: bool = False) -> LogBuffer:
         """Return the output buffer of an assignment that is about to run.
 
         With ``dies_with_agent``, the output is also copied to disk: nothing else keeps it when the agent is
-        killed.
+        killed. With ``kept``, the coordinator reads all of the output, and the replica waits for that.
         """
         buffer = self._buffers.open(assignment_id)
         if dies_with_agent and buffer.copier is None:
             buffer.copier = self._surviving.copy(assignment_id)
+        if kept and buffer.keeper is None:
+            buffer.keeper = Keeper(buffer.start)
         return buffer
 
     def end(self, assignment_id: str) -> None:
@@ -139,7 +142,8 @@ class ReplicaLogs:
 
         if not buffers() and not any(_is_of(name, assignment_id) for assignment_id in ended()):
             raise error("SWL-504", name=name, workload=name, node=self._node)
-        async for chunk in read_lines(buffers, self._buffers.changes, goes_on, wanted):
+        keeps = wanted.follow and name.endswith(".")  # only ``coordinator/collecting.py`` asks so
+        async for chunk in read_lines(buffers, self._buffers.changes, goes_on, wanted, keeps=keeps):
             yield chunk
 
     async def forget(self) -> None:

@@ -243,7 +243,9 @@ class Runner:
             return
         assignment = replica.assignment
         buffer = self._logs.open(
-            assignment.assignment_id, dies_with_agent=not assignment.spec.kind.outlives_agent
+            assignment.assignment_id,
+            dies_with_agent=not assignment.spec.kind.outlives_agent,
+            kept=bool(assignment.kept),
         )
         job = self.job(assignment, replica.step)
         for remark in _remarks(replica, activity.last):
@@ -260,7 +262,7 @@ class Runner:
 
     async def _adopt(self, key: Key, activity: _Activity, replica: Replica, attempt: int) -> None:
         assignment, job = replica.assignment, self.job(replica.assignment, replica.step)
-        buffer = self._logs.open(assignment.assignment_id)
+        buffer = self._logs.open(assignment.assignment_id, kept=bool(assignment.kept))
         try:
             run = await self._drivers[assignment.spec.kind].adopt(job, buffer)
         except Exception as failure:  # noqa: BLE001 - as above

@@ -38,6 +38,7 @@ from swarmlet.workloads.processes.workdirs import WorkDirs
 from swarmlet.workloads.replica import OCCUPYING, Key, Now, Phase, Replica
 from swarmlet.workloads.replica_logs import ReplicaLogs
 from swarmlet.workloads.runner import Runner
+from swarmlet.workloads.start_faults import StartFaults
 from swarmlet.workloads.storage import StorageWatch, watch_volumes
 from swarmlet.workloads.tasks import Notifier, begun, lasting
 
@@ -106,6 +107,7 @@ class Supervisor:
         self._recorded = JournalState()
         self._applied = 0
         self._damage: SwarmletError | None = None
+        self._start_faults = StartFaults()
         self._containers_seen = False
         self._lease = False
         self._snapshot_since_lapse = False
@@ -237,6 +239,11 @@ class Supervisor:
         """Whether the journal can be written; while it cannot, new replicas wait."""
         return self._committer.trouble is None
 
+    @property
+    def start_fault(self) -> str:
+        """Why work lately did not start by a fault of this node; empty when there was none."""
+        return self._start_faults.current(self._clock.boot())
+
     def trouble(self) -> str | None:
         """Return a sentence for ``/health`` about a problem (damaged journal, engine missing), if any."""
         for failure in (self._committer.trouble, self._damage):
@@ -337,6 +344,10 @@ class Supervisor:
             logger.exception("an event was ignored for %s", key)
             return
         self._replicas.put(after)
+        if isinstance(event, ev.Failed):
+            self._start_faults.failed(after.assignment.spec.kind, event.reason, self._clock.boot())
+        elif isinstance(event, ev.Started):
+            self._start_faults.started(after.assignment.spec.kind)
         if actions:
             self._perform(after, actions)
         if (after.phase, after.rota.due, after.healthy_ms) != (

@@ -92,6 +92,7 @@ class Views:
             uptime_seconds=round(now - parts.started, 1),
             notes=tuple(self.notes),
             enforcement=parts.node.profile.enforcement,
+            start_fault=parts.workloads.start_fault,
         )
 
     def metrics(self) -> bytes:

@@ -58,7 +58,8 @@ class HealthLoop:
     @property
     def ailments(self) -> tuple[str, ...]:
         """The ailments of this device, as the coordinator receives them."""
-        return ailments_of(self._verdict, records=self._parts.workloads.records)
+        workloads = self._parts.workloads
+        return ailments_of(self._verdict, records=workloads.records, starts=not workloads.start_fault)
 
     async def run(self) -> None:
         """Measure at every interval until cancelled."""
@@ -99,7 +100,7 @@ class HealthLoop:
         verdict = self._verdict
         is_news = not set(verdict.ailments) <= set(previous.ailments)
         self._report("device", verdict.health, verdict.why, verdict.next, is_news=is_news)
-        trouble = self._parts.workloads.trouble()
+        trouble = self._parts.workloads.trouble() or self._parts.workloads.start_fault or None
         health = Health.OK if trouble is None else Health.DEGRADED
         self._report("workloads", health, trouble or "", "")
         health, why, next_step = self._parts.connection_status.health()
@@ -117,9 +118,14 @@ class HealthLoop:
         return changed
 
 
-def ailments_of(verdict: Verdict, *, records: bool) -> tuple[str, ...]:
-    """Return the ailments for the coordinator; ``records`` says whether the journal can be written."""
+def ailments_of(verdict: Verdict, *, records: bool, starts: bool = True) -> tuple[str, ...]:
+    """Return the ailments for the coordinator.
+
+    ``records`` says whether the journal can be written, ``starts`` that no start failed by the node's fault.
+    """
     ailments = tuple(str(ailment) for ailment in verdict.ailments)
+    if not starts and records and verdict.has_room:
+        return (str(Ailment.CANNOT_START), *ailments)
     return ailments if records or not verdict.has_room else (str(Ailment.UNWRITABLE), *ailments)
 
 

@@ -13,6 +13,8 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model.lines import Line, LineKind
 from swarmlet.model.views import WorkloadView
 
+#: With ``since=0`` the coordinator sends what it keeps, which has no gaps.
+_ALL = {"follow": "true", "since": "0"}
 _ERRORS = frozenset({LineKind.ERR, LineKind.ERR_PART})
 _REMARKS = frozenset({LineKind.NOTE, LineKind.ASIDE})
 
@@ -55,9 +57,7 @@ class Attachment:
         path, render = f"/v1/workloads/{part(item.workload_id)}/lines", self._render
         writer = Writer(item.name if item.wanted > 1 else "", item.wanted - 1)
         try:
-            for lines in follow_lines(
-                lambda query: self._admin.stream(path, **query), {"follow": "true"}, render.say
-            ):
+            for lines in follow_lines(lambda query: self._admin.stream(path, **query), _ALL, render.say):
                 self._write(lines, writer)
         except (SwarmletError, ReaderGoneError, OSError) as failure:
             self._failure = failure

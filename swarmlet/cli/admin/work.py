@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import argparse
 
+from msgspec.structs import replace
+
 from swarmlet.cli import habits
 from swarmlet.cli.admin import awaiting, ports, programs, run_options
 from swarmlet.cli.admin.client import Admin, part
@@ -11,8 +13,12 @@ from swarmlet.cli.admin.shells import unreplaced
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.errors import Exit, SwarmletError, usage_error
+from swarmlet.model.spec import LogsPolicy
 from swarmlet.model.views import WorkloadState, WorkloadView
 from swarmlet.tokens.durations import length_of_time
+
+#: Only kept output is whole, however fast a workload writes and however slowly the user's pipe reads.
+_WHILE_ATTACHED = LogsPolicy(keep_s=600)
 
 
 def add_run(parser: Parser) -> None:
@@ -46,6 +52,7 @@ def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
     request = programs.with_files(admin, run_options.build_request(args, args.rest), args, render.say)
     if literal := unreplaced(request.command, request.env):
         render.warn(literal)
+    request = replace(request, logs=request.logs or _WHILE_ATTACHED) if args.attach else request
     limit = None if args.timeout is None else float(length_of_time(args.timeout))
     item = admin.change(WorkloadView, "POST", "/v1/workloads", request)
     path = f"/v1/workloads/{part(item.workload_id)}"

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict, deque
-from collections.abc import AsyncGenerator, Collection
+from collections.abc import AsyncGenerator, Callable, Collection
 from typing import NamedTuple
 
 from swarmlet.coordinator.collecting import Collecting
+from swarmlet.coordinator.logbook import BEGINNING
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
 from swarmlet.model.lines import Line, LineKind, Range, Seen, encode
@@ -15,6 +16,9 @@ from swarmlet.model.names import few
 
 #: Most nodes in a remark.
 _NAMED = 3
+#: Seconds between two checks for newly kept lines, and the checks without any after which a node is given up.
+_LOOK_S = 0.1
+_QUIET_LOOKS = 30
 
 
 def not_here_yet(
@@ -38,11 +42,15 @@ def not_here_yet(
 
 
 class KeptSource(NamedTuple):
-    """The output to read: that of a workload, or of one replica."""
+    """The output to read: that of a workload, or of one replica.
+
+    While ``goes_on()`` is true, the reader follows the kept output, which has no gaps however slow it reads.
+    """
 
     collecting: Collecting
     workload_id: str
     replica: int | None = None
+    goes_on: Callable[[], bool] = bool
 
 
 async def kept_lines(
@@ -75,11 +83,19 @@ async def _batches(
     kept: KeptSource, requested: Range, seen: Seen, silent: set[str] | None
 ) -> AsyncGenerator[list[Line], None]:
     """Yield the kept lines, and then the nodes' lines that are not in ``seen``."""
-    collecting, workload_id, replica = kept
-    await collecting.settle(workload_id)
-    batches = collecting.logbook.read(workload_id, requested.since_ms or 0)
-    while (lines := await asyncio.to_thread(next, batches, None)) is not None:
-        yield lines
+    collecting, workload_id, replica, goes_on = kept
+    begin, quiet = BEGINNING, 0
+    while True:
+        follows, has_more = goes_on(), collecting.reads_rest(workload_id)
+        end = await collecting.stored_end(workload_id)
+        quiet = 0 if follows or end != begin else quiet + 1
+        batches = collecting.logbook.read(workload_id, requested.since_ms or 0, begin, end)
+        while end != begin and (lines := await asyncio.to_thread(next, batches, None)) is not None:
+            yield lines
+        if not (follows or has_more) or quiet > _QUIET_LOOKS or collecting.is_stuck(workload_id):
+            break
+        begin = end
+        await asyncio.sleep(_LOOK_S)
     if silent is not None:
         newer, unanswered = await collecting.unsent_lines(workload_id, replica, seen)
         silent |= unanswered

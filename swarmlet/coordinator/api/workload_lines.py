@@ -62,13 +62,16 @@ async def lines(call: Call) -> AsyncGenerator[bytes, None]:
 async def _kept_and_new(
     call: Call, row: WorkloadRecord, replica: int | None, collecting: Collecting
 ) -> AsyncGenerator[bytes, None]:
-    """Yield the lines that the coordinator keeps, and then the newer ones."""
+    """Yield the lines that the coordinator keeps, and then the newer ones.
+
+    A follower with ``since=0`` wants the whole output, and reads it from the disk until the end.
+    """
     requested, seen = range_of(call), Seen()
     silent: set[str] = set()
     unanswered = None if requested.follow else silent  # with ``follow``, the nodes are read next
-    async for part in kept_lines(
-        KeptSource(collecting, row.workload_id, replica), requested, seen, unanswered
-    ):
+    is_whole = requested == Range(follow=True, since_ms=0)
+    kept = KeptSource(collecting, row.workload_id, replica, lambda: is_whole and not _is_over(call, row))
+    async for part in kept_lines(kept, requested, seen, unanswered):
         yield part
     if requested.follow:
         since_ms = max(requested.since_ms or 0, seen.newest_ms - _BACK_MS)
@@ -76,6 +79,12 @@ async def _kept_and_new(
             yield part
     elif text := not_here_yet(call.services.cluster, row.workload_id, replica, silent):
         yield encode(_aside(call, text))
+
+
+def _is_over(call: Call, row: WorkloadRecord) -> bool:
+    cluster = call.services.cluster
+    current = cluster.workloads.get(row.workload_id)
+    return current is None or state_of(current, cluster.latest(row.workload_id), cluster.nodes) in FINISHED
 
 
 def _aside(call: Call, text: str) -> Line:
@@ -113,7 +122,7 @@ class _Reading:
         follow = self._wanted.follow
         try:
             self._open(self._records(), is_start=True)
-            while self._tasks or (follow and (not self._is_over() or self._unread())):
+            while self._tasks or (follow and (not _is_over(self._call, self._row) or self._unread())):
                 if batch := self._batch():
                     yield batch
                 for source in [key for key, task in self._tasks.items() if task.done()]:
@@ -134,12 +143,6 @@ class _Reading:
     def _unread(self) -> list[AssignmentRecord]:
         """Return the assignments that may have more output, also those that began and ended unnoticed."""
         return [record for record in self._records() if record.assignment_id not in self._read_ended]
-
-    def _is_over(self) -> bool:
-        row = self._cluster.workloads.get(self._row.workload_id)
-        if row is None:
-            return True
-        return state_of(row, self._cluster.latest(row.workload_id), self._cluster.nodes) in FINISHED
 
     def _batch(self) -> bytes:
         batch = b"".join(map(encode, self._merge.take()))

@@ -108,6 +108,7 @@ class Demand(NamedTuple):
     published: frozenset[int] = NO_PORTS  # ports that the coordinator publishes under the same number
     root: bool = False  # its containers have to begin as root
     rights: tuple[str, ...] = ()  # capabilities of the node that it needs for its network
+    own_program: bool = False  # a process whose program is among its files
 
     def most(self, facts: NodeFacts) -> int | None:
         """Return the most concurrent replicas on a node; ``None`` when only its room limits them."""
@@ -149,6 +150,8 @@ class NodeFacts(NamedTuple):
         here: Whether the node shares the coordinator's ports.
         root: Whether containers may begin as root there.
         rights: What containers may do there with the network.
+        noexec: Whether the node's data directory is mounted noexec.
+        falters: Whether work lately did not start by a fault of the node.
     """
 
     state: NodeState
@@ -181,6 +184,8 @@ class NodeFacts(NamedTuple):
     here: bool = False
     root: bool = False
     rights: tuple[str, ...] = ()
+    noexec: bool = False
+    falters: bool = False
 
 
 def demand_of(spec: WorkloadSpec) -> Demand:
@@ -206,7 +211,13 @@ def demand_of(spec: WorkloadSpec) -> Demand:
         else NO_PORTS,
         root=needs_root(spec),
         rights=network_rights(spec),
+        own_program=_has_own_program(spec),
     )
+
+
+def _has_own_program(spec: WorkloadSpec) -> bool:
+    program = spec.command[0] if spec.command else ""
+    return spec.kind is Kind.PROCESS and "/" in program and not program.startswith("/")
 
 
 def own_ports(spec: WorkloadSpec) -> frozenset[int]:
@@ -254,6 +265,8 @@ def facts_of(  # noqa: PLR0913 - one parameter for each source
         device="device" in node.capabilities,
         lent=lent,
         strain=strain_of(ailments),
+        noexec=Ailment.NOEXEC in ailments,
+        falters=Ailment.CANNOT_START in ailments,
         metered=Ailment.METERED in ailments,
         storage_gb=node.limits.get("storage_gb"),
         here=here,

@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from swarmlet.coordinator.fitting.facts import CPU_LIMIT, MEMORY_LIMIT, Demand, NodeFacts, Usage
 from swarmlet.link.messages import MOST_ASSIGNMENTS
+from swarmlet.model.ailments import MEANINGS, Ailment
 from swarmlet.model.constraints import Constraint, explain
 from swarmlet.model.devices import asked, find_lent
 from swarmlet.model.features import SHARES, UNGUARDED, lacking
@@ -89,9 +90,9 @@ def _certificate(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG00
     return OVERDUE if facts.overdue else None
 
 
-def _health(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - as above
+def _health(demand: Demand, facts: NodeFacts) -> str | None:
     if facts.health is not Health.FAILING:
-        return None
+        return MEANINGS[Ailment.NOEXEC].words if facts.noexec and demand.own_program else None
     return facts.ails or "its disk is full or cannot be written"
 
 

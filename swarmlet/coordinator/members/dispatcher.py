@@ -118,6 +118,7 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
         spec=in_first_words(spec) if lacks else spec,
         stop=lacks or record.stop or record.state in TERMINAL,
         published=published or UNSET,
+        kept=cluster.version(record.workload_id, record.version).spec.logs is not None or UNSET,
     )
 
 

@@ -21,7 +21,7 @@ MOST_RESTARTS: Final = 3
 #: The node's announcement of the next try, which is void once the copy is taken back.
 _AGAIN: Final = re.compile(r"; ((starts|is tried) again in \d+ s|is being tried again)\Z")
 #: The beginnings of reasons that lie with the node: its disk, its engine, its room, a device, a volume.
-_OF_THE_NODE: Final = ("SWL-301", "SWL-302", "SWL-503", "SWL-506", "SWL-555", "SWL-589")
+_OF_THE_NODE: Final = ("SWL-301", "SWL-302", "SWL-503", "SWL-506", "SWL-548", "SWL-555", "SWL-589")
 #: The beginning of the reason of an image that does not come; a replica that still waits may yet get it.
 _NO_IMAGE: Final = "SWL-502"
 #: The beginning of the reason of a replica whose health check has used up its retries.

@@ -20,13 +20,17 @@ from swarmlet.coordinator.scheduling.rollout import starts_first
 from swarmlet.coordinator.scheduling.volume_affinity import stays
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store.work_commands import Steer
+from swarmlet.model.ailments import NODE_FAULTS, is_ill
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
 from swarmlet.model.workload import AssignmentState, RestartPolicy
 
 #: How long a node must be back, and the replicas must run elsewhere, before one returns: replicas do not
 #: return to a node that comes and goes.
 STEADY_MS: Final = 60_000
+#: How long a replica waits on a node that is at fault: an engine may start late after a boot.
+STRANDED_MS: Final = 20_000
 
 
 class Move(NamedTuple):
@@ -42,7 +46,7 @@ def moving(cluster: ClusterState, moves: Iterable[Move]) -> tuple[tuple[str, ...
     steer: list[Steer] = []
     for record, node_uid in moves:
         workload = cluster.workloads[record.workload_id]
-        if not starts_first(workload.spec):
+        if not starts_first(workload.spec) or record.state is not AssignmentState.RUNNING:
             stop.append(record.assignment_id)
             continue
         rollout = replace(
@@ -79,6 +83,20 @@ def going_back(cluster: ClusterState, now_ms: int) -> Iterator[Move]:
             move = _best_move(cluster, workload)
             if move is not None:
                 yield move
+
+
+def stranded(cluster: ClusterState, now_ms: int) -> Iterator[Move]:
+    """Yield replicas that do not start by a fault of their node, and that a sound node takes."""
+    for node_uid in [uid for uid, ailments in cluster.ailments.items() if is_ill(ailments)]:
+        for record in cluster.live_on(node_uid):
+            workload = cluster.workloads[record.workload_id]
+            is_stuck = record.state is AssignmentState.PREPARING and record.reason.startswith(NODE_FAULTS)
+            is_tied = stays(workload) or workload.spec.mode is Mode.DAEMON or workload.changing
+            if not is_stuck or now_ms - record.state_since_ms < STRANDED_MS or record.stop or is_tied:
+                continue
+            target_uid = best_place(cluster, workload, record)
+            if target_uid and target_uid != node_uid and not is_ill(cluster.ailments.get(target_uid, ())):
+                yield Move(record, target_uid)
 
 
 def crowded_out(cluster: ClusterState, workload: WorkloadRecord) -> Move | None:

@@ -19,7 +19,7 @@ from swarmlet.coordinator.members.node_states import NodeStates
 from swarmlet.coordinator.scheduling.image_fetches import Fetch, ImageFetches
 from swarmlet.coordinator.scheduling.overload_relief import OverloadRelief, relief
 from swarmlet.coordinator.scheduling.planner import Plan, explain, plan
-from swarmlet.coordinator.scheduling.rebalance import Move, going_back, moving
+from swarmlet.coordinator.scheduling.rebalance import Move, going_back, moving, stranded
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.state_writer import StateWriter
@@ -127,7 +127,7 @@ class SchedulerLoop:
                 wait_s = min(RETRY_S * 2 ** (failures - 1), RETRY_MOST_S)
 
     async def send_back(self) -> None:
-        """Move replicas back to nodes that returned, and off strained nodes, until cancelled.
+        """Move replicas back to nodes that returned, and off strained or faulty ones, until cancelled.
 
         ``rebalance.py`` and ``overload_relief.py`` select the replicas.
         """
@@ -138,6 +138,8 @@ class SchedulerLoop:
                 continue
             back = tuple(going_back(self._cluster, self._clock.wall_ms()))
             await self._move("replicas go back to nodes that are there again", back)
+            stuck = tuple(stranded(self._cluster, self._clock.wall_ms()))
+            await self._move("replicas leave nodes that cannot start them", stuck)
             for node_uid in overload_relief.due(self._cluster.ailments, self._clock.boot()):
                 relieved = relief(self._cluster, node_uid)
                 if relieved is not None:

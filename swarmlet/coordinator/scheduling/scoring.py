@@ -21,6 +21,8 @@ from swarmlet.model.workload import Resources
 SPREAD_WEIGHT = 2.0
 STRAIN_WEIGHT = 2.0
 METERED_WEIGHT = 1.5
+#: More than all other parts together: a node on which work did not start is the last choice.
+FALTER_WEIGHT = 12.0
 #: Score of an unknown value: neither good nor bad.
 _UNKNOWN = 0.5
 
@@ -55,7 +57,7 @@ def worth(facts: NodeFacts, usage: Usage, asked: Resources, same: int, load: int
         (1 - load / 1000) / (1 + same),
         1 / (1 + usage.replicas),
         SPREAD_WEIGHT / (1 + same),
-        0.0 if facts.health is Health.DEGRADED else 1.0,
+        -FALTER_WEIGHT if facts.falters else 0.0 if facts.health is Health.DEGRADED else 1.0,
         0.0 if facts.battery else 0.5,
         0.5 if facts.bounds or (asked.cpu is None and asked.memory_mb is None) else 0.0,
         0.0 if capacity.gpus and not asked.gpus else 1.0,

@@ -81,7 +81,7 @@ class Output:
                 async for stream, data in read_messages(reader):
                     message = read_message(stream, data)
                     self._take(stream, message.data, message.at)
-                    await asyncio.sleep(self._pace.spend(len(data), asyncio.get_running_loop().time()))
+                    await self._pause(len(data))
         except EngineStreamError as failure:
             self._tell(f"output may be missing here: {failure}")
         await self._go_on()
@@ -126,7 +126,6 @@ class Output:
     ) -> None:
         """Copy a stream to its end, without the first ``known`` bytes of each kind of output."""
         left = dict(known or {})
-        loop = asyncio.get_running_loop()
         async with self._engine.stream(f"{self._container_path}/{target}", method) as reader:
             if listening is not None:
                 listening.set()
@@ -135,7 +134,14 @@ class Output:
                 left[stream] = left.get(stream, 0) - skipped
                 if skipped < len(data):
                     self._take(stream, data[skipped:])
-                await asyncio.sleep(self._pace.spend(len(data), loop.time()))
+                await self._pause(len(data))
+
+    async def _pause(self, size: int) -> None:
+        """Wait after ``size`` bytes were read, until more may follow."""
+        now = asyncio.get_running_loop().time
+        await asyncio.sleep(self._pace.spend(size, now()))
+        while not self._ended.done() and (pause := self._buffer.pause(now())):
+            await asyncio.wait([self._ended], timeout=pause)
 
     def _take(self, stream: int, data: bytes, at: float = 0) -> None:
         self._buffer.append(stream, data, int(at * 1000) or None)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import os
 import threading
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
@@ -232,6 +233,8 @@ class ProcessDriver:
         except _native.NativeError as failure:
             missing = failure.args[0] == "command-not-found"
             words = placed(command, directory)
+            if words[0] != command[0] and os.statvfs(directory).f_flag & os.ST_NOEXEC:
+                raise error("SWL-548", node=self._node.name) from failure
             if why := why_not_started(words, env["PATH"], own_user=own_user, missing=missing):
                 why = why.replace(f"{directory}/", "./")
                 raise error("SWL-510", node=self._node.name, detail=why) from failure

@@ -55,11 +55,18 @@ class _Pipe:
         size = self._read()
         if size is None:
             return
-        pause = self._pace.spend(size, self._loop.time())
+        now = self._loop.time()
+        pause = self._pace.spend(size, now) or self._buffer.pause(now)
         if pause > 0:
             # The pipe fills and the workload waits, which is intended.
             self._loop.remove_reader(self._fd)
-            self._resume = self._loop.call_later(pause, self._loop.add_reader, self._fd, self._on_readable)
+            self._resume = self._loop.call_later(pause, self._go_on)
+
+    def _go_on(self) -> None:
+        if pause := self._buffer.pause(self._loop.time()):
+            self._resume = self._loop.call_later(pause, self._go_on)
+        else:
+            self.listen()
 
     def _read(self) -> int | None:
         """Read once; return the number of bytes, ``None`` when there are none now or at the end."""

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from swarmlet.coordinator.scheduling.overload_relief import OverloadRelief, relief
 from swarmlet.coordinator.scheduling.planner import plan
-from swarmlet.coordinator.scheduling.rebalance import crowded_out, moving
+from swarmlet.coordinator.scheduling.rebalance import STRANDED_MS, crowded_out, moving, stranded
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.health import Health
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import Resources, RestartPolicy
+from swarmlet.model.workload import AssignmentState, Resources, RestartPolicy
 from tests.fakes.records import CLUSTER, assignment, node, workload
 from tests.unit.coordinator.scheduling.test_schedules import GONE
 
@@ -77,3 +78,16 @@ def test_new_work_goes_elsewhere_and_a_batch_gives_a_strained_node_fewer_tasks()
     made.put_workload(workload("one"))
     (placed,) = plan(made, ["one"], GONE).place
     assert placed.node_uid == "uid-b"
+
+
+@pytest.mark.parametrize(("code", "moves"), [("SWL-301", True), ("SWL-503", True), ("SWL-502", False)])
+def test_a_replica_leaves_a_node_that_cannot_start_it_for_a_sound_one(code: str, *, moves: bool) -> None:
+    stuck = replace(assignment("w", node_uid="uid-a"), state=AssignmentState.PREPARING, reason=f"{code}: no")
+    made = ClusterState(CLUSTER)
+    made.load([node("a"), node("b")], [workload("w", **SERVICE)], [stuck])
+    ails(made, "uid-a", "cannot-start")
+    later_ms = stuck.state_since_ms + STRANDED_MS
+    assert not list(stranded(made, later_ms - 1))
+    assert moving(made, stranded(made, later_ms)) == ((stuck.assignment_id,) if moves else (), ())
+    ails(made, "uid-b", "cannot-start")
+    assert not list(stranded(made, later_ms))

@@ -1,0 +1,31 @@
+"""Remembers starts that failed by a fault of this node, so that the node can report them. Pure."""
+
+from __future__ import annotations
+
+from swarmlet.model.ailments import NODE_FAULTS
+from swarmlet.model.workload import Kind
+
+#: Seconds for which a fault counts, unless a start succeeds; more than the longest pause between two tries.
+COUNTS_S = 600.0
+#: Faults that the readings of the disk report as long as they last.
+_MEASURED = ("SWL-302", "SWL-548")
+
+
+class StartFaults:
+    """The last fault of processes, and that of containers."""
+
+    def __init__(self) -> None:
+        self._faults: dict[bool, tuple[str, float]] = {}
+
+    def failed(self, kind: Kind, reason: str, now: float) -> None:
+        """Record that a start failed at ``now`` (seconds), if its ``reason`` lies with this node."""
+        if reason.startswith(NODE_FAULTS) and not reason.startswith(_MEASURED):
+            self._faults[kind.needs_engine] = reason, now + COUNTS_S
+
+    def started(self, kind: Kind) -> None:
+        """Record that a start succeeded."""
+        self._faults.pop(kind.needs_engine, None)
+
+    def current(self, now: float) -> str:
+        """Return the reason of a fault that counts at ``now``; empty when there is none."""
+        return next((reason for reason, until in self._faults.values() if now < until), "")
