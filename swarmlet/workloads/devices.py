@@ -3,15 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import os
 from collections.abc import Mapping
 
 from swarmlet.config.devices import as_engine_knows, files_at, find_files
 from swarmlet.errors import error
 from swarmlet.model.devices import Asked, File, Found, Listed, asked, group_of, names, variable
+from swarmlet.model.workload import WorkloadSpec
 from swarmlet.workloads.driver_protocol import Job, Node
 from swarmlet.workloads.granting import Device, Grant
 
 _NOT_LENT = Found((), "its owner does not lend it", "add it to SWARM_DEVICES and start the agent again")
+#: Seconds between two checks of the files behind a running replica's devices.
+LOOK_S = 3.0
+
+#: The files of each device, each with the kernel's number of its device.
+_Files = dict[str, set[tuple[str, int]]]
 
 
 class DeviceProvider:
@@ -32,6 +40,24 @@ class DeviceProvider:
         if not spec.devices:
             return Grant()
         return await asyncio.to_thread(self._find, spec.devices, by_engine=spec.kind.needs_engine)
+
+    async def until_replaced(self, spec: WorkloadSpec) -> str:
+        """Return why a replica has to start again, once one of its devices came back as another file."""
+        granted = await asyncio.to_thread(self._files, spec)
+        while True:
+            await asyncio.sleep(LOOK_S)
+            for name, files in (await asyncio.to_thread(self._files, spec)).items():
+                if granted[name] - files and (new := files - granted[name]):
+                    return f"its device {name} was plugged in again, as {min(new)[0]}"
+
+    def _files(self, spec: WorkloadSpec) -> _Files:
+        files: _Files = {}
+        for device in map(asked, spec.devices):
+            numbered = files.setdefault(device.source, set())
+            for file in self._look_up(device, by_engine=spec.kind.needs_engine)[1].files:
+                with contextlib.suppress(OSError):  # it has just been pulled out
+                    numbered.add((file.path, os.stat(file.path).st_rdev))  # noqa: PTH116 - the path is text
+        return files
 
     def _find(self, wanted: tuple[str, ...], *, by_engine: bool) -> Grant:
         env: dict[str, str] = {}

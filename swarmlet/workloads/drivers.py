@@ -62,6 +62,8 @@ class Drivers:
         self.volumes = volumes or Volumes(Path("/nonexistent"), SystemClock())
         #: What containers write to their root file systems; nothing before the first one.
         self.layers: Layers | None = None
+        #: Knows the files behind the devices that this node lends.
+        self.devices: DeviceProvider | None = None
         #: Returns what fetches images on request.
         self.fetcher: Callable[[], Fetcher] = _no_fetcher
         #: Returns what copies volumes, for a function that returns the running replicas.
@@ -136,6 +138,7 @@ class Drivers:
         )
         drivers = Drivers({Kind.PROCESS: processes, Kind.PYTHON: processes}, containers, guard, volumes)
         drivers.fetcher, drivers.transfers = fetcher, transfers
+        drivers.devices = devices
         return drivers
 
     async def begin(self) -> float:

@@ -38,6 +38,7 @@ from swarmlet.workloads.endings import Exit, describe
 from swarmlet.workloads.limits import effective
 from swarmlet.workloads.replica import Key, Replica
 from swarmlet.workloads.replica_logs import ReplicaLogs
+from swarmlet.workloads.restarts import restarts_after
 
 logger = logging.getLogger(__name__)
 
@@ -258,7 +259,7 @@ class Runner:
         activity.run, activity.is_ending = run, False
         self._feed(key, ev.Started(attempt, run.note))
         self._ask(key, activity, job.assignment.spec.health, attempt)
-        await self._until_exit(key, activity, run, attempt)
+        await self._until_exit(replica, activity, run, attempt)
 
     async def _adopt(self, key: Key, activity: _Activity, replica: Replica, attempt: int) -> None:
         assignment, job = replica.assignment, self.job(replica.assignment, replica.step)
@@ -276,17 +277,28 @@ class Runner:
         activity.run = run
         self._feed(key, ev.Adopted(attempt, run.note))
         self._ask(key, activity, job.assignment.spec.health, attempt, well=replica.healthy_ms is not None)
-        await self._until_exit(key, activity, run, attempt)
+        await self._until_exit(replica, activity, run, attempt)
 
-    async def _until_exit(self, key: Key, activity: _Activity, run: Run, attempt: int) -> None:
+    async def _until_exit(self, replica: Replica, activity: _Activity, run: Run, attempt: int) -> None:
         self._watch_memory(activity)
-        outcome = await run.wait()
+        watch = self._spawn(self._watch_devices(replica, attempt)) if activity.spec.devices else None
+        try:
+            outcome = await run.wait()
+        finally:
+            if watch is not None:
+                watch.cancel()
         if (reason := activity.out_of_memory) and not outcome.success:
             outcome = outcome._replace(out_of_memory=True, detail=f"killed: out of memory: {reason}")
         activity.out_of_memory = ""
         _stop_health_check(activity)
         activity.run, activity.last = None, outcome
-        self._feed(key, ev.Exited(attempt, outcome))
+        self._feed(replica.key, ev.Exited(attempt, outcome))
+
+    async def _watch_devices(self, replica: Replica, attempt: int) -> None:
+        """End a run that cannot reach its device any more, if another run follows it."""
+        spec, devices = replica.assignment.spec, self._drivers.devices
+        if devices is not None and restarts_after(spec, success=False, failed=replica.failed):
+            self._feed(replica.key, ev.GivenUp(attempt, await devices.until_replaced(spec)))
 
     def _watch_memory(self, started: _Activity) -> None:
         """Watch the memory of all replicas if the one that started has a limit."""

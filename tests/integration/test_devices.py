@@ -161,3 +161,19 @@ def test_an_agent_that_gave_root_up_keeps_the_group_of_what_it_lends(garden: Gar
     finally:
         agent.end()
         print(agent.output)
+
+
+def test_work_starts_again_when_its_device_comes_back_as_another_file(garden: Garden) -> None:
+    world, stick = garden.world, Path(f"/dev/swarmlet-test-{uuid.uuid4().hex[:8]}")
+    stick.symlink_to("/dev/zero")
+    try:
+        world.device("pi-3", token=world.token("--allow", "device"), SWARM_DEVICES=f"stick={stick}")
+        world.wait_state("pi-3", "ready")
+        words = ("--device", "stick", "--", "sh", "-c", "echo $SWARM_DEVICE_STICK; exec sleep 600")
+        world.stratoswarm_ok("run", "--name", "hub", "--restart", "always", *words)
+        eventually(lambda: "/dev/zero" in world.stratoswarm("logs", "hub").stdout, "the first start")
+        stick.unlink()
+        stick.symlink_to("/dev/full")
+        eventually(lambda: "/dev/full" in world.stratoswarm("logs", "hub").stdout.split(), "the next start")
+    finally:
+        stick.unlink(missing_ok=True)
