@@ -880,3 +880,18 @@ def test_a_container_runs_as_who_is_asked_for_and_writes_where_it_was_given_room
         assert last.exit_code == 128 + 3
 
     play(tmp_path, uid, act)
+
+
+def test_output_is_there_once_after_somebody_restarts_the_container(
+    tmp_path: Path, uid: str, image: str, engine: docker.APIClient
+) -> None:
+    async def act(node: WorkloadNode) -> None:
+        await node.run(probe(image, "out", "up", "sleep", "forever", restart=RestartPolicy.ALWAYS))
+        await node.until_said("up")
+        (found,) = listed(engine, uid)
+        await asyncio.to_thread(engine.restart, found["Id"], 1)
+        await node.until_said("up\nup\n")
+        await node.until_state(State.RUNNING)
+        assert await node.output() == "up\nup\n"
+
+    play(tmp_path, uid, act)

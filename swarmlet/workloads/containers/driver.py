@@ -29,7 +29,7 @@ from swarmlet.workloads.containers.gpus import why_refused
 from swarmlet.workloads.containers.image_places import Image, Places, as_asked, with_root
 from swarmlet.workloads.containers.layers import Layers, give_folders
 from swarmlet.workloads.containers.networks import ApplicationNetworks
-from swarmlet.workloads.containers.output import Link, Output
+from swarmlet.workloads.containers.output import Link, Output, restarted_at
 from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.containers.scratch import SharedScratch
 from swarmlet.workloads.containers.sharing import Sharing
@@ -338,6 +338,8 @@ class ContainerDriver:
             await self._providers.recall(job, container.labels)
             if self._filling is not None and image is not None:
                 self._filling.remember(image, assignment)
+            # After ``docker restart`` the engine's log has the earlier run, which the buffer has too.
+            state = await self._engine.state(container.container_id) if buffer.end else None
             adopted = self._register(
                 ContainerRun(
                     self._engine,
@@ -352,7 +354,7 @@ class ContainerDriver:
             )
             adopted.is_started = True
             await self._ends.opened()
-            adopted.output = self._spawn(self._output(adopted, buffer).from_before())
+            adopted.output = self._spawn(self._output(adopted, buffer).from_before(restarted_at(state or {})))
             await self._ends.settle(adopted, unseen=True)
         return adopted
 

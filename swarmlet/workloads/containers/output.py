@@ -10,7 +10,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from swarmlet.clock import Clock
 from swarmlet.workloads.containers.engine import Engine
@@ -73,14 +73,18 @@ class Output:
         listening.set()
         await self._go_on()
 
-    async def from_before(self) -> None:
-        """Read the last lines of a container that an earlier agent started, and all further output."""
+    async def from_before(self, since: float = 0) -> None:
+        """Read the last lines of a container that runs already, and all further output.
+
+        Lines before ``since`` (Unix time in seconds) were read before.
+        """
         try:
             log = f"logs?follow=1&stdout=1&stderr=1&tail={ADOPTED_LINES}&timestamps=1"
             async with self._engine.stream(f"{self._container_path}/{log}") as reader:
                 async for stream, data in read_messages(reader):
                     message = read_message(stream, data)
-                    self._take(stream, message.data, message.at)
+                    if not 0 < message.at < since:
+                        self._take(stream, message.data, message.at)
                     await self._pause(len(data))
         except EngineStreamError as failure:
             self._tell(f"output may be missing here: {failure}")
@@ -233,3 +237,15 @@ def read_message(stream: int, data: bytes) -> Message:
         return Message(stream, datetime.fromisoformat(time.decode("ascii")).timestamp(), text)
     except ValueError:
         return Message(stream, 0.0, data)
+
+
+def restarted_at(state: Mapping[str, Any]) -> float:
+    """Return a Unix time between the last two runs of a container, by its ``State``; 0 after a single run.
+
+    The middle, as engines log a run's last line after its end, and some its first line before its start.
+    """
+    try:
+        ended, began = (datetime.fromisoformat(state[name]) for name in ("FinishedAt", "StartedAt"))
+    except (KeyError, TypeError, ValueError):
+        return 0
+    return (ended.timestamp() + began.timestamp()) / 2 if ended.year > 1 and ended < began else 0
