@@ -86,6 +86,8 @@ def test_a_terminal_has_the_size_of_the_one_here(cluster: World) -> None:
             seen += os.read(ours, 4096)
         seen = seen.partition(text)[2]
 
+    os.write(ours, b"test -c $(tty) && echo has a $((1 + 1))nd name\n")
+    until(b"has a 2nd name")
     os.write(ours, b"stty size; echo to it > /dev/tty\n")
     until(b"41 97\r\n")
     until(b"to it\r\n")

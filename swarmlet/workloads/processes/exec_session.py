@@ -20,6 +20,8 @@ _SIGKILL = 9
 _READ_BYTES = 32 * 1024
 #: Seconds to wait for more output after a command's end, while its child processes keep the output open.
 _QUIET_S = 0.5
+#: Requests that unlock a new terminal and open its other end (ioctl_tty(2)); ``termios`` may lack them.
+_TIOCSPTLCK, _TIOCGPTPEER = 0x40045431, 0x5441
 
 
 class Start(Protocol):
@@ -30,8 +32,10 @@ class Start(Protocol):
         ...
 
 
-async def begin(start: Start, terminal: Size | None) -> ProcessExecSession:
+async def begin(start: Start, terminal: Size | None, terminals: str | None = None) -> ProcessExecSession:
     """Start a command with a terminal of this size, or with pipes.
+
+    ``terminals`` is the path at which this agent finds the workload's own ``/dev/pts``, if it has one.
 
     Raises:
         SwarmletError: The command cannot be started.
@@ -47,7 +51,7 @@ async def begin(start: Start, terminal: Size | None) -> ProcessExecSession:
             return descriptors
 
         if terminal is not None:
-            agent_end, command_end = pair(os.openpty())
+            agent_end, command_end = pair(_open_terminal(terminals))
             _resize(agent_end, terminal)
             process = await start(streams=(command_end, command_end, command_end), terminal=True)
             exec_session = ProcessExecSession(process, agent_end, {agent_end: STDOUT}, is_terminal=True)
@@ -61,6 +65,20 @@ async def begin(start: Start, terminal: Size | None) -> ProcessExecSession:
             )
         agent_ends.pop_all()
     return exec_session
+
+
+def _open_terminal(terminals: str | None) -> tuple[int, int]:
+    """Return both ends of a new terminal; only one among the workload's own has a name there."""
+    flags = os.O_RDWR | os.O_NOCTTY | os.O_CLOEXEC
+    if terminals is not None:
+        with contextlib.suppress(OSError), contextlib.ExitStack() as opened:
+            agent_end = os.open(f"{terminals}/ptmx", flags | os.O_NOFOLLOW)
+            opened.callback(os.close, agent_end)
+            fcntl.ioctl(agent_end, _TIOCSPTLCK, struct.pack("i", 0))
+            command_end = fcntl.ioctl(agent_end, _TIOCGPTPEER, flags)
+            opened.pop_all()
+            return agent_end, command_end
+    return os.openpty()
 
 
 class ProcessExecSession:

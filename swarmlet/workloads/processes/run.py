@@ -23,6 +23,7 @@ SIGSTOP = 19
 _READ_BYTES = 64 * 1024
 #: Most bytes to read from the pipes of an ended process; the buffer holds no more.
 _REST_BYTES = 1024 * 1024
+_TERMINALS = "/dev/pts"
 
 #: Processes and threads that a workload may have.
 MOST_PROCESSES = 256
@@ -169,7 +170,9 @@ class ProcessRun:
 
         if self._beside is None:
             raise RuntimeError("it was started without a way to be joined")
-        return await exec_session.begin(partial(self._beside, list(command), by_itself=True), terminal)
+        start = partial(self._beside, list(command), by_itself=True)
+        own = f"/proc/{self.process.pid}/root{_TERMINALS}" if _TERMINALS in self.process.places else None
+        return await exec_session.begin(start, terminal, own)
 
     async def pause(self) -> None:
         """Stop the whole session of the process."""
