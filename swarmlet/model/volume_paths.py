@@ -13,6 +13,9 @@ from swarmlet.model.workload import WorkloadSpec
 #: Most letters of a volume's name.
 _MOST_LETTERS: Final = 63
 
+#: The beginning of a node's warning that a container's volume is not where its image keeps data.
+DATA_ELSEWHERE = "its image keeps data in"
+
 
 def name_of(path: str) -> str:
     """Return the name of a volume that has none, after its path."""

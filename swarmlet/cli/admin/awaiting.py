@@ -15,6 +15,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.errors import CATALOGUE, CatalogueEntry, SwarmletError, WorkError, error
 from swarmlet.model.rollout import Phase
 from swarmlet.model.views import FINISHED, AssignmentView, WaitsFor, WorkloadState, WorkloadView
+from swarmlet.model.volume_paths import DATA_ELSEWHERE
 from swarmlet.model.workload import TERMINAL
 
 #: Seconds for a workload to be placed and started when the user does not wait for its end.
@@ -46,6 +47,8 @@ def until_placed(admin: Admin, path: str, item: WorkloadView, render: Renderer) 
     if item.state is not WorkloadState.PENDING:
         when = f"; {item.reason}" if item.state is WorkloadState.SCHEDULED and item.reason else ""
         render.say(f"{item.name} is {item.state}: {places(item.assignments)}{when}")
+        for reason in {replica.reason for replica in item.assignments if DATA_ELSEWHERE in replica.reason}:
+            render.warn(reason)
     elif item.waits_for is WaitsFor.ROOM:
         render.say(_waiting(item))
     else:

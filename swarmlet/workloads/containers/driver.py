@@ -169,6 +169,9 @@ class ContainerDriver:
                 raise unseen or _explained(failure, program) from failure
             self._sharing.add(container_id, job, bounds)
         self._measure(container_id, assignment)
+        own = [] if job.step else [volume.path for volume in assignment.spec.volumes]
+        if missed := features.missed_volumes(image.volumes, own, [place.target for place in grant.places]):
+            warnings = (*warnings, missed)
         note = features.note(assignment.spec.resources, facts, warnings)
         run = self._register(
             ContainerRun(

@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
+from swarmlet.model.volume_paths import DATA_ELSEWHERE
 from swarmlet.model.workload import Resources, WorkloadSpec
 from swarmlet.workloads.containers.gpus import Ways, read_ways
 
@@ -128,6 +129,26 @@ def note(requested: Resources, facts: EngineFeatures, warnings: Sequence[str] = 
     init = f"it runs without an init and may not heed a stop: {facts.lack}" if facts.lack else ""
     texts = (" ".join(warning.split()).rstrip(".") for warning in warnings)
     return "; ".join(filter(None, (limits, init, *texts)))
+
+
+def missed_volumes(declared: Sequence[str], own: Sequence[str], mounted: Sequence[str]) -> str:
+    """Return a warning if a workload's volume is not where its image keeps data; else an empty text.
+
+    Args:
+        declared: The paths of the volumes that the image declares.
+        own: The paths of the workload's volumes.
+        mounted: The paths of all volumes and folders that the container gets.
+    """
+
+    def is_at(path: str, place: str) -> bool:
+        return f"/{path.strip('/')}/".startswith(f"/{place.strip('/')}/")
+
+    # A volume above a declared one does not help: the engine puts a new, empty one over it.
+    unkept = [place for place in declared if not any(is_at(path, place) for path in mounted)]
+    stray = [path for path in own if not any(is_at(path, place) for place in declared)]
+    if not unkept or not stray:
+        return ""
+    return f"{DATA_ELSEWHERE} {', '.join(unkept)}, which ends with the replica; its volume is at {stray[0]}"
 
 
 def loose(facts: EngineFeatures) -> str:
