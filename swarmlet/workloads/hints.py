@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import os
+import re
 import stat
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
@@ -21,11 +22,30 @@ _SHELLS = frozenset({"sh", "ash", "bash", "dash", "ksh", "zsh", "busybox", "env"
 #: First bytes of a file that an editor marked as UTF-8, or saved as UTF-16.
 _MARK, _WIDE = b"\xef\xbb\xbf", (b"\xff\xfe", b"\xfe\xff")
 #: Processors by their numbers in a program's header (elf(5)), and by the kernel's names of machines.
-_PROCESSORS = {3: "x86", 40: "32-bit ARM", 62: "x86-64", 183: "ARM64", 243: "RISC-V"}
+_PROCESSORS = {
+    3: "x86", 8: "MIPS", 21: "POWER", 40: "32-bit ARM", 62: "x86-64", 183: "ARM64", 243: "RISC-V",
+    258: "LoongArch",
+}  # fmt: skip
 _HERE = {
     "x86_64": (62, 3), "i686": (3,), "aarch64": (183, 40), "armv7l": (40,), "armv6l": (40,),
     "riscv64": (243,),
 }  # fmt: skip
+#: First bytes of files that Linux cannot run, and what they are.
+_NO_PROGRAMS = {
+    (b"MZ",): "was made for Windows",
+    (b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe"): "was made for macOS",
+    (b"PK\x03\x04", b"\x1f\x8b"): "is an archive; unpack it, or name the program that runs it",
+}
+#: What loaders and ``env`` write when the node lacks something, and what that means.
+_LIBRARY = r"([\w.+-]{1,80}\.so[\d.]{0,20})"
+_INSTALL = "this node lacks the system library {}; install the package that has it there"
+_LACKS = (
+    (rf"{_LIBRARY}: cannot open shared object file: No such", _INSTALL),
+    (rf"Error loading shared library {_LIBRARY}: No such", _INSTALL),
+    (r"version `((?:GLIBC|GLIBCXX|CXXABI)_[\d.]{1,12})' not found", "this node's system lacks {}"),
+    (rf"{_LIBRARY}: failed to map segment", "{} lies on a disk mounted noexec, or memory is short"),
+    (r"(?m)^(?:/usr/bin/)?env: (?:can't execute )?\W?([\w.+-]{1,40})\W?: No such", "this node has no {}"),
+)  # fmt: skip
 
 
 def why_closed(
@@ -98,6 +118,13 @@ def why_misread(command: Sequence[str], path: str) -> str:
         if line.startswith(b"#!") and line.endswith(b"\r"):
             return _of_windows(file)
     return ""
+
+
+def what_lacks(output: bytes) -> str:
+    """Return the library or interpreter that a failed process lacked, by the end of its output."""
+    text = output.decode("utf-8", "replace")
+    found = ((re.search(pattern, text), meaning) for pattern, meaning in _LACKS)
+    return next((meaning.format(_show(match[1])) for match, meaning in found if match), "")
 
 
 def _of_windows(file: str) -> str:
@@ -199,6 +226,9 @@ def _unreadable(file: str, line: bytes) -> str:
         return f"{_show(file)} begins with a mark of its encoding; save it as UTF-8 without one"
     if line.startswith(b"\x7fELF"):
         return _foreign(file, line)
+    for beginnings, what in _NO_PROGRAMS.items():
+        if line.startswith(beginnings):
+            return f"{_show(file)} {what}"
     if b"\0" not in line:  # a compiled program has NUL bytes near its start
         return f"{_show(file)} does not begin with a line that names its interpreter, such as #!/bin/sh"
     return ""

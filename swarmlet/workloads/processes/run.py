@@ -12,6 +12,7 @@ from swarmlet import _native
 from swarmlet.model.parts import Size
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
 from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.hints import what_lacks
 from swarmlet.workloads.output import STDERR, STDOUT, LogBuffer
 from swarmlet.workloads.output_rate import Pace
 
@@ -23,6 +24,8 @@ SIGSTOP = 19
 _READ_BYTES = 64 * 1024
 #: Most bytes to read from the pipes of an ended process; the buffer holds no more.
 _REST_BYTES = 1024 * 1024
+#: Bytes at the end of its output that are searched for the reason of a failure.
+_LAST_BYTES = 4096
 _TERMINALS = "/dev/pts"
 
 #: Processes and threads that a workload may have.
@@ -128,6 +131,8 @@ class ProcessRun:
         self.port = port
         self.paused_until = 0.0
         self._beside = beside
+        self._buffer = buffer
+        self._began = buffer.end
         self._hint = hint
         self._limited = limited
         self.process = process
@@ -209,11 +214,16 @@ class ProcessRun:
         outcome = Exit(code, signal, out_of_memory, detail)
         if self.process.out_of_processes:
             self._tell(outcome, TOO_MANY)
+        elif code and (lacks := what_lacks(self._last_output())):
+            self._tell(outcome, lacks)
         elif code and self._hint is not None:
             looking = self._loop.run_in_executor(None, self._hint)
             looking.add_done_callback(lambda finished: self._tell(outcome, _result(finished)))
         else:
             self._tell(outcome)
+
+    def _last_output(self) -> bytes:
+        return self._buffer.data(max(self._began, self._buffer.end - _LAST_BYTES))
 
     def _tell(self, outcome: Exit, hint: str = "") -> None:
         if not self.ended.done():
