@@ -169,7 +169,9 @@ def _beside(program: str, readable: Collection[str], directory: str) -> str:
     return f"workloads may read the rest of {_show(place)} only with SWARM_READABLE_DIRS"
 
 
-def why_not_started(command: Sequence[str], path: str, *, own_user: bool, missing: bool) -> str:
+def why_not_started(
+    command: Sequence[str], path: str, *, own_user: bool, missing: bool, directory: str = ""
+) -> str:
     """Return the visible fault of the program of ``command``, or of its interpreter.
 
     Args:
@@ -177,6 +179,7 @@ def why_not_started(command: Sequence[str], path: str, *, own_user: bool, missin
         path: Directories to search for a program without a slash, in the form of ``PATH``.
         own_user: As for :func:`why_closed`.
         missing: Whether the kernel reported a missing file.
+        directory: The workload's own directory, in which it starts whatever is closed above it.
     """
     shown = ""
     for file in programs.run_by(command, path):
@@ -187,7 +190,8 @@ def why_not_started(command: Sequence[str], path: str, *, own_user: bool, missin
         except OSError as failure:
             return f"{_show(file)}: {failure.strerror}"
         shown = _show(file)
-        if why := _unfit(file, mode) or (_shut(file, stat.S_IXOTH) if own_user else ""):
+        is_own = bool(directory) and programs.is_within(file, (directory,))
+        if why := _unfit(file, mode) or (_shut(file, stat.S_IXOTH) if own_user and not is_own else ""):
             return why
     return f"{shown} was made for another system, whose loader is not here" if shown and missing else ""
 

@@ -33,10 +33,7 @@ def test_the_replica_names_the_images_path(tmp_path: Path) -> None:
         world.start_coordinator()
         world.device("pi", token=world.token("--allow", "docker"))
         world.wait_state("pi", "ready")
-        done = world.stratoswarm(
-            "run", "--name", "db", "--volume", "data:/date", image, "--", "sleep", "forever"
-        )
-        print(done.stderr)
+        world.stratoswarm_ok("run", "--name", "db", "--volume", "data:/date", image, "--", "sleep", "forever")
         eventually(lambda: "keeps data in /data" in world.stratoswarm_ok("inspect", "db"), "the warning")
         world.stratoswarm_ok("stop", "db")
         eventually(lambda: world.workload("db")["state"] == "stopped", "the end")

@@ -235,7 +235,9 @@ class ProcessDriver:
             words = placed(command, directory)
             if words[0] != command[0] and os.statvfs(directory).f_flag & os.ST_NOEXEC:
                 raise error("SWL-548", node=self._node.name) from failure
-            if why := why_not_started(words, env["PATH"], own_user=own_user, missing=missing):
+            if why := why_not_started(
+                words, env["PATH"], own_user=own_user, missing=missing, directory=directory
+            ):
                 why = why.replace(f"{directory}/", "./")
                 raise error("SWL-510", node=self._node.name, detail=why) from failure
             raise self._explained(failure, command) from failure
