@@ -121,6 +121,7 @@ def test_it_sees_its_own_environment_and_nothing_of_the_agents(
         home = str(tmp_path / "data" / "work" / "w.0.1")
         assert said.pop("PATH").startswith("/usr/local/sbin:")
         assert 20_000 <= int(said.pop("SWARM_PORT")) < 30_000
+        assert said.pop("USER", None) == said.pop("LOGNAME", None)
         assert said == {
             "COLOUR": "grün", "HOME": home, "TMPDIR": f"{home}/tmp",
             "SWARM_ASSIGNMENT_ID": "w.0.1", "SWARM_EPOCH": "4", "SWARM_NODE_NAME": "node-1",
@@ -438,5 +439,21 @@ def test_a_task_is_tried_again_and_one_that_takes_too_long_has_failed(tmp_path: 
         assert (await node.until_state(State.SUCCEEDED)).restarts == 1
         late = await node.until_state(State.FAILED, "l.0.1")
         assert late.reason == "took longer than 1s"
+
+    play(tmp_path, act)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root gives processes users of their own")
+def test_its_user_has_a_name_and_a_home(tmp_path: Path) -> None:
+    async def act(node: WorkloadNode) -> None:
+        script = 'id -u; echo "$USER $LOGNAME"; getent passwd "$(id -u)" | cut -d: -f1,6'
+        await node.run(assignment(command=("sh", "-c", script), workload="named", name="named.0.1"))
+        await node.until_state(State.SUCCEEDED, "named.0.1")
+        uid, variables, *entry = (await node.output("named.0.1")).splitlines()
+        assert variables == f"swarmlet-{uid} swarmlet-{uid}"
+        if any(Path("/usr/lib").glob("*/libnss_systemd.so.2")):
+            assert entry == [f"swarmlet-{uid}:{tmp_path}/data/work/named.0.1"]
+        record = Path(f"/run/userdb/swarmlet-{uid}.user")
+        await node.until(lambda: not record.exists(), "its record was not removed")
 
     play(tmp_path, act)

@@ -8,8 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from swarmlet.clock import SystemClock
+from swarmlet.workloads.processes.user_names import PREFIX
+
+if TYPE_CHECKING:
+    from pwd import struct_passwd
 
 boot = SystemClock().boot
 
@@ -32,20 +37,24 @@ class Accounts:
         self._are_all = False
 
     def has(self, uid: int) -> bool:
-        """Return whether an account has this id."""
+        """Return whether an account has this id; the users of workloads do not count."""
         import pwd  # noqa: PLC0415 - only an agent that is root needs it
 
         if self._now() >= self._until:
-            self._ids = frozenset(account.pw_uid for account in pwd.getpwall())
+            accounts = (account for account in pwd.getpwall() if not _is_of_workload(account))
+            self._ids = frozenset(account.pw_uid for account in accounts)
             self._are_all = lists_all(_read(self._sources))
             self._until = self._now() + LOOK_S
         if uid in self._ids or self._are_all:
             return uid in self._ids
         try:
-            pwd.getpwuid(uid)
+            return not _is_of_workload(pwd.getpwuid(uid))
         except KeyError:
             return False
-        return True
+
+
+def _is_of_workload(account: struct_passwd) -> bool:
+    return account.pw_name == f"{PREFIX}{account.pw_uid}"
 
 
 def lists_all(sources: Iterable[str]) -> bool:

@@ -33,6 +33,7 @@ from swarmlet.workloads.processes.ports import Ports
 from swarmlet.workloads.processes.python_packages import Packages, command_of, variables_of
 from swarmlet.workloads.processes.readable import Readable
 from swarmlet.workloads.processes.run import MOST_PROCESSES, Hint, ProcessRun
+from swarmlet.workloads.processes.user_names import RECORDS, UserNames
 from swarmlet.workloads.processes.workdirs import FIRST_UID, TEMPORARY, UIDS, WorkDirs
 
 logger = logging.getLogger(__name__)
@@ -85,11 +86,13 @@ class ProcessDriver:
         #: The user id of each assignment whose directory was created.
         self._uids: dict[str, int | None] = {}
         self._ports = Ports()
+        self._user_names = UserNames()
 
     async def begin(self) -> None:
         """End processes that remained when an earlier agent was killed."""
         with contextlib.suppress(_native.NativeError):
             await asyncio.to_thread(_native.sweep, self._cgroup)
+        await asyncio.to_thread(self._user_names.sweep, self._work.path(""))
         if can_bar():
             try:
                 await asyncio.to_thread(bar, FIRST_UID, UIDS)
@@ -219,6 +222,10 @@ class ProcessDriver:
             The process, a function that explains its failure, and one that starts another command beside it.
         """
         own_user = bounds["uid"] is not None
+        if own_user:
+            user = self._user_names.add(bounds["uid"], directory)
+            env = {"USER": user, "LOGNAME": user, **env}
+            extra_paths = (*extra_paths, str(RECORDS)) if RECORDS.is_dir() else extra_paths
         readable = (*self._may_read(command, env["PATH"]), *extra_paths)
 
         def start(words: list[str], *, by_itself: bool = False, **options: Any) -> _native.Process:
@@ -281,6 +288,7 @@ class ProcessDriver:
     async def remove(self, assignment: Assignment) -> None:
         """Remove the private directory."""
         self._uids.pop(assignment.assignment_id, None)
+        self._user_names.remove(str(self._work.path(assignment.assignment_id)))
         self._package_paths.pop(assignment.assignment_id, None)
         self._packages.leave(assignment.assignment_id)
         await self._providers.take_back(assignment.assignment_id)
@@ -307,6 +315,7 @@ class ProcessDriver:
         """Stop the threads; no process can start after that."""
         self._starters.close()
         self._tidiers.close()
+        self._user_names.sweep(self._work.path(""))
 
     def _environment(self, assignment: Assignment, directory: str, port: int) -> dict[str, str]:
         env = {"PATH": PATH, "HOME": directory, "TMPDIR": f"{directory}/{TEMPORARY}"}

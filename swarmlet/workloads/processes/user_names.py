@@ -1,0 +1,76 @@
+"""Gives the users of processes names, which ssh, git and ``whoami`` ask for. Blocks on a disk in memory.
+
+The agent leaves ``/etc/passwd`` alone. It writes user records for systemd's source of accounts
+(nss-systemd(8)), which a boot removes. Nobody can log in as such a user. On other systems only ``USER`` and
+``LOGNAME`` have the name.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+RECORDS: Final = Path("/run/userdb")
+PREFIX: Final = "swarmlet-"
+#: Exists where systemd runs, or at least is installed.
+_SYSTEMD: Final = Path("/usr/lib/systemd")
+
+
+class UserNames:
+    """The records of the users of one agent's processes; its methods never raise errors of the system."""
+
+    def __init__(self, records: Path = RECORDS) -> None:
+        self._records = records
+        #: The user id behind each directory that has a record.
+        self._uids: dict[str, int] = {}
+
+    def add(self, uid: int, home: str) -> str:
+        """Record the user of the process that works in ``home``, and return the user's name."""
+        name = f"{PREFIX}{uid}"
+        if self._uids.get(home) == uid or not _SYSTEMD.is_dir():
+            return name
+        self._uids[home] = uid
+        common = {"gid": uid, "disposition": "system"}
+        user = {"userName": name, "uid": uid, "homeDirectory": home, "shell": "/bin/false", "locked": True}
+        with contextlib.suppress(OSError, UnicodeEncodeError):
+            with contextlib.suppress(FileExistsError):
+                self._records.mkdir()
+                self._records.chmod(0o755)
+            for kind, fields in (("user", user), ("group", {"groupName": name})):
+                record = self._records / f"{name}.{kind}"
+                record.write_bytes(msgspec.json.encode(fields | common))
+                record.chmod(0o644)
+                with contextlib.suppress(FileExistsError):
+                    (self._records / f"{uid}.{kind}").symlink_to(record.name)
+        return name
+
+    def remove(self, home: str) -> None:
+        """Remove the record of the process that worked in ``home``, unless another agent has replaced it."""
+        uid = self._uids.pop(home, None)
+        if uid is not None and self._home_of(uid) == home:
+            self._unlink(uid)
+
+    def sweep(self, work: Path) -> None:
+        """Remove the records of all directories in ``work``, and those whose directory is gone."""
+        self._uids.clear()
+        for record in self._records.glob(f"{PREFIX}*.user"):
+            number = record.stem.removeprefix(PREFIX)
+            home = number.isdecimal() and self._home_of(int(number))
+            if home and (Path(home).parent == work or not os.path.lexists(home)):
+                self._unlink(int(number))
+
+    def _home_of(self, uid: int) -> str:
+        try:
+            record = (self._records / f"{PREFIX}{uid}.user").read_bytes()
+            return str(msgspec.json.decode(record, type=dict[str, object]).get("homeDirectory", ""))
+        except (OSError, ValueError, msgspec.MsgspecError):
+            return ""
+
+    def _unlink(self, uid: int) -> None:
+        for name in (f"{uid}.user", f"{uid}.group", f"{PREFIX}{uid}.group", f"{PREFIX}{uid}.user"):
+            with contextlib.suppress(OSError):
+                (self._records / name).unlink()
