@@ -15,7 +15,7 @@ import msgspec
 
 from swarmlet._native import Identity, IdentityStore, KeyPair, NativeError
 from swarmlet.clock import Clock, ClusterTime
-from swarmlet.config import copied
+from swarmlet.config import copied, in_place
 from swarmlet.config.keeping import unfit
 from swarmlet.errors import SwarmletError, error, from_native
 from swarmlet.link.messages import Admitted, Renewed, Settings
@@ -213,7 +213,10 @@ class Vault:
         try:
             with self._lock:
                 if not self._wiped:
+                    in_place.prepare(self._path)
                     self._store.save(credentials.identity)
+                    for slot in ("a", "b"):
+                        in_place.give_blocks(f"{self._path}/{slot}")
         except NativeError as fault:
             raise self._failure(fault) from None
 

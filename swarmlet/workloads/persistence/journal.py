@@ -18,6 +18,7 @@ from pathlib import Path
 import msgspec
 
 from swarmlet import _native
+from swarmlet.config import in_place
 from swarmlet.errors import SwarmletError, error, from_native
 from swarmlet.model.steps import all_env
 from swarmlet.workloads.persistence.reserve import Reserve
@@ -155,6 +156,7 @@ class Journal:
             self._save_in_slot(self._in_place)
 
     def _save_in_slot(self, payload: bytes) -> None:
+        in_place.prepare(self._directory)
         try:
             self._newest = self._slots.save(payload)
         except _native.NativeError as failure:

@@ -17,6 +17,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from zlib import crc32
 
+from swarmlet.config import in_place
+
 #: The size of each file is a multiple of this many bytes.
 LEAST: Final = 64 * 1024
 _MAGIC: Final = b"swlresv1"
@@ -56,6 +58,7 @@ class Reserve:
         wanted = LEAST * (1 + (size + size // 4) // LEAST)
         try:
             for path in self._paths:
+                _discard_if_copied(path)
                 _allocate(path, wanted)
         except OSError:
             return  # full, or read-only: the next write that succeeds tries again
@@ -140,6 +143,12 @@ def _followed(path: Path) -> int | None:
     except OSError:
         return None
     return int(_HEAD.unpack(head)[1]) if len(head) == _HEAD.size and head.startswith(_MAGIC) else None
+
+
+def _discard_if_copied(path: Path) -> None:
+    """Remove a file that btrfs copies on write, where a new one would be written in place."""
+    if in_place.is_prepared(str(path.parent)) and not in_place.is_prepared(str(path)):
+        path.unlink(missing_ok=True)
 
 
 def _allocate(path: Path, size: int) -> None:
