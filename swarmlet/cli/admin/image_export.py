@@ -3,12 +3,15 @@
 There are two forms, and most archives are both: a list of layers in ``manifest.json`` (``docker save``), and
 an OCI layout with ``index.json``, whose parts are files named by their digests. Layers come plain or packed.
 This module packs plain layers, each time into the same bytes, so that an unchanged layer keeps its digest.
+Docker unpacks zstd only since 23.0, so such layers are packed anew where the program ``zstd`` is installed.
 """
 
 from __future__ import annotations
 
 import io
 import posixpath
+import shutil
+import subprocess
 import tarfile
 import tempfile
 import zlib
@@ -109,12 +112,28 @@ class Archive:
 
     def _add(self, name: str, size: int, file: Any) -> None:
         head = file.read(_BLOCK)
-        if head.startswith((_GZIP, _ZSTD)):
+        if head.startswith(_ZSTD) and (program := shutil.which("zstd")):
+            self._repack(name, head, file, program)
+        elif head.startswith((_GZIP, _ZSTD)):
             self._store_layer(name, head, file, None, "zstd" if head.startswith(_ZSTD) else "gzip")
         elif size % _BLOCK == 0 and size > _BLOCK and (head[257:262] == b"ustar" or not any(head)):
             self._store_layer(name, head, file, zlib.compressobj(_LEVEL, wbits=31), "gzip")
         elif head[:1] in {b"{", b"["} and size <= oci.MOST_BYTES:
             self._texts[name] = head + file.read()
+
+    def _repack(self, name: str, head: bytes, file: Any, zstd: str) -> None:
+        """Store a layer that is packed with zstd as one that is packed with gzip."""
+        with tempfile.TemporaryFile() as packed:
+            packed.write(head)
+            shutil.copyfileobj(file, packed, _CHUNK)
+            packed.seek(0)
+            with subprocess.Popen(
+                [zstd, "-dcq", "--long=30"], stdin=packed, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
+            ) as unpacking:
+                plain: Any = unpacking.stdout
+                self._store_layer(name, plain.read(_BLOCK), plain, zlib.compressobj(_LEVEL, wbits=31), "gzip")
+        if unpacking.returncode:
+            raise UnusableError(f"{zstd} cannot unpack its layer {name}")
 
     def _store_layer(self, name: str, head: bytes, file: Any, packer: Any, packed_by: str) -> None:
         with tempfile.TemporaryFile() as packed:

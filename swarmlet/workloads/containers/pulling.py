@@ -32,6 +32,8 @@ _FINAL = re.compile(
 )
 #: Messages of registries about too many requests; some put the words of a refusal around them.
 _TOO_OFTEN = re.compile(r"too ?many ?requests|rate limit", re.IGNORECASE)
+#: Messages of engines that take a layer packed with zstd for a plain archive, or refuse its type.
+_UNPACKING = re.compile(r"invalid tar header|(unsupported|unknown|unrecognized).*\+zstd", re.IGNORECASE)
 #: The status before an engine's message, which adds nothing to the message.
 _STATUS = re.compile(r"\A[45]\d\d ")
 #: Addresses and names of images, which may contain any word.
@@ -84,6 +86,9 @@ async def watch_pull(stream: Open, name: str, progress: dict[str, tuple[int, int
 
 
 def _failure(name: str, message: str) -> Exception:
+    if _UNPACKING.search(message):
+        detail = "the engine cannot unpack a layer; zstd needs Docker 23, or pack the image with gzip"
+        return error("SWL-502", image=name, detail=f"{detail} ({words(message)})")
     failure = error("SWL-502", image=name, detail=words(_STATUS.sub("", message)))
     return NotYetError(failure) if may_pass(message) else failure
 

@@ -6,6 +6,8 @@ import gzip
 import hashlib
 import io
 import json
+import shutil
+import subprocess
 import tarfile
 from collections.abc import Mapping, Sequence
 
@@ -151,3 +153,15 @@ def test_an_image_for_several_platforms_keeps_them_apart() -> None:
 def test_what_is_no_image_is_said_to_be_none(archive: bytes) -> None:
     with pytest.raises(UnusableError):
         Cluster().take(archive)
+
+
+@pytest.mark.skipif(shutil.which("zstd") is None, reason="zstd is not installed")
+def test_layers_packed_with_zstd_arrive_packed_with_gzip() -> None:
+    def archive(layer: bytes) -> bytes:
+        listed = json.dumps([{"Config": "config", "Layers": ["layer"]}]).encode()
+        return packed({"layer": layer, "config": CONFIG, "manifest.json": listed})
+
+    layer = subprocess.check_output(["zstd", "-c"], input=LAYERS[0])
+    assert Cluster().take(archive(layer))[0] == LAYERS[:1]
+    with pytest.raises(UnusableError, match="cannot unpack"):
+        Cluster().take(archive(layer[:-9]))

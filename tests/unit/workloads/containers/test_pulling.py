@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
+
 import pytest
 
-from swarmlet.workloads.containers.pulling import may_pass
+from swarmlet.errors import SwarmletError
+from swarmlet.workloads.containers.pulling import may_pass, watch_pull
 
 
 @pytest.mark.parametrize(
@@ -57,3 +61,14 @@ def test_what_lies_between_the_node_and_the_image_may_pass(said: str) -> None:
 )
 def test_what_a_registry_says_of_the_image_or_of_who_asks_is_final(said: str) -> None:
     assert not may_pass(said)
+
+
+async def test_a_layer_that_the_engine_cannot_unpack_is_final_and_names_the_version() -> None:
+    @contextlib.asynccontextmanager
+    async def answer(**_):
+        lines = asyncio.StreamReader()
+        lines.feed_data(b'{"error": "failed to register layer: archive/tar: invalid tar header"}\n')
+        yield lines
+
+    with pytest.raises(SwarmletError, match="zstd needs Docker 23"):
+        await watch_pull(answer, "web")
