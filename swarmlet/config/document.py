@@ -188,7 +188,7 @@ _PROCESSES = """\
 Before Linux 5.19, such as on Ubuntu 22.04, a program cannot move a file from one directory to another, not even among its own: it gets `EXDEV`, and `mv` copies.
 The agent's own ports do not answer workloads. If the agent is root and may change the machine's network, a routing rule also keeps the users of its
 workloads from the addresses at which clouds give credentials to their machines (`ip rule` shows it).
-Containers with `isolation: strict` get the network `swarmlet-strict` of their engine, whose bridge `swarmlet0` has the same rule; others use the engine's own bridge and reach those addresses. If the agent is not root, root's files appear as `nobody`'s.
+Containers with `isolation: strict` get the network `swarmlet-strict` of their engine, whose bridge `swarmlet0` has the same rule (with Podman 4 or newer, a network each); others use the engine's own bridge and reach those addresses. If the agent is not root, root's files appear as `nobody`'s.
 """
 
 _CLASSES = """\

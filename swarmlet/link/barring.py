@@ -65,25 +65,40 @@ def bar_bridge(name: str) -> None:
     _add(_attribute(_FROM, name.encode() + b"\0"))
 
 
+def bar_subnet(bridge: str, subnet: str) -> None:
+    """Add a rule against all packets from a bridge to ``subnet`` (``ADDRESS/LENGTH``), unless it exists.
+
+    Raises:
+        OSError: As for :func:`bar`.
+    """
+    _send([rule(subnet, _attribute(_FROM, bridge.encode() + b"\0"), only_tcp=False)])
+
+
 def _add(selector: bytes) -> None:
+    _send([rule(address, selector) for address in PLACES])
+
+
+def _send(rules: list[bytes]) -> None:
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
-        for address in PLACES:
-            kernel.send(rule(address, selector))
+        for message in rules:
+            kernel.send(message)
             refused = -struct.unpack_from("=i", kernel.recv(4096), 16)[0]
             # A machine may have no IPv6 at all.
             if refused and refused not in {errno.EEXIST, errno.EAFNOSUPPORT}:
                 raise OSError(refused, os.strerror(refused))
 
 
-def rule(place: str, selector: bytes) -> bytes:
+def rule(place: str, selector: bytes, *, only_tcp: bool = True) -> bytes:
     """Return the message that adds one rule; ``selector`` is the attribute that selects the packets."""
     family = socket.AF_INET6 if ":" in place else socket.AF_INET
-    address = socket.inet_pton(family, place)
-    body = struct.pack("=8BI", family, 8 * len(address), 0, 0, 0, 0, 0, _PROHIBIT, 0)
+    first, _, length = place.partition("/")
+    address = socket.inet_pton(family, first)
+    body = struct.pack("=8BI", family, int(length or 8 * len(address)), 0, 0, 0, 0, 0, _PROHIBIT, 0)
     body += _attribute(_DST, address)
     body += _attribute(_PRIO, struct.pack("=I", _PRIORITY))
     body += selector
-    body += _attribute(_PROTOCOL, struct.pack("=B", socket.IPPROTO_TCP))
+    if only_tcp:
+        body += _attribute(_PROTOCOL, struct.pack("=B", socket.IPPROTO_TCP))
     return struct.pack("=IHHII", 16 + len(body), _NEW_RULE, _REQUEST_CREATE, 1, 0) + body
 
 

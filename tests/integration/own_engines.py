@@ -153,6 +153,7 @@ def podman(made: Cell, *, rootless: bool = False) -> Path:
         f'[engine]\nevents_logger = "file"\ncgroup_manager = "cgroupfs"\nruntime = "{_runtime()}"\n'
         # Otherwise all cells share 2,048 locks in /dev/shm, and each keeps those of what it leaves behind.
         'lock_type = "file"\n'
+        f'[network]\nnetwork_config_dir = "{place}/home/networks"\n'
     )
     env = f"env CONTAINERS_CONF={place}/containers.conf XDG_RUNTIME_DIR={place}/run HOME={place}/home"
     (place / "run").mkdir(mode=0o700)
@@ -207,14 +208,15 @@ def restart_dockerd(made: Cell) -> None:
     answering(dockerd(made), made.place / "log").close()
 
 
-def dockerd(made: Cell, *, forwards: bool = False) -> Path:
+def dockerd(made: Cell, *, forwards: bool = False, bridges: bool = False) -> Path:
     """Start a Docker engine with live-restore in a cell and return its socket."""
     place = made.place
     (place / "none.json").write_text("{}")
+    without = f"--bridge none --iptables=false --ip-forward={str(forwards).lower()} --ip-masq=false"
     made.start(
         f"exec dockerd --config-file {place}/none.json -H unix://{place}/docker.sock "
         f"--data-root {place}/data --exec-root {place}/exec --pidfile {place}/docker.pid "
         "--live-restore --storage-driver vfs "
-        f"--bridge none --iptables=false --ip-forward={str(forwards).lower()} --ip-masq=false"
+        f"{'' if bridges else without}"
     )
     return place / "docker.sock"

@@ -1,52 +1,135 @@
-"""Provides a separate network for containers with strict isolation.
+"""Provides separate networks for containers with strict isolation.
 
 In the engine's default network a container reaches the addresses at which clouds give credentials to their
-machines. The owner's other containers there may need these addresses, so that network stays as it is. In this
-network, a routing rule blocks those addresses, as it does for processes. Containers in it cannot reach each
-other.
+machines. The owner's other containers there may need these addresses, so that network stays as it is. In
+these networks, a routing rule blocks those addresses, as it does for processes.
+
+Strict containers cannot reach each other. Docker keeps them apart within one network. Podman cannot, so there
+each container has a network to itself, which the next container uses after it. Routing rules keep these
+apart, whatever firewall Podman uses.
 """
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
+import itertools
 import socket
+from collections.abc import AsyncIterator, Iterable, Mapping
+from pathlib import Path
 from typing import Any, Final
 
-from swarmlet.errors import error
-from swarmlet.link.barring import bar_bridge, can_bar
+from swarmlet.errors import SwarmletError, error
+from swarmlet.link.barring import bar_bridge, bar_subnet, can_bar
 from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.networks import containers_in
+from swarmlet.workloads.driver_protocol import Node
 
-#: The engine's name of the network, and the kernel's name of its bridge.
+#: Docker's name of the network, and the kernel's name of its bridge.
 NETWORK: Final = "swarmlet-strict"
 BRIDGE: Final = "swarmlet0"
 _OPTIONS: Final = {
     "com.docker.network.bridge.name": BRIDGE,
     "com.docker.network.bridge.enable_icc": "false",
 }
-_STRICT: Final = "isolation is strict, and"
-_INSTEAD: Final = "with  network: none  it runs here"
+_ELSEWHERE: Final = "its agent is not in the engine's network"
+#: The flags of a listening socket in /proc/net/unix.
+_LISTENS: Final = "00010000"
 
 
-async def network_apart(engine: Engine) -> str:
-    """Return the network for a container with strict isolation; create the network if it is missing.
+class StrictNetworks:
+    """The networks of one node's containers with strict isolation."""
 
-    Raises:
-        SwarmletError: ``SWL-507``: this agent cannot block those addresses.
-    """
-    if not can_bar():
-        lacks = "its agent may not keep containers from the credentials of clouds (root and CAP_NET_ADMIN)"
-        raise error("SWL-507", detail=f"{_STRICT} {lacks}; {_INSTEAD}")
-    await engine.reach(_make)
-    if BRIDGE not in (name for _, name in socket.if_nameindex()):
-        raise error("SWL-507", detail=f"{_STRICT} its agent is not in the engine's network; {_INSTEAD}")
+    def __init__(self, engine: Engine, node: Node) -> None:
+        """Create networks in ``engine`` for ``node``."""
+        self._engine = engine
+        self._node = node
+        self._turn = asyncio.Lock()
+
+    @contextlib.asynccontextmanager
+    async def joined(self) -> AsyncIterator[str]:
+        """Yield the network for a container, while the container is created.
+
+        Raises:
+            SwarmletError: ``SWL-507``: this agent cannot block those addresses, or the engine refuses.
+        """
+        if not can_bar():
+            raise _refused(
+                "its agent may not keep containers from the credentials of clouds (root and CAP_NET_ADMIN)"
+            )
+        async with self._turn:
+            yield await (self._of_podman() if self._engine.podman else self._of_docker())
+
+    async def _of_docker(self) -> str:
+        body = {"Name": NETWORK, "Driver": "bridge", "Options": _OPTIONS, "CheckDuplicate": True}
+        await self._make(NETWORK, "/networks/create", body)
+        if BRIDGE not in (name for _, name in socket.if_nameindex()):
+            raise _refused(_ELSEWHERE)
+        _bar(BRIDGE)
+        return NETWORK
+
+    async def _of_podman(self) -> str:
+        """Return a network without a container. Its rules apply once Podman has made its bridge."""
+        if not (await self._engine.connect()).reached:
+            raise _refused("containers of a rootless engine are in a network of their own")
+        if not await asyncio.to_thread(_listens_here, self._engine.place("")[0]):
+            raise _refused(_ELSEWHERE)
+        for number in itertools.count():
+            own = f"{self._node.node_uid[:6]}-{number}"
+            name, bridge = f"{NETWORK}-{own}", f"swl{own}"
+            await self._make(name, "/libpod/networks/create", {"name": name, "network_interface": bridge})
+            if not await containers_in(self._engine, name):
+                break
+        subnets = [
+            (network["network_interface"], subnet["subnet"])
+            for network in await self._engine.ask("/libpod/networks/json")
+            if network["name"].startswith(f"{NETWORK}-")
+            for subnet in network.get("subnets") or ()
+        ]
+        pairs = itertools.permutations(subnets, 2)
+        _bar(bridge, [(source, to) for (source, _), (target, to) in pairs if bridge in {source, target}])
+        return name
+
+    async def _make(self, name: str, target: str, body: Mapping[str, Any]) -> None:
+        """Create a network unless it exists; another agent of this engine may do so at the same moment."""
+        if await self._exists(name):
+            return
+        try:
+            await self._engine.ask(target, "POST", body)
+        except SwarmletError as refusal:
+            if refusal.code != "SWL-507":
+                raise
+            if not await self._exists(name):
+                raise _refused(
+                    f"the engine makes no network for it ({refusal.fields['detail']})"
+                ) from refusal
+
+    async def _exists(self, name: str) -> bool:
+        return any(network["Name"] == name for network in await self._engine.ask("/networks"))
+
+
+def _bar(bridge: str, ways: Iterable[tuple[str, str]] = ()) -> None:
+    """Block the clouds' addresses for a bridge, and ``ways`` from a bridge to a subnet."""
     try:
-        bar_bridge(BRIDGE)
+        bar_bridge(bridge)
+        for source, subnet in ways:
+            bar_subnet(source, subnet)
     except OSError as refusal:
-        lacks = f"the kernel refuses the routing rule that it needs ({refusal.strerror})"
-        raise error("SWL-507", detail=f"{_STRICT} {lacks}; {_INSTEAD}") from refusal
-    return NETWORK
+        raise _refused(f"the kernel refuses the routing rule that it needs ({refusal.strerror})") from refusal
 
 
-def _make(client: Any) -> None:
-    """Create the network unless it exists; ``client`` is a client of the package ``docker``."""
-    if not client.networks(names=[NETWORK]):
-        client.create_network(NETWORK, driver="bridge", options=_OPTIONS, check_duplicate=True)
+def _listens_here(path: str) -> bool:
+    """Return whether the socket at ``path`` was made in this network namespace, which lists only its own."""
+    try:
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.settimeout(5.0)
+            connection.connect(path)
+            bound = connection.getpeername()  # the engine's path, also where the agent has another one
+        lines = Path("/proc/thread-self/net/unix").read_text(errors="replace").splitlines()
+    except OSError as failure:
+        raise error("SWL-503", detail=failure.strerror or str(failure)) from failure
+    return any(line.split()[3:4] == [_LISTENS] and line.endswith(f" {bound}") for line in lines)
+
+
+def _refused(lacks: str) -> SwarmletError:
+    return error("SWL-507", detail=f"isolation is strict, and {lacks}; with  network: none  it runs here")

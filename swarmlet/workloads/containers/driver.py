@@ -20,7 +20,7 @@ from swarmlet.model.spec import Isolation, Network, Step
 from swarmlet.model.steps import spec_of_step, steps_of
 from swarmlet.model.workload import Assignment, OnPartition, host_ports
 from swarmlet.workloads.containers import ends, features, identity, request, volumes
-from swarmlet.workloads.containers.apart import network_apart
+from swarmlet.workloads.containers.apart import StrictNetworks
 from swarmlet.workloads.containers.delivering import Deliveries
 from swarmlet.workloads.containers.end_watcher import EndWatcher, Spawn
 from swarmlet.workloads.containers.engine import Engine
@@ -71,6 +71,7 @@ class ContainerDriver:
         self._ends = EndWatcher(engine, node, spawn, self._link, self._connected, self._record_trouble)
         self._sharing = Sharing(engine)
         self._networks = ApplicationNetworks(engine, node)
+        self._strict = StrictNetworks(engine, node)
         self._scratch = SharedScratch(engine, node)
         self._trouble: str | None = None
         #: Measures what containers write to their root file systems.
@@ -160,8 +161,6 @@ class ContainerDriver:
             body = request.create_body(job._replace(bounds=bounds), self._node, engine, places, grant)
             if assignment.spec.files:
                 body["Image"] = image.identity
-            if needs_network_apart(assignment.spec) and facts.bridge:
-                body["HostConfig"]["NetworkMode"] = await network_apart(self._engine)
             try:
                 container_id, warnings = await self._create(assignment, body)
             except SwarmletError as failure:
@@ -225,8 +224,12 @@ class ContainerDriver:
         return places, grant
 
     async def _create(self, assignment: Assignment, body: dict[str, Any]) -> tuple[str, tuple[str, ...]]:
-        """Create a container, in the network of its application if it has one."""
+        """Create a container, in the network that its isolation or its application needs."""
         name, spec = identity.name_of(assignment, self._node), assignment.spec
+        if needs_network_apart(spec) and (await self._engine.connect()).bridge:
+            async with self._strict.joined() as apart:
+                body["HostConfig"]["NetworkMode"] = apart
+                return await self._engine.create(body, name)
         if not spec.together or spec.network is not Network.DEFAULT:
             return await self._engine.create(body, name)
         if spec.together.network_of or spec.sidecar_of:

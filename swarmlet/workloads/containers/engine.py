@@ -333,7 +333,9 @@ class Engine:
 
     def place(self, target: str) -> tuple[str, str]:
         """Return the socket, and ``target`` with the version of the API."""
-        return self._path, f"/v{self._version}{target}"
+        # Podman's own API counts by Podman's versions, and has these networks since version 4.
+        version = "4.0.0" if target.startswith("/libpod/networks") else self._version
+        return self._path, f"/v{version}{target}"
 
     def lost(self) -> None:
         """Drop the connection to an engine that went away; the next call connects again."""

@@ -91,9 +91,7 @@ class ApplicationNetworks:
             async with self._locks[app]:
                 with contextlib.suppress(SwarmletError, GoneError):  # a container uses it, or it is gone
                     name = self.name_of(app)
-                    if not await self._engine.ask(
-                        f"/containers/json?all=1&filters={_filters(network=[name])}"
-                    ):
+                    if not await containers_in(self._engine, name):
                         await self._engine.ask(f"/networks/{name}", "DELETE")
 
     async def known(self) -> frozenset[str]:
@@ -109,7 +107,7 @@ class ApplicationNetworks:
         network = await self._engine.ask(f"/networks/{name}")
         if LABEL_RANGE not in (network["Labels"] or {}):
             return None  # Docker fixes no addresses where it chose the subnet
-        containers = await self._engine.ask(f"/containers/json?all=1&filters={_filters(network=[name])}")
+        containers = await containers_in(self._engine, name)
         endpoints = [
             container["NetworkSettings"]["Networks"].get(name) or {}
             for container in containers
@@ -153,6 +151,11 @@ class ApplicationNetworks:
                 raise
             return False
         return True
+
+
+async def containers_in(engine: Engine, network: str) -> Any:
+    """Return the containers of a network, also those that do not run."""
+    return await engine.ask(f"/containers/json?all=1&filters={_filters(network=[network])}")
 
 
 class Part(NamedTuple):
