@@ -895,3 +895,21 @@ def test_output_is_there_once_after_somebody_restarts_the_container(
         assert await node.output() == "up\nup\n"
 
     play(tmp_path, uid, act)
+
+
+def test_a_process_and_a_container_do_not_use_more_together_than_the_node_lends(
+    tmp_path: Path, uid: str, image: str
+) -> None:
+    async def act() -> None:
+        async with workload_node(tmp_path / "data", uid=uid, limits=Limits(memory_mb=100)) as node:
+            container = probe(
+                image, "eat", "60", "out", "holds", "sleep", "forever", name="c.0.1", workload="c"
+            )
+            await node.run(container)
+            await node.until_said("holds", "c.0.1")
+            hold = ("/bin/sh", "-c", "dd if=/dev/zero bs=60M count=1 | sleep 80")
+            await node.run(container, assignment(command=hold))
+            await node.until(lambda: "lends 100 MB" in str(node.supervisor.observations()), "both went on")
+            await node.supervisor.stop_all("the test ends")
+
+    asyncio.run(act())
