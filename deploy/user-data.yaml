@@ -43,6 +43,9 @@ write_files:
       User=swarmlet
       StateDirectory=swarmlet
       StateDirectoryMode=0700
+      RuntimeDirectory=swarmlet-kept
+      RuntimeDirectoryMode=0700
+      RuntimeDirectoryPreserve=yes
       UMask=0077
 
       CapabilityBoundingSet=

@@ -68,6 +68,10 @@ DynamicUser=yes
 User=swarmlet
 StateDirectory=swarmlet
 StateDirectoryMode=0700
+# For the last output and the secrets of containers: systemd empties this user's /dev/shm at every end.
+RuntimeDirectory=swarmlet-kept
+RuntimeDirectoryMode=0700
+RuntimeDirectoryPreserve=yes
 UMask=0077
 # For container workloads see deploy/containers.conf. SupplementaryGroups=docker works too, but then process
 # workloads may not make unix sockets, because they could use Docker through one.

@@ -64,6 +64,8 @@ class Drivers:
         self.layers: Layers | None = None
         #: Knows the files behind the devices that this node lends.
         self.devices: DeviceProvider | None = None
+        #: What provides the secrets of replicas.
+        self.secrets: Secrets | None = None
         #: Returns what fetches images on request.
         self.fetcher: Callable[[], Fetcher] = _no_fetcher
         #: Returns what copies volumes, for a function that returns the running replicas.
@@ -138,7 +140,7 @@ class Drivers:
         )
         drivers = Drivers({Kind.PROCESS: processes, Kind.PYTHON: processes}, containers, guard, volumes)
         drivers.fetcher, drivers.transfers = fetcher, transfers
-        drivers.devices = devices
+        drivers.devices, drivers.secrets = devices, secrets
         return drivers
 
     async def begin(self) -> float:

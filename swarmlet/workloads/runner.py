@@ -30,7 +30,7 @@ from swarmlet.model.cron import run_name
 from swarmlet.model.lines import beginning_of
 from swarmlet.model.spec import File, HealthCheck
 from swarmlet.model.steps import spec_of_step, steps_of
-from swarmlet.model.workload import Assignment
+from swarmlet.model.workload import Assignment, RestartPolicy
 from swarmlet.workloads import events as ev
 from swarmlet.workloads.driver_protocol import PASSING, WAITING, Job, NotYetError, Run, Settings
 from swarmlet.workloads.drivers import Drivers
@@ -39,6 +39,7 @@ from swarmlet.workloads.limits import effective
 from swarmlet.workloads.replica import Key, Replica
 from swarmlet.workloads.replica_logs import ReplicaLogs
 from swarmlet.workloads.restarts import restarts_after
+from swarmlet.workloads.secrets import LOST
 
 logger = logging.getLogger(__name__)
 
@@ -281,11 +282,13 @@ class Runner:
 
     async def _until_exit(self, replica: Replica, activity: _Activity, run: Run, attempt: int) -> None:
         self._watch_memory(activity)
-        watch = self._spawn(self._watch_devices(replica, attempt)) if activity.spec.devices else None
+        watches = [self._spawn(self._watch_devices(replica, attempt))] if activity.spec.devices else []
+        if activity.spec.secrets:
+            watches.append(self._spawn(self._watch_secrets(replica, attempt)))
         try:
             outcome = await run.wait()
         finally:
-            if watch is not None:
+            for watch in watches:
                 watch.cancel()
         if (reason := activity.out_of_memory) and not outcome.success:
             outcome = outcome._replace(out_of_memory=True, detail=f"killed: out of memory: {reason}")
@@ -299,6 +302,16 @@ class Runner:
         spec, devices = replica.assignment.spec, self._drivers.devices
         if devices is not None and restarts_after(spec, success=False, failed=replica.failed):
             self._feed(replica.key, ev.GivenUp(attempt, await devices.until_replaced(spec)))
+
+    async def _watch_secrets(self, replica: Replica, attempt: int) -> None:
+        """Start a replica again when it has lost its secrets; one that never restarts only gets a remark."""
+        key = replica.key
+        if self._drivers.secrets is None or not await self._drivers.secrets.until_lost(key.assignment_id):
+            return
+        if replica.assignment.spec.restart is RestartPolicy.NEVER:
+            self._logs.open(key.assignment_id).note(LOST)
+        else:
+            self._feed(key, ev.GivenUp(attempt, LOST))
 
     def _watch_memory(self, started: _Activity) -> None:
         """Watch the memory of all replicas if the one that started has a limit."""

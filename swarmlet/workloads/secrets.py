@@ -14,7 +14,9 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
+import logging
 import os
+import pwd
 import shutil
 import stat
 import tempfile
@@ -25,6 +27,7 @@ from pathlib import Path
 import msgspec
 
 from swarmlet import _native
+from swarmlet.config.runtime_directory import runtime_directory
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.mounts import mount_of, parse_mounts
@@ -35,6 +38,8 @@ from swarmlet.workloads.driver_protocol import Job, Node, NotYetError, is_safe_n
 from swarmlet.workloads.granting import Grant, HostPath
 from swarmlet.workloads.persistence.sealed import Sealed
 
+logger = logging.getLogger(__name__)
+
 #: The directory of secrets inside containers, as with other engines.
 INSIDE = "/run/secrets"
 VARIABLE = "SWARM_SECRETS"
@@ -42,6 +47,11 @@ _SHARED = "/dev/shm"  # noqa: S108 - a directory of our own in it
 #: The most bytes of all variables with secrets: Linux starts no program with twice as much, by default.
 MOST_VARIABLE_BYTES = 1 << 20
 _IN_MEMORY = frozenset({"tmpfs", "ramfs"})
+_REGULAR_USERS = range(1000, 60_001)
+#: Seconds between two checks that the files of a replica's secrets are still there.
+LOOK_S = 5.0
+_KEEP = "to keep them:  sudo loginctl enable-linger"
+LOST = f"its secrets were removed from memory, as at a logout; {_KEEP} USER"
 
 
 class Secrets:
@@ -54,6 +64,7 @@ class Secrets:
         #: Held while the directory of this node is created or removed.
         self._directory_lock = threading.Lock()
         self._name = f"swarmlet-{os.geteuid()}-{node.node_uid[:8]}"
+        self._has_warned = False
 
     async def grant(self, job: Job) -> Grant:
         """Return the directory with a replica's secrets, and the variables that have secrets.
@@ -73,6 +84,9 @@ class Secrets:
         if not files:
             return Grant(secret_env=variables)
         path = await asyncio.to_thread(self._open, job, sealed)
+        if not self._has_warned and (user := _logout_risk()):
+            self._has_warned = True
+            logger.warning("a logout of %s removes the secrets of workloads; %s %s", user, _KEEP, user)
         places = [
             HostPath(f"{path}/{_name_of(file)}", file.removeprefix("./")) for file in files if "/" in file
         ]
@@ -107,7 +121,21 @@ class Secrets:
             present = {name for name, _ in await asyncio.to_thread(self._directories)}
             await asyncio.to_thread(self._remove, (present - await self._sealed.tidy()) | {assignment_id})
 
+    async def until_lost(self, assignment_id: str) -> bool:
+        """Return once somebody has removed a file of a replica's secrets; False at once when it has none.
+
+        New files would not help: the sandbox of a process and the mounts of a container hold the old ones.
+        """
+        files = await asyncio.to_thread(self._files, assignment_id)
+        while files and all(map(os.path.lexists, files)):  # noqa: ASYNC110 - nothing announces it
+            await asyncio.sleep(LOOK_S)
+        return bool(files)
+
     # ---- on a thread
+
+    def _files(self, assignment_id: str) -> list[Path]:
+        own = (path for name, path in self._directories() if name == assignment_id)
+        return [file for path in own for file in path.glob("secrets/**/*")]
 
     def _open(self, job: Job, sealed: Mapping[Secret, bytes]) -> str:
         assignment_id = job.assignment.assignment_id
@@ -187,6 +215,8 @@ class Secrets:
         places = _places()
         if job.assignment.spec.kind.needs_engine:
             places = places[::-1]
+        elif runtime_directory():
+            places = places[:-1]  # processes end with the agent, and their users may not enter it
         mounts = parse_mounts(Path("/proc/self/mountinfo").read_text(errors="replace"))
         for place in places:
             mount = mount_of(mounts, os.path.realpath(place))
@@ -243,4 +273,16 @@ def _with_folders(directory: Path, name: str) -> Path:
 
 def _places() -> tuple[str, ...]:
     """Return the directories that may lie in memory."""
-    return "/run", f"/run/user/{os.geteuid()}", _SHARED
+    return "/run", f"/run/user/{os.geteuid()}", _SHARED, *filter(None, [runtime_directory()])
+
+
+def _logout_risk() -> str | None:
+    """Return the name of this user if logind removes the user's files from memory at a logout."""
+    if os.geteuid() not in _REGULAR_USERS or not Path("/run/systemd/seats").exists():
+        return None
+    from swarmlet.boot.systemd import lingers  # noqa: PLC0415 - only for regular users
+
+    with contextlib.suppress(KeyError):
+        name = pwd.getpwuid(os.geteuid()).pw_name
+        return None if lingers(name) else name
+    return None

@@ -1,8 +1,8 @@
 """Copies the output of running replicas to shared memory, which survives when the agent is killed.
 
-Files of ``/dev/shm`` outlive the process that wrote them, and wear out no card. Each replica has two files
-that take turns: when one is full, the other is overwritten, so the newest output is always there. Without
-such memory, or without space in it, no output survives.
+Files of ``/dev/shm``, or of a unit's runtime directory, outlive the process that wrote them, and wear out no
+card. Each replica has two files that take turns: when one is full, the other is overwritten, so the newest
+output is always there. Without such memory, or without space in it, no output survives.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from swarmlet.config.runtime_directory import runtime_directory
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.mounts import IN_MEMORY, mount_of, parse_mounts
 from swarmlet.workloads.output import REMARK, OutputPart
@@ -83,9 +84,9 @@ class Copy:
 class Surviving:
     """The copies of one node's replicas, in a directory that belongs to the agent's user alone."""
 
-    def __init__(self, data_dir: Path, shared: Path = Path("/dev/shm")) -> None:  # noqa: S108 - a directory of our own in it
+    def __init__(self, data_dir: Path, shared: Path | None = None) -> None:
         """Keep the copies in ``shared``, under a name that follows from the agent's data directory."""
-        self._shared = shared
+        self._shared = shared = shared or Path(runtime_directory() or "/dev/shm")  # noqa: S108 - our own in it
         self._home = (
             shared / f"swarmlet-output-{os.geteuid()}-{sha256_hex(os.fsencode(data_dir.absolute()))[:12]}"
         )

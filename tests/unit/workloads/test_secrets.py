@@ -7,6 +7,7 @@ import base64
 import contextlib
 import json
 import os
+import tempfile
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -256,3 +257,12 @@ async def test_an_end_removes_nothing_of_a_replica_that_begins_meanwhile(
         await cluster.provider.take_back("w.0.1")
     assert Path(grants[0].env["SWARM_SECRETS"], "password").read_bytes() == VALUE
     assert len(list((cluster.directory / "secrets").iterdir())) == 2
+
+
+async def test_secrets_of_containers_lie_where_the_unit_keeps_them(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with tempfile.TemporaryDirectory(dir="/dev/shm", suffix="-kept") as kept:
+        monkeypatch.setenv("RUNTIME_DIRECTORY", kept)
+        assert (await cluster.provider.grant(cluster.job(image="web"))).places[0].source.startswith(kept)
+        assert not (await cluster.provider.grant(cluster.job())).places[0].source.startswith(kept)

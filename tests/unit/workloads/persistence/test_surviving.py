@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tempfile
 from pathlib import Path
 
 from swarmlet.workloads.output import STDERR, STDOUT, LogBuffer
@@ -65,3 +66,10 @@ def test_without_memory_that_outlives_it_nothing_is_copied(tmp_path: Path) -> No
     copy.add(0, STDOUT, 1, b"text")
     copy.add(4, STDOUT, 1, b"text")
     assert (tmp_path / "a file").read_text() == "in the way"
+
+
+def test_copies_lie_where_the_unit_keeps_them(tmp_path, monkeypatch) -> None:
+    with tempfile.TemporaryDirectory(dir="/dev/shm", suffix="-kept") as kept:
+        monkeypatch.setenv("RUNTIME_DIRECTORY", f"/run/other:{kept}")
+        copied(Surviving(tmp_path)).append(1, b"last words")
+        assert list(Surviving(tmp_path, Path(kept)).take()) == ["w.0.1"]
