@@ -15,7 +15,7 @@ import msgspec
 
 from swarmlet._native import Identity, IdentityStore, KeyPair, NativeError
 from swarmlet.clock import Clock, ClusterTime
-from swarmlet.config import copied, in_place
+from swarmlet.config import copied
 from swarmlet.config.keeping import unfit
 from swarmlet.errors import SwarmletError, error, from_native
 from swarmlet.link.messages import Admitted, Renewed, Settings
@@ -210,6 +210,8 @@ class Vault:
         Raises:
             StateError: ``SWL-301`` or ``SWL-302``.
         """
+        from swarmlet.config import in_place  # noqa: PLC0415 - commands that only read start sooner
+
         try:
             with self._lock:
                 if not self._wiped:

@@ -65,6 +65,8 @@ class Secrets:
         self._directory_lock = threading.Lock()
         self._name = f"swarmlet-{os.geteuid()}-{node.node_uid[:8]}"
         self._has_warned = False
+        #: The files that this agent wrote for each assignment.
+        self._written: dict[str, list[Path]] = {}
 
     async def grant(self, job: Job) -> Grant:
         """Return the directory with a replica's secrets, and the variables that have secrets.
@@ -126,7 +128,7 @@ class Secrets:
 
         New files would not help: the sandbox of a process and the mounts of a container hold the old ones.
         """
-        files = await asyncio.to_thread(self._files, assignment_id)
+        files = self._written.get(assignment_id) or await asyncio.to_thread(self._files, assignment_id)
         while files and all(map(os.path.lexists, files)):  # noqa: ASYNC110 - nothing announces it
             await asyncio.sleep(LOOK_S)
         return bool(files)
@@ -153,6 +155,7 @@ class Secrets:
                     self._unseal_into(secret, value, _with_folders(inner, _name_of(file)))
         if job.uid is not None:
             os.chown(outer, job.uid, job.uid)
+        self._written[assignment_id] = self._files(assignment_id)
         return str(inner)
 
     def _make(self, job: Job) -> Path:
@@ -240,6 +243,8 @@ class Secrets:
 
     def _remove(self, assignment_ids: set[str]) -> None:
         """Remove the directories of some assignments."""
+        for name in assignment_ids:
+            self._written.pop(name, None)
         for name, path in self._directories():
             if name in assignment_ids:
                 shutil.rmtree(path, ignore_errors=True)
