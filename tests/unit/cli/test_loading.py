@@ -63,3 +63,8 @@ def test_a_coordinator_that_is_alone_loads_nothing_for_several():
     assert "swarmlet.transfer" not in found
     assert not {name for name in found if name.startswith(several)}
     assert len([one for one in found if not one.startswith("pattern:")]) <= 810
+
+
+def test_a_coordinator_that_nobody_asks_by_kubectl_loads_nothing_for_it():
+    found = loaded("import swarmlet.coordinator.process")
+    assert [name for name in found if "kube" in name] == []
