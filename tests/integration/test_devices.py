@@ -167,13 +167,15 @@ def test_work_starts_again_when_its_device_comes_back_as_another_file(garden: Ga
     world, stick = garden.world, Path(f"/dev/swarmlet-test-{uuid.uuid4().hex[:8]}")
     stick.symlink_to("/dev/zero")
     try:
-        world.device("pi-3", token=world.token("--allow", "device"), SWARM_DEVICES=f"stick={stick}")
-        world.wait_state("pi-3", "ready")
+        world.device("pi-stick", token=world.token("--allow", "device"), SWARM_DEVICES=f"stick={stick}")
+        world.wait_state("pi-stick", "ready")
         words = ("--device", "stick", "--", "sh", "-c", "echo $SWARM_DEVICE_STICK; exec sleep 600")
-        world.stratoswarm_ok("run", "--name", "hub", "--restart", "always", *words)
-        eventually(lambda: "/dev/zero" in world.stratoswarm("logs", "hub").stdout, "the first start")
+        world.stratoswarm_ok("run", "--name", "replugged", "--restart", "always", *words)
+        eventually(lambda: "/dev/zero" in world.stratoswarm("logs", "replugged").stdout, "the first start")
         stick.unlink()
         stick.symlink_to("/dev/full")
-        eventually(lambda: "/dev/full" in world.stratoswarm("logs", "hub").stdout.split(), "the next start")
+        eventually(
+            lambda: "/dev/full" in world.stratoswarm("logs", "replugged").stdout.split(), "the next start"
+        )
     finally:
         stick.unlink(missing_ok=True)
