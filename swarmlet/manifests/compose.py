@@ -52,7 +52,7 @@ def is_compose(root: Value) -> bool:
 def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     root: Value,
     variables: Mapping[str, str],
-    load: Callable[[str], Mapping[str, str]],
+    load: Callable[[str, bool], Mapping[str, str]],
     project: str,
     *,
     missing: Missing | None = None,
@@ -64,7 +64,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     Args:
         root: The file, into which ``compose_files.py`` has put what it includes and extends.
         variables: What ``${NAME}`` stands for.
-        load: Returns the variables of an ``env_file``; raises ``ValueError`` with what is wrong.
+        load: Returns the variables of an ``env_file``, raw or not; raises ``ValueError`` with what is wrong.
         project: Its name, unless the file says another.
         missing: Gets the variables that are not set, and is asked for its report later.
         paths: The paths of this machine.
@@ -86,18 +86,13 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         secrets,
         missing,
     )
-    active = set(variables.get("COMPOSE_PROFILES", "").split(","))
     ending = set(_ending(services))
-    inactive: list[tuple[Value, str]] = []
+    running, left_out = _running(services, variables)
     workloads: dict[str, Value] = {}
     node_names: dict[str, Value] = {}
     readers: dict[str, Service] = {}
     builds: dict[str, Build] = {}
-    for name, value in services.items():
-        profiles = {str(profile.content) for profile in items_of(parts_of(value).get("profiles"))}
-        if profiles and not profiles & active and "*" not in active:
-            inactive.append((value, min(profiles)))
-            continue
+    for name, value in running.items():
         service = readers[name] = Service(name, value, context, ends=name in ending)
         node_name = to_node_name(name) or name
         if node_name in node_names:
@@ -111,7 +106,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
             faults.append(value.fault("it has neither image nor build"))
             fields["image"] = value._replace(content="missing")  # the one fault is enough
         workloads[name] = value._replace(content=fields)
-    lost += _left_out(inactive)
+    lost += left_out
     free_ports = {name: service.free_ports for name, service in readers.items()}
     workloads = with_free_ports(workloads, free_ports, lambda: taken(text_of(app)), lost)
     if is_spread(top, lost):
@@ -171,6 +166,30 @@ def _application(
 def _key(notice: Fault) -> str:
     """Return the path of a notice without the position in a list."""
     return notice.path.partition("[")[0]
+
+
+def _running(
+    services: Mapping[str, Value], variables: Mapping[str, str]
+) -> tuple[dict[str, Value], list[Fault]]:
+    """Return the services that are to run, and notices about the others."""
+    active = set(variables.get("COMPOSE_PROFILES", "").split(","))
+    running, notices = dict[str, Value](), list[Fault]()
+    inactive: list[tuple[Value, str]] = []
+    for name, value in services.items():
+        profiles = {str(profile.content) for profile in items_of(parts_of(value).get("profiles"))}
+        if profiles and not profiles & active and "*" not in active:
+            inactive.append((value, min(profiles)))
+        elif _has_no_replicas(value, variables):
+            notices.append(value.fault("is left out: it has 0 replicas"))
+        else:
+            running[name] = value
+    return running, [*notices, *_left_out(inactive)]
+
+
+def _has_no_replicas(service: Value, variables: Mapping[str, str]) -> bool:
+    keys = parts_of(service)
+    count = keys.get("scale") or parts_of(keys.get("deploy")).get("replicas")
+    return count is not None and text_of(fill(count, variables, Missing([], []))) == "0"
 
 
 def _left_out(services: Sequence[tuple[Value, str]]) -> Iterator[Fault]:

@@ -25,7 +25,7 @@ class Around(NamedTuple):
 
     Attributes:
         variables: What ``${NAME}`` stands for.
-        load: Returns the variables of an ``env_file``; raises ``ValueError`` with what is wrong.
+        load: Returns the variables of an ``env_file``, raw or not; raises ``ValueError`` with what is wrong.
         lost: Gets what is not kept.
         faults: Gets what cannot be.
         configs, secrets: The files and secrets that services may name.
@@ -33,7 +33,7 @@ class Around(NamedTuple):
     """
 
     variables: Mapping[str, str]
-    load: Callable[[str], Mapping[str, str]]
+    load: Callable[[str, bool], Mapping[str, str]]
     lost: list[Fault]
     faults: list[Fault]
     configs: Mapping[str, Value]

@@ -38,7 +38,7 @@ _REFUSED: Final[Mapping[str, str]] = {
 }
 #: Keys that change nothing here, or are kept anyway.
 _SILENT: Final = frozenset({
-    "annotations", "attach", "cap_drop", "develop", "dns", "dns_opt", "dns_search", "extends", "labels",
+    "annotations", "attach", "cap_drop", "develop", "extends", "labels",
     "logging", "profiles", "stdin_open", "tty", "version",
     # Shares, priorities and reserves beside the limits, and notes for engines:
     "blkio_config", "cgroup_parent", "cpu_shares", "cpuset", "isolation", "label_file", "mem_reservation",
@@ -137,7 +137,7 @@ class Service(Placement):
         for entry in items_of(files):
             path = parts_of(entry).get("path", entry)
             try:
-                loaded = self._load(str(path.content))
+                loaded = self._load(str(path.content), text_of(parts_of(entry).get("format")) == "raw")
             except ValueError as fault:
                 if text_of(parts_of(entry).get("required")) != "false":
                     is_env = posixpath.normpath(text_of(path)) == ".env"

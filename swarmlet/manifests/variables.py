@@ -104,3 +104,13 @@ def variables_in(text: str, context: Mapping[str, str], unset: set[str] | None =
         except NotSetError:
             variables[name] = value  # a password may have a  $  in it
     return variables
+
+
+def raw_variables(text: str, context: Mapping[str, str]) -> dict[str, str]:
+    """Return what a file with ``format: raw`` sets: all behind the first ``=`` is the value."""
+    lines = (line.lstrip().partition("=") for line in text.split("\n"))
+    return {
+        name: value if equals else context[name]
+        for name, equals, value in lines
+        if name and not name.startswith("#") and (equals or name in context)
+    }

@@ -21,7 +21,7 @@ from swarmlet.manifests.compose_values import items_of, parts_of
 from swarmlet.manifests.compose_values import text_of as value_text
 from swarmlet.manifests.compose_variables import Missing
 from swarmlet.manifests.document import Fault, Value
-from swarmlet.manifests.variables import variables_in
+from swarmlet.manifests.variables import raw_variables, variables_in
 from swarmlet.model.devices import asked, find_lent, name_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import MOST_SECRET
@@ -94,7 +94,9 @@ def _settings(folder: Path) -> dict[str, str]:
         return {}
 
 
-def _variables(path: Path, known: Mapping[str, str], unset: set[str] | None = None) -> dict[str, str]:
+def _variables(
+    path: Path, known: Mapping[str, str], unset: set[str] | None = None, *, is_raw: bool = False
+) -> dict[str, str]:
     """Return what a file of variables sets.
 
     Raises:
@@ -102,7 +104,8 @@ def _variables(path: Path, known: Mapping[str, str], unset: set[str] | None = No
     """
     try:
         with path.open("rb") as file:
-            return variables_in(text_of(file.read(MOST_BYTES + 1)), known, unset)
+            text = text_of(file.read(MOST_BYTES + 1))
+        return raw_variables(text, known) if is_raw else variables_in(text, known, unset)
     except UnclearError as fault:
         raise ValueError(f"the file {path} {fault}") from None
     except OSError as fault:
@@ -194,14 +197,16 @@ class Project:
         """Return whether there is a file."""
         return (self._folder / path).is_file()
 
-    def variables(self, path: str, known: Mapping[str, str], unset: set[str] | None = None) -> dict[str, str]:
+    def variables(
+        self, path: str, known: Mapping[str, str], unset: set[str] | None = None, *, is_raw: bool = False
+    ) -> dict[str, str]:
         """Return what a file of variables sets.
 
         Raises:
             ValueError: Why it cannot be read.
         """
         try:
-            return _variables(self._folder / Path(path).expanduser(), known, unset)
+            return _variables(self._folder / Path(path).expanduser(), known, unset, is_raw=is_raw)
         except ValueError as fault:
             raise ValueError(str(fault).replace(f"{self._folder}/", "", 1)) from None
 
@@ -230,7 +235,7 @@ class Project:
         lost, faults = [*self._lost], [*self._faults]
         missing = Missing(lost, faults, self._advice)
         name = self._environment.get("COMPOSE_PROJECT_NAME", self._folder.name)
-        load = lambda path: self.variables(path, self._environment)  # noqa: E731
+        load = lambda path, is_raw: self.variables(path, self._environment, is_raw=is_raw)  # noqa: E731
         converted = compose.convert(
             self.root,
             self._environment,

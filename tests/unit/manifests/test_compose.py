@@ -14,7 +14,7 @@ from swarmlet.manifests.compose_secrets import kept_name
 from swarmlet.manifests.compose_variables import Missing
 from swarmlet.manifests.deploy_file import parse_workloads
 from swarmlet.manifests.document import Fault, Value, read
-from swarmlet.manifests.variables import NotSetError, filled, variables_in
+from swarmlet.manifests.variables import NotSetError, filled, raw_variables, variables_in
 from swarmlet.model.spec import CALLED, MOST_PIDS, Condition, ContainerOptions, Mode, Network, Together
 from swarmlet.model.update_policy import OnFailure, Order
 from swarmlet.model.workload import RestartPolicy
@@ -27,10 +27,10 @@ PULLED = "the image that it names is pulled. To build it here, leave  image  out
 AROUND = {"TAG": "9", "HOME": "/root"}
 
 
-def load(path: str) -> Mapping[str, str]:
+def load(path: str, is_raw: bool) -> Mapping[str, str]:
     if path not in FILES:
         raise ValueError(f"the file {path} cannot be read")
-    return variables_in(FILES[path], AROUND)
+    return (raw_variables if is_raw else variables_in)(FILES[path], AROUND)
 
 
 def assembled(text: str) -> Value:
@@ -69,6 +69,13 @@ def test_corners_of_the_specification_mean_what_it_says() -> None:
         "services: {web: {image: web, volumes: [{type: image, source: a, target: /a}]}}"
     )
     assert "no mounts of type image" in wrong
+    assert one("env_file: [{path: .env, format: raw}]").env == {
+        "LEVEL": "info # or debug", "NAME": "'$x'", "BOTH": "${LEVEL}-${TAG}",
+    }  # fmt: skip
+    workloads, lost, wrong = read_all(
+        "services: {a: {image: a, dns: 192.0.2.1}, b: {image: b, scale: '${N:-0}'}}"
+    )
+    assert (list(workloads), len(lost), wrong) == (["a"], 2, [])
     _, (lost,), _ = read_all("{name: shop, services: {web: {image: web}}}", COMPOSE_PROJECT_NAME="other")
     assert "COMPOSE_PROJECT_NAME does not" in lost
 

@@ -41,7 +41,7 @@ def read_all(text: str) -> tuple[dict[str, dict[str, object]], list[str], list[s
     """Return volumes and files of each service, what is lost, and what is refused."""
     root, faults = read(text.encode())
     assert not faults
-    found, lost, refused, *_ = convert(root, {}, lambda _: {}, "shop", paths=Machine())
+    found, lost, refused, *_ = convert(root, {}, lambda *_: {}, "shop", paths=Machine())
     workloads = {
         name: {
             key: plain(value)
