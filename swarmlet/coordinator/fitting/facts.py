@@ -108,7 +108,7 @@ class Demand(NamedTuple):
     published: frozenset[int] = NO_PORTS  # ports that the coordinator publishes under the same number
     root: bool = False  # its containers have to begin as root
     rights: tuple[str, ...] = ()  # capabilities of the node that it needs for its network
-    own_program: bool = False  # a process whose program is among its files
+    own_program: bool = False  # it brings a program, or packages with machine code
 
     def most(self, facts: NodeFacts) -> int | None:
         """Return the most concurrent replicas on a node; ``None`` when only its room limits them."""
@@ -217,7 +217,9 @@ def demand_of(spec: WorkloadSpec) -> Demand:
 
 def _has_own_program(spec: WorkloadSpec) -> bool:
     program = spec.command[0] if spec.command else ""
-    return spec.kind is Kind.PROCESS and "/" in program and not program.startswith("/")
+    wheels = (file.path for packages in spec.packages for file in packages.files)
+    has_machine_code = any(not wheel.endswith("-any.whl") for wheel in wheels)
+    return has_machine_code or (spec.kind is Kind.PROCESS and "/" in program and not program.startswith("/"))
 
 
 def own_ports(spec: WorkloadSpec) -> frozenset[int]:
