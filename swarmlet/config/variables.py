@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from swarmlet.config.written import UnclearError, marks_of, trimmed
+from swarmlet.config.written import UnclearError, is_bent, marks_of, trimmed, unbent
 
 #: The prefixes of names in shells: those of Unix, PowerShell, and Windows' old one.
 _EXPORT: Final = re.compile(r"\A(?:export\s+|\$env:|set\s+)", re.IGNORECASE)
@@ -34,10 +34,10 @@ def variables_of(text: str, environment: Mapping[str, str]) -> dict[str, str]:
             continue
         name, equals, value = line.partition("=")
         alone = _EXPORT.sub("", _uncommented(line))
-        name = _EXPORT.sub("", trimmed(name))
+        name = unbent(_EXPORT.sub("", trimmed(name)))
         if re.fullmatch(NAME, alone):
             variables |= {alone: environment[alone]} if alone in environment else {}
-        elif not equals or not name or any(map(str.isspace, name)):
+        elif not equals or not name or any(map(str.isspace, name)) or is_bent(name):
             raise UnclearError(f"has no NAME=VALUE in line {number}")
         elif marks_of(trimmed(value)[:1]):
             variables[name] = _quoted(trimmed(value), number, lines)

@@ -114,6 +114,11 @@ def value_of(text: str, *, may_comment: bool = False) -> str:
     return trimmed(text[1:end])
 
 
+def unbent(text: str) -> str:
+    """Return a text without the typographic quotation marks around it, which no shell removes."""
+    return text[1:-1] if len(text) > 1 and is_bent(text[0]) and text[-1] in marks_of(text[0]) else text
+
+
 def has_comment(text: str) -> bool:
     """Return whether an unquoted value may end in a comment, or contain ``#``."""
     return not marks_of(trimmed(text)[:1]) and re.search(_COMMENT, text) is not None

@@ -229,7 +229,9 @@ class Collecting:
                     for line in reader.feed(chunk):
                         record = self._cluster.assignments.get(f"{workload_id}.{line.tag}")
                         is_from_node = record is not None and record.node_uid == node_uid
-                        if is_from_node and book.seen.is_new(line):
+                        # The node repeats the output of replicas that have ended, too.
+                        is_kept = record is not None and record.assignment_id in self._finished
+                        if is_from_node and not is_kept and book.seen.is_new(line):
                             book.waiting.append(line)
                     if len(book.waiting) > _MOST_WAITING:
                         await asyncio.shield(self.settle(workload_id))  # a cancelled write would lose lines

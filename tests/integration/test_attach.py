@@ -5,10 +5,12 @@ from __future__ import annotations
 import signal
 import socket
 import subprocess
+import time
 from collections.abc import Iterator
 
 import pytest
 
+from swarmlet.coordinator import collecting
 from tests.integration.harness import World, eventually
 from tests.integration.hostile import seen_off
 from tests.integration.interpreters import use_open_python
@@ -40,13 +42,24 @@ def test_no_task_of_a_batch_is_missed_however_short_it_is(home: World) -> None:
 
 
 def test_output_comes_while_it_runs_and_ctrl_c_stops_it(home: World) -> None:
-    words = command(home, "run", "--attach", "--name", "long", "--", "sh", "-c", "echo up; exec sleep 600")
+    words = command(
+        home,
+        "run",
+        "--attach",
+        "--name",
+        "long",
+        "--",
+        "sh",
+        "-c",
+        "trap 'echo bye; exit' TERM; echo up; sleep 600 & wait",
+    )
     with subprocess.Popen(
         words, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # noqa: PLW1509 - pytest may ignore it
     ) as attached:  # fmt: skip
         assert attached.stdout.readline() == b"up\n"
         attached.send_signal(signal.SIGINT)
+        assert attached.stdout.read() == b"bye\n"
         assert attached.wait(30) != 0
     eventually(lambda: home.workload("long")["state"] == "stopped", "the workload stopping")
 
@@ -72,3 +85,15 @@ def test_attached_and_kept_output_is_whole_however_fast_it_is_written(home: Worl
     home.stratoswarm_ok("run", "--name", "flood", "--logs-keep", "1d", "--wait", "--", "seq", "100000")
     is_whole = home.stratoswarm_ok("logs", "flood") == numbers
     assert is_whole
+
+
+def test_kept_output_of_an_ended_task_is_not_kept_again_with_the_next(home: World) -> None:
+    task = "echo task $SWARM_INDEX; sleep 2"
+    words = ("--name", "twice", "--count", "2", "--parallel", "1", "--logs-keep", "1h")
+    home.stratoswarm_ok("run", *words, "--", "sh", "-c", task)
+    home.stratoswarm_ok("nodes", "cordon", "pi-1")
+    eventually(lambda: home.workload("twice")["succeeded"], "the first task ending")
+    time.sleep(3 * collecting.EVERY_S)  # lets the coordinator notice that it has all of that output
+    home.stratoswarm_ok("nodes", "uncordon", "pi-1")
+    eventually(lambda: home.workload("twice")["state"] == "succeeded", "the second task ending")
+    assert home.stratoswarm_ok("logs", "twice").splitlines() == ["twice.0 | task 0", "twice.1 | task 1"]

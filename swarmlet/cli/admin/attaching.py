@@ -41,15 +41,15 @@ class Attachment:
         if isinstance(self._failure, ReaderGoneError | OSError):
             raise self._failure
 
-    def finish(self) -> None:
-        """Wait for the rest of the output of a workload that has ended.
+    def finish(self, most_s: float | None = None) -> None:
+        """Wait for the rest of the output of a workload that ends, at most ``most_s`` seconds.
 
         Raises:
             SwarmletError: A part of the output could not be read.
             ReaderGoneError, OSError: The output cannot be written.
         """
         if self._thread is not None:
-            self._thread.join()
+            self._thread.join(most_s)
         if self._failure is not None:
             raise self._failure
 

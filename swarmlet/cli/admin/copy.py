@@ -45,6 +45,7 @@ def add_cp(parser: Parser) -> None:
         "paths", nargs="+", metavar="PATH", help="what to copy, and where to; NAME:PATH is inside a workload"
     )
     parser.add_argument("--replica", type=whole, metavar="N", help="which replica (the first that runs)")
+    parser.add_argument("-r", "-R", action="store_true", help="as for cp; folders are copied without it too")
     parser.set_defaults(run=copy)
 
 

@@ -20,6 +20,7 @@ from swarmlet.cli.parser import Parser
 from swarmlet.cli.words import number, whole
 from swarmlet.config.parse import SIZES, in_units
 from swarmlet.config.variables import NAME
+from swarmlet.config.written import is_bent, trimmed, unbent
 from swarmlet.errors import usage_error
 from swarmlet.manifests.short_forms import RESTARTS, folder_of, published, volume_of
 from swarmlet.model.cron import read
@@ -39,7 +40,12 @@ _MEGABYTES: Final = {"": 1.0} | {name: size / 10**6 for name, size in SIZES.item
 def add_options(parser: Parser) -> None:
     """Add the options that describe a workload."""
     add = parser.add_argument
-    add("image", nargs="?", help="container image; to run a process give  -- COMMAND...  instead")
+    add(
+        "image",
+        nargs="?",
+        type=_pasted,
+        help="container image; to run a process give  -- COMMAND...  instead",
+    )
     add(
         "--python",
         metavar="SCRIPT",
@@ -59,6 +65,7 @@ def add_options(parser: Parser) -> None:
         "--constraint",
         dest="constraints",
         **_MANY,
+        type=_pasted,
         metavar="EXPR",
         help="run only on nodes like this: zone==garden, arch!=armv7, 'name==pi-*' (repeat for more)",
     )
@@ -418,8 +425,9 @@ def _steps(commands: list[str], kind: Kind) -> dict[str, Any]:
 
 
 def _pair(word: str, flag: str = "--env", example: str = "LEVEL=info") -> tuple[str, str]:
-    key, equals, value = word.partition("=")
-    if not key or not equals:
+    key, equals, value = unbent(word).partition("=")
+    key, value = unbent(trimmed(key)), unbent(value)
+    if not key or not equals or is_bent(key):
         raise usage_error(f"{flag} {key[:40]!r} is not KEY=VALUE", f"{flag} {example}")
     return key, value
 
@@ -463,6 +471,11 @@ def _schedule(text: str) -> str:
             hint = "put it in quotation marks:  --schedule '*/5 * * * *'"
         raise usage_error(f"--schedule: {fault}", hint) from None
     return text
+
+
+def _pasted(text: str) -> str:
+    """Return a name without the blanks and typographic marks that came with it from a web page."""
+    return unbent(trimmed(text))
 
 
 def _device(name: str) -> str:

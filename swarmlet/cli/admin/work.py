@@ -19,6 +19,8 @@ from swarmlet.tokens.durations import length_of_time
 
 #: Only kept output is whole, however fast a workload writes and however slowly the user's pipe reads.
 _WHILE_ATTACHED = LogsPolicy(keep_s=600)
+#: Seconds for the output of a workload that was stopped to arrive.
+_LAST_WORDS_S = 10.0
 
 
 def add_run(parser: Parser) -> None:
@@ -113,9 +115,11 @@ def _attached(admin: Admin, path: str, item: WorkloadView, render: Renderer, lim
     attachment = Attachment(admin, render)
     try:
         item = awaiting.until_over(admin, path, item, render, limit_s, attachment.observe)
-    except (KeyboardInterrupt, ReaderGoneError):
+    except (KeyboardInterrupt, ReaderGoneError) as cause:
         admin.change(WorkloadView, "POST", f"{path}/stop")
         render.say(f"{item.name} is stopping")
+        if isinstance(cause, KeyboardInterrupt):  # for its last words; another Ctrl-C ends the wait
+            attachment.finish(item.spec.stop_grace_s + _LAST_WORDS_S)
         raise
     if unstarted := awaiting.not_started(item):
         raise unstarted

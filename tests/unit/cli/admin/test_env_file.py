@@ -56,3 +56,11 @@ def test_a_descriptor_is_read_as_it_is_also_a_socket_that_does_not_block() -> No
         later.start()
         assert read_env_file(f"/dev/fd/{ours.fileno()}") == {"A": "1", "B": "2"}
         later.join()
+
+
+def test_options_that_were_pasted_mean_what_they_show() -> None:
+    pairs = ("\u201cA=b\u201d", "\u200bB=\u201cc\u201d", "C='d'")
+    words = ["run", *(f"--env={pair}" for pair in pairs), "--constraint", "name==a\u200b", "web\xa0"]
+    request = build_request(*parse(build(), words))
+    assert request.env == {"A": "b", "B": "c", "C": "'d'"}
+    assert (request.constraints, request.image) == (("name==a",), "web")
