@@ -310,3 +310,11 @@ def test_work_that_needs_no_gpu_would_rather_go_where_none_is() -> None:
 def test_a_model_of_gpu_can_be_asked_for(text, reason) -> None:
     assert explain(parse_constraint(text), node(profile=profile(gpus=(T4, T4)))) == reason
     assert explain(parse_constraint(text), node()) == f"{text}: it has no gpu_model"
+
+
+@pytest.mark.parametrize(
+    ("wheel", "is_program"), [("a-1-py3-none-any.whl", False), ("a-1-cp311-abi3-linux_x86_64.whl", True)]
+)
+def test_packages_with_machine_code_need_a_disk_that_runs_programs(wheel: str, is_program: bool) -> None:
+    packages = Packages(Interpreter("cp311"), (File(path=wheel, digest="0" * 64, size=1),))
+    assert demand_of(spec(kind=Kind.PYTHON, packages=(packages,))).own_program is is_program
