@@ -239,6 +239,12 @@ def test_manifests_are_deployed_to_a_coordinator_that_stores_no_objects(
     world.of_cluster = TODAY
     pod = {"containers": [{"name": "main", "image": "web"}]}
     manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": pod}
+    deploy = ("deploy", str(tmp_path / "web.json"), "-n", "shop", "--detach")
     (tmp_path / "web.json").write_text(json.dumps(manifest))
-    assert "create" in world.stratoswarm_ok("deploy", str(tmp_path / "web.json"), "-n", "shop", "--detach")
+    assert "update the coordinator first" in world.stratoswarm(*deploy).stderr  # for the pod's host name
+
+    pod |= {"runtimeClassName": "swarmlet-process"}
+    pod["containers"][0]["args"] = ["sleep", "600"]
+    (tmp_path / "web.json").write_text(json.dumps(manifest))
+    assert "create" in world.stratoswarm_ok(*deploy)
     assert world.stratoswarm_ok("stop", "--app", "shop") == "web\n"

@@ -358,4 +358,8 @@ def _refusal(body: bytes) -> SwarmletError:
         return error("SWL-799", detail="the coordinator refused without a reason")
     if refusal.code not in CATALOGUE:
         return error("SWL-799", detail=f"{refusal.code}: {refusal.what}")
+    if refusal.code == "SWL-608" and "there is no field" in refusal.what:
+        # Commands send only fields of their own version.
+        hint = "update the coordinator first (docs/upgrade.md), or leave out what needs that field"
+        return error(refusal.code, **{**refusal.fields, "hint": hint})
     return error(refusal.code, **refusal.fields)
