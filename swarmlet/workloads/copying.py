@@ -19,8 +19,9 @@ _BYTES: Final = 0xEF00
 _STANDS_FOR_BYTE: Final = re.compile("[\uef80-\uefff]")
 
 _PYTHON: Final = """
-import os, shutil, stat, sys, tarfile
+import io, os, shutil, stat, sys, tarfile
 way, path, *brought = (os.fsdecode(bytes.fromhex(word)) for word in sys.argv[1:])
+path = os.environ.get("HOME", ".") + path[1:] if path.startswith("~/") else path
 brought, failed, last = {os.path.abspath(place) for place in brought}, [], []
 
 def complain(name, why):
@@ -45,6 +46,8 @@ def put(archive, one, to):
             shutil.copyfileobj(archive.extractfile(one), file)
         if not there:
             os.utime(to, (one.mtime, one.mtime))
+    elif one.islnk() and ".." not in one.linkname.split("/"):
+        shutil.copy(os.path.join(to.removesuffix(one.name), one.linkname.lstrip("/")), to)
     elif one.issym() or one.isfifo():
         if there:
             os.unlink(to)
@@ -73,7 +76,15 @@ def header(one):
     sys.stdout.buffer.write(one.tobuf(tarfile.GNU_FORMAT))
 
 def send(file, one):
-    left = one.size = os.fstat(file.fileno()).st_size
+    one.size = os.fstat(file.fileno()).st_size
+    if one.size <= 65536:  # files of /proc and /sys claim no bytes or one page
+        content = bytearray()
+        while data := file.read(65536):
+            content += data
+            if len(content) > 1 << 24:
+                raise OSError("it has no size, and more than 16 MB")
+        file, one.size = io.BytesIO(content), len(content)
+    left = one.size
     header(one)
     try:
         while left and (data := file.read(min(left, 65536))):
@@ -130,6 +141,7 @@ sys.exit(1 if failed else 0)
 """
 #: Splits a path into "$d" and the name there, "$n", by the shell alone, as small images have no dirname.
 _APART: Final = """
+case $1 in "~/"*) p=${HOME:-.}/${1#??}; shift; set -- "$p" "$@" ;; esac
 p=$1; while [ "$p" != / ] && [ "${p%/}" != "$p" ]; do p=${p%/}; done
 case $p in /) d=/ n=. ;; /*) d=${p%/*}/ n=${p##*/} ;; */*) d=./${p%/*} n=${p##*/} ;; *) d=. n=$p ;; esac
 fail() { printf '%s\\n' "$1" >&2; code=1; }
@@ -167,12 +179,22 @@ mkdir "$stage" 2> /dev/null || { stage=/tmp/$stage; mkdir "$stage" 2> /dev/null;
 exit $?
 """
 #: Further arguments are links in the folder, which come once more as folders.
-#: GNU tar would read a backslash in a name as an escape.
+#: GNU tar would read a backslash in a name as an escape. It reads as many bytes as a file claims, which is
+#: wrong in /proc and /sys: such a file is written elsewhere first.
 _OUT: Final = """
 export TAR_OPTIONS=--no-unquote
-if [ -d "$1" ]; then
+in_kernel() ( cd -P "$1" 2> /dev/null && case $PWD/ in /proc/* | /sys/*) ;; *) false ;; esac )
+claims_nothing() { [ ! -s "$1" ] && { IFS= read -r line || [ -n "$line" ]; } 2> /dev/null < "$1"; }
+if in_kernel "$1"; then fail "$1 is a folder of the kernel, whose files are copied only one by one"
+elif [ -d "$1" ]; then
   shift; for volume; do shift; set -- "$@" "./$n/$volume/."; done
   cd -P "$d" && echo folder && exec tar -cf - "./$n/." "$@"
+elif [ -f "$1" ] && { in_kernel "$d" || claims_nothing "$1"; }; then
+  for stage in /dev/shm /tmp .; do
+    stage=$stage/.stratoswarm-$$.part; mkdir "$stage" 2> /dev/null && break
+  done
+  cat < "$1" > "$stage/$n" && echo name && (cd "$stage" && exec tar -cf - "./$n")
+  code=$?; rm -rf "$stage"; exit $code
 elif [ -f "$1" ]; then cd -P "$d" && echo name && exec tar -chf - "./$n"
 elif [ -e "$1" ]; then fail "$1 is neither a file nor a folder"
 else fail "$1: no such file or directory"; fi

@@ -8,17 +8,20 @@ import os
 import posixpath
 import re
 import shlex
+import shutil
 import threading
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
 
 from swarmlet.cli.admin import replicas, sending
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.exec_command import PartSender, received
-from swarmlet.cli.admin.fetching import Remarks, fetch
+from swarmlet.cli.admin.fetching import Remarks, fetch, fetch_content
+from swarmlet.cli.admin.inputs import descriptor_of, open_input, output_descriptor_of
 from swarmlet.cli.admin.packing import refuse_special
 from swarmlet.cli.parser import Parser, add_common
-from swarmlet.cli.render import Renderer
+from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.cli.words import whole
 from swarmlet.errors import Exit, SwarmletError, error, usage_error
 from swarmlet.model import parts
@@ -42,7 +45,10 @@ def add_cp(parser: Parser) -> None:
     """Add the arguments of ``cp``."""
     add_common(parser)
     parser.add_argument(
-        "paths", nargs="+", metavar="PATH", help="what to copy, and where to; NAME:PATH is inside a workload"
+        "paths",
+        nargs="+",
+        metavar="PATH",
+        help="what to copy, and where to; NAME:PATH is inside a workload, - is a tar archive in a pipe",
     )
     parser.add_argument("--replica", type=whole, metavar="N", help="which replica (the first that runs)")
     parser.add_argument("-r", "-R", action="store_true", help="as for cp; folders are copied without it too")
@@ -52,26 +58,28 @@ def add_cp(parser: Parser) -> None:
 def copy(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     """Copy files into a replica or out of it, as ``cp -r`` does; name what is left out, and go on."""
     *sources, target = args.paths
-    places = [place for source in sources if (place := _parse_remote(source))]
     destination = _parse_remote(target)
+    remotes = (source for source in sources if not (destination and os.path.lexists(source)))
+    places = [place for source in remotes if (place := _parse_remote(source))]
+    open_remote = partial(_remote, admin, args.replica)
     if destination is not None and sources and not places:
-        usable, refusals = _usable(sources)
-        if not usable:
-            raise refusals[0]
         with _explaining(render, f"{target} may have a part of a file; run the same command again"):
-            remote = _remote(admin, destination, args.replica, into=True)
-            with remote.far:
-                left_out = _upload(_named(usable, remote, several=len(sources) > 1), remote)
-        return max([_report(remote, left_out, render), *map(render.fail, refusals)])
+            upload = _upload_archive if sources == ["-"] else partial(_upload_files, sources)
+            return upload(partial(open_remote, destination, into=True), render)
     if destination is None and sources and len(places) == len(sources):
+        opens = [partial(open_remote, place, into=False) for place in places]
+        if (descriptor := output_descriptor_of(target)) is not None:
+            return _download_stream(opens, target, descriptor, render)
         _refuse_target(target, len(sources))
         with _explaining(render, f"what is in {target} of it is whole, and the rest is missing"):
-            return max(_download(place, target, args.replica, admin, render) for place in places)
+            return max(_download(open_source, target, render) for open_source in opens)
     hint = "stratoswarm cp FILE... NAME:PATH, or  stratoswarm cp NAME:PATH FOLDER"
+    if destination is not None and places:
+        hint += f"; if {target} is a file here, write {shlex.quote(f'./{target}')}"
     raise usage_error("cp copies from here into a workload, or from there to here", hint)
 
 
-def _remote(admin: Admin, place: tuple[str, str], number: int | None, *, into: bool) -> Remote:
+def _remote(admin: Admin, number: int | None, place: tuple[str, str], *, into: bool) -> Remote:
     """Open a path inside a workload; the workload's name may include the replica."""
     name, replica = replicas.meant(admin, place[0], number)
     return Remote(admin, name, place[1], replica, into=into)
@@ -91,7 +99,9 @@ def _parse_remote(text: str) -> tuple[str, str] | None:
     """Return workload and path of ``NAME:PATH`` or ``APP/NAME:PATH``; ``None`` for a path on this machine."""
     name, colon, path = text.partition(":")
     is_name = "/" not in name or (re.fullmatch(_IN_APP, name) and not os.path.lexists(text))
-    return (name, path or ".") if colon and name and is_name else None
+    if not (colon and name and is_name):
+        return None
+    return name, "~/." if path in {"~", "~/"} else path or "."  # no copy is named ~
 
 
 def _own_name(path: str) -> str:
@@ -183,7 +193,7 @@ class Remote:
             hint = f"stratoswarm exec {self.name} -- ls -la {shlex.quote(place)}  shows what it has there"
         return error("SWL-527", workload=self.name, path=self.path, detail=why, hint=hint)
 
-    def read(self, size: int) -> bytes:
+    def read(self, size: int = parts.MOST) -> bytes:
         """Return at most ``size`` bytes; nothing at the end."""
         if not self._buffer:
             self._buffer = next(self._output, b"")
@@ -221,13 +231,11 @@ def _no_folder(folder: Path) -> SwarmletError:
     return usage_error(f"there is no folder {folder} here", f"mkdir -p {shlex.quote(str(folder))}")
 
 
-def _download(
-    place: tuple[str, str], target: str, replica: int | None, admin: Admin, render: Renderer
-) -> Exit:
+def _download(open_remote: Callable[[], Remote], target: str, render: Renderer) -> Exit:
     """Copy one file or folder out of a replica, and say what went wrong."""
     local, remarks = Path(target), Remarks([], [])
     try:
-        remote = _remote(admin, place, replica, into=False)
+        remote = open_remote()
         with remote.far:
             if not remote.is_folder and remote.path.endswith("/"):
                 return render.fail(remote.refused("it is no folder"))
@@ -245,7 +253,56 @@ def _download(
     return _report(remote, remarks.left_out, render)
 
 
+def _download_stream(
+    opens: Sequence[Callable[[], Remote]], target: str, descriptor: int, render: Renderer
+) -> Exit:
+    """Write a tar archive to ``-``, as ``docker cp`` does, or a file's content to the path of a pipe."""
+    if len(opens) > 1:
+        raise usage_error(f"{target} takes one file or folder, and there are several", "copy them one by one")
+    if target == "-" and os.isatty(descriptor):
+        hint = "add  | tar -x;  to see a file, write /dev/stdout in place of -"
+        raise usage_error("- stands for a tar archive, which a terminal cannot show", hint)
+    remote, left_out = opens[0](), list[str]()
+    with remote.far:
+        if remote.is_folder and target != "-":
+            raise usage_error(f"{remote.path} is a folder", f"write - in place of {target} for a tar archive")
+        try:
+            with open(descriptor, "wb", closefd=False) as output:
+                if target == "-":
+                    shutil.copyfileobj(remote, output)
+                else:
+                    fetch_content(output, remote, left_out)
+        except BrokenPipeError:
+            raise ReaderGoneError from None
+    return _report(remote, left_out, render)
+
+
 # ---- into a replica
+
+
+def _upload_files(sources: Sequence[str], open_remote: Callable[[], Remote], render: Renderer) -> Exit:
+    """Copy files and folders into a replica, and say what went wrong."""
+    usable, refusals = _usable(sources)
+    if not usable:
+        raise refusals[0]
+    remote, left_out = open_remote(), list[str]()
+    with remote.far:
+        _send(sending.archive(_named(usable, remote, several=len(sources) > 1), left_out), remote)
+    return max([_report(remote, left_out, render), *map(render.fail, refusals)])
+
+
+def _upload_archive(open_remote: Callable[[], Remote], render: Renderer) -> Exit:
+    """Unpack the tar archive on standard input into a folder of a replica, as ``docker cp`` does."""
+    hint = "pipe one in, from  tar -c FOLDER;  for the content of one file write /dev/stdin in place of -"
+    archive = None if os.isatty(0) else sending.open_archive(open_input("-"))
+    if archive is None:
+        raise usage_error("- stands for a tar archive on standard input, and there is none", hint)
+    remote, left_out = open_remote(), list[str]()
+    with remote.far:
+        if not remote.is_folder:
+            raise remote.refused(f"there is no folder {remote.path.rstrip('/')}")
+        _send(sending.repacked(archive, left_out), remote)
+    return _report(remote, left_out, render)
 
 
 def _usable(sources: Iterable[str]) -> tuple[list[str], list[SwarmletError]]:
@@ -253,8 +310,13 @@ def _usable(sources: Iterable[str]) -> tuple[list[str], list[SwarmletError]]:
     usable, refusals = [], []
     for source in sources:
         try:
-            os.stat(source)  # noqa: PTH116 - Path drops the slash of "file/"
-            refuse_special(Path(source))
+            if source == "-":
+                raise usage_error(
+                    "- stands for a tar archive, which is copied alone", "copy the others first"
+                )
+            if descriptor_of(source) is None:
+                os.stat(source)  # noqa: PTH116 - Path drops the slash of "file/"
+                refuse_special(Path(source))
             usable.append(source)
         except (FileNotFoundError, NotADirectoryError):
             refusals.append(usage_error(f"there is no file {source} here", "look at the path"))
@@ -283,13 +345,12 @@ def _named(sources: Sequence[str], remote: Remote, *, several: bool) -> list[tup
     return [(sources[0], name)]
 
 
-def _upload(sources: Sequence[tuple[str, str]], remote: Remote) -> list[str]:
-    """Copy files and folders into a replica; return a line for each that this machine left out."""
-    left_out: list[str] = []
+def _send(archive: Iterable[bytes], remote: Remote) -> None:
+    """Send the pieces of a tar archive to a replica, and wait until it has unpacked them."""
 
     def send() -> None:
         line, waiting = PartSender(remote.far), bytearray()
-        for piece in sending.archive(sources, left_out):
+        for piece in archive:
             waiting += piece
             while len(waiting) >= parts.MOST:
                 line.pass_on(bytes(waiting[: parts.MOST]))
@@ -300,4 +361,3 @@ def _upload(sources: Sequence[tuple[str, str]], remote: Remote) -> list[str]:
 
     threading.Thread(target=send, daemon=True).start()
     remote.finish()
-    return left_out

@@ -69,6 +69,21 @@ def fetch(copy: Path, source: Source, remarks: Remarks) -> None:
     source.finish()
 
 
+def fetch_content(output: IO[bytes], source: Source, left_out: list[str]) -> None:
+    """Write the content of a replica's file to ``output``; ``left_out`` gets a line if it is not whole.
+
+    Raises:
+        SwarmletError: As :func:`fetch`.
+    """
+    try:
+        with tarfile.open(fileobj=source, mode="r|") as archive:  # type: ignore[call-overload]
+            for member in filter(tarfile.TarInfo.isreg, _members(archive, source)):
+                shutil.copyfileobj(archive.extractfile(member), output)
+    except tarfile.ReadError as failure:
+        left_out.append(f"{source.path}: its archive is damaged ({failure})")
+    source.finish()
+
+
 def _members(archive: tarfile.TarFile, source: Source) -> Iterator[tarfile.TarInfo]:
     """Yield the members of an archive with their names inside the copy, links last."""
     links: dict[str, tarfile.TarInfo] = {}

@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 import os
+import shutil
 import stat
 import tarfile
+import tempfile
+import time
 from collections.abc import Generator, Iterable, Iterator
-from typing import BinaryIO, Final
+from typing import IO, Final
 
+from swarmlet.cli.admin.inputs import descriptor_of, open_input
 from swarmlet.cli.admin.packing import special
 
 _READ_BYTES: Final = 256 * 1024
+#: Files of /proc and /sys claim no bytes or one page, whatever they hold.
+_PAGE_BYTES: Final = 65536
 
 
 def archive(sources: Iterable[tuple[str, str]], left_out: list[str]) -> Iterator[bytes]:
@@ -38,11 +44,41 @@ def archive(sources: Iterable[tuple[str, str]], left_out: list[str]) -> Iterator
     yield bytes(2 * tarfile.BLOCKSIZE)
 
 
+def open_archive(file: IO[bytes]) -> tarfile.TarFile | None:
+    """Begin to read a tar archive from a pipe, also a compressed one; ``None`` if it is none."""
+    try:
+        return tarfile.open(fileobj=file, mode="r|*")
+    except (tarfile.TarError, OSError):
+        return None
+
+
+def repacked(source: tarfile.TarFile, left_out: list[str]) -> Iterator[bytes]:
+    """Yield a user's tar archive in pieces, as :func:`archive` would pack its files."""
+    try:
+        for member in source:
+            one = tarfile.TarInfo(member.name.lstrip("/") or ".")
+            one.mode, one.mtime = member.mode & 0o755, max(int(member.mtime), 0)
+            if member.isreg() and (content := source.extractfile(member)):
+                yield from _content(content, one, member.size)
+            else:
+                one.type, one.linkname = member.type, member.linkname
+                yield _header(one)
+    except (tarfile.TarError, OSError) as failure:
+        left_out.append(f"the archive on standard input is damaged: {failure}")
+    yield bytes(2 * tarfile.BLOCKSIZE)
+
+
 def _entry(
     path: str, name: str, last: list[tarfile.TarInfo], *, follow: bool
 ) -> Generator[bytes, None, list[str]]:
     """Yield one file or folder, or add a link or a pipe to ``last``; return the names in a folder."""
-    status, one = os.stat(path, follow_symlinks=follow), tarfile.TarInfo(name)  # noqa: PTH116 - Path drops "/"
+    one = tarfile.TarInfo(name)
+    if follow and descriptor_of(path) is not None:
+        one.mode, one.mtime = 0o644, int(time.time())
+        with open_input(path) as pipe:
+            yield from _unmeasured(pipe, one)
+        return []
+    status = os.stat(path, follow_symlinks=follow)  # noqa: PTH116 - Path drops "/"
     mode = status.st_mode
     one.mode, one.mtime = mode & 0o755, max(int(status.st_mtime), 0)
     if stat.S_ISDIR(mode):
@@ -52,7 +88,8 @@ def _entry(
         return sorted(os.listdir(path))  # noqa: PTH208 - as above
     if stat.S_ISREG(mode):
         with open(path, "rb") as file:  # noqa: PTH123 - as above
-            yield from _file(file, one)
+            size = os.fstat(file.fileno()).st_size
+            yield from _content(file, one, size) if size > _PAGE_BYTES else _unmeasured(file, one)
     elif stat.S_ISLNK(mode):
         one.type, one.linkname = tarfile.SYMTYPE, os.readlink(path)  # noqa: PTH115 - as above
         last.append(one)
@@ -64,17 +101,26 @@ def _entry(
     return []
 
 
-def _file(file: BinaryIO, one: tarfile.TarInfo) -> Iterator[bytes]:
+def _unmeasured(file: IO[bytes], one: tarfile.TarInfo) -> Iterator[bytes]:
+    """Yield a file whose size is known only at its end."""
+    with tempfile.SpooledTemporaryFile(_READ_BYTES) as spool:
+        shutil.copyfileobj(file, spool)
+        size = spool.tell()
+        spool.seek(0)
+        yield from _content(spool, one, size)
+
+
+def _content(file: IO[bytes], one: tarfile.TarInfo, size: int) -> Iterator[bytes]:
     """Yield a file with its header; if it ends early, zeros keep the archive readable."""
-    left = one.size = os.fstat(file.fileno()).st_size
+    left = one.size = size
     yield _header(one)
     why = "it became shorter while it was read"
     try:
         while left and (data := file.read(min(left, _READ_BYTES))):
             left -= len(data)
             yield data
-    except OSError as failure:
-        why = failure.strerror or str(failure)
+    except (OSError, tarfile.TarError) as failure:
+        why = getattr(failure, "strerror", None) or str(failure)
     for done in range(0, left, _READ_BYTES):
         yield bytes(min(left - done, _READ_BYTES))
     yield bytes(-one.size % tarfile.BLOCKSIZE)

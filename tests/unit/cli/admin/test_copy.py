@@ -116,7 +116,7 @@ def test_the_copy_itself_is_never_a_link(tmp_path: Path) -> None:
 
 def test_a_file_that_shrinks_or_goes_while_it_is_sent_is_named_and_the_rest_comes(tmp_path: Path) -> None:
     for name in "abc":
-        (tmp_path / name).write_text(name * 1000)
+        (tmp_path / name).write_text(name * 100_000)
     left_out: list[str] = []
     pieces = sending.archive([(str(tmp_path), "")], left_out)
     header = next(pieces)

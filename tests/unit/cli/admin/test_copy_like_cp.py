@@ -89,6 +89,7 @@ class Replica:
 
     def __init__(self, way: str, programs: str, folder: Path) -> None:
         self.way, self.programs, self.folder = way, programs, folder
+        self.home = folder
         self.volumes: list[str] = []
         self.threads: list[threading.Thread] = []
 
@@ -102,7 +103,7 @@ class Replica:
 
     def _run(self, command: tuple[str, ...], line: socket.socket) -> None:
         pipes: dict[str, Any] = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-        env = {"PATH": self.programs}
+        env = {"PATH": self.programs, "HOME": str(self.home)}
         with line, subprocess.Popen(command, bufsize=0, cwd=self.folder, env=env, **pipes) as process:
             feeding = threading.Thread(target=self._feed, args=(line, process.stdin))
             feeding.start()
@@ -208,3 +209,94 @@ def test_a_volume_of_a_process_comes_as_its_folder_and_another_link_as_a_link(
         found = tmp_path / "to/new/home"
         assert [(found / name).is_symlink() for name in ("data", "other")] == [False, True]
         assert (found / "data/diary").read_text() == "1"
+
+
+@pytest.mark.parametrize("into", [True, False], ids=["into", "out"])
+@pytest.mark.parametrize("path", ["/proc/version", "/sys/kernel/mm/transparent_hugepage/enabled", "to-proc"])
+def test_a_file_of_the_kernel_comes_with_what_it_holds(
+    replica: Replica, tmp_path: Path, path: str, *, into: bool
+) -> None:
+    lay(tmp_path)
+    (tmp_path / "from/to-proc").symlink_to("/proc/filesystems")
+    if not (tmp_path / "from" / path).exists():
+        pytest.skip(f"this kernel has no {path}")
+    assert run(replica, tmp_path, [path, "new"], into=into) is Exit.DONE
+    assert (tmp_path / "to/new").read_bytes() == (tmp_path / "from" / path).read_bytes() != b""
+
+
+def test_a_folder_of_the_kernel_comes_whole_or_is_refused(replica: Replica, tmp_path: Path) -> None:
+    lay(tmp_path)
+    code = run(replica, tmp_path, ["/proc/sys/kernel/random", "new"], into=False)
+    assert (tmp_path / "to/new/boot_id").read_text() if replica.way == "python" else code is Exit.FAILED
+
+
+def test_a_tilde_is_the_home_of_the_workload_and_names_no_copy(replica: Replica, tmp_path: Path) -> None:
+    lay(tmp_path)
+    replica.home = tmp_path / "from/tree/void"
+    assert run(replica, tmp_path, ["file", "~"], into=True) is Exit.DONE
+    assert run(replica, tmp_path, ["empty", "~/second"], into=True) is Exit.DONE
+    assert run(replica, tmp_path, ["~/", "folder"], into=False) is Exit.DONE
+    assert sorted(path.name for path in (tmp_path / "to/folder").iterdir()) == ["clash", "file", "second"]
+
+
+def test_a_file_with_a_colon_is_one_of_this_machine(
+    replica: Replica, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    lay(tmp_path)
+    (tmp_path / "from/12:30.log").write_text("noon")
+    assert run(replica, tmp_path, ["12:30.log", "."], into=True) is Exit.DONE
+    assert (tmp_path / "to/12:30.log").read_text() == "noon"
+    assert run(replica, tmp_path, ["file", "12:31.log"], into=False) is Exit.USAGE
+    assert "write ./12:31.log" in capsys.readouterr().err
+
+
+@contextlib.contextmanager
+def standard_input(path: Path) -> Iterator[None]:
+    before = os.dup(0)
+    with path.open("rb") as file:
+        os.dup2(file.fileno(), 0)
+    try:
+        yield
+    finally:
+        os.dup2(before, 0)
+        os.close(before)
+
+
+def test_a_hyphen_is_a_tar_archive_in_both_directions(
+    replica: Replica, tmp_path: Path, capfdbinary: pytest.CaptureFixture[bytes]
+) -> None:
+    lay(tmp_path)
+    assert run(replica, tmp_path, ["tree", "-"], into=False) is Exit.DONE
+    subprocess.run(["tar", "-x"], input=capfdbinary.readouterr().out, cwd=tmp_path / "to", check=True)
+    subprocess.run(["tar", "-czf", "../tree.tgz", "tree"], cwd=tmp_path / "from", check=True)
+    with standard_input(tmp_path / "tree.tgz"):
+        assert run(replica, tmp_path, ["-", "folder"], into=True) is Exit.DONE
+    for copied in (tmp_path / "to/tree", tmp_path / "to/folder/tree"):
+        assert listing(copied).keys() == listing(tmp_path / "from/tree").keys()
+        assert [(copied / name).read_text() for name in ("run", "second")] == ["from/tree/run"] * 2
+
+
+def test_what_is_no_whole_archive_is_refused(
+    replica: Replica, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    lay(tmp_path)
+    with standard_input(tmp_path / "from/file"):
+        assert run(replica, tmp_path, ["-", "new"], into=True) is Exit.USAGE
+    assert "write /dev/stdin in place of -" in capsys.readouterr().err
+    (tmp_path / "cut.tar").write_bytes((tmp_path / "from/a.tar").read_bytes()[:600])
+    with standard_input(tmp_path / "cut.tar"):
+        assert run(replica, tmp_path, ["-", "folder"], into=True) is Exit.FAILED
+    assert "standard input" in capsys.readouterr().err
+
+
+def test_the_paths_of_pipes_carry_the_content_of_one_file(
+    replica: Replica, tmp_path: Path, capfdbinary: pytest.CaptureFixture[bytes]
+) -> None:
+    lay(tmp_path)
+    content = (tmp_path / "from/tree/large").read_bytes()
+    assert run(replica, tmp_path, ["tree/large", "/dev/stdout"], into=False) is Exit.DONE
+    assert capfdbinary.readouterr().out == content
+    assert run(replica, tmp_path, ["tree", "/dev/stdout"], into=False) is Exit.USAGE
+    with standard_input(tmp_path / "from/tree/large"):
+        assert run(replica, tmp_path, ["/dev/stdin", "new"], into=True) is Exit.DONE
+    assert (tmp_path / "to/new").read_bytes() == content
