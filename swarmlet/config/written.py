@@ -21,16 +21,14 @@ _MARKS: Final = (
     (b"\xff\xfe", "utf-16-le"),
     (b"\xfe\xff", "utf-16-be"),
 )
-#: White space, and characters without a width that text from the web and right-to-left languages contains.
-_BLANKS: Final = "".join(
-    map(
-        chr,
-        (
-            *range(0x09, 0x0E), *range(0x1C, 0x21), 0x85, 0xA0, 0xAD, 0x1680, 0x180E, *range(0x2000, 0x2010),
-            *range(0x2028, 0x2030), *range(0x205F, 0x206A), 0x3000, 0xFEFF,
-        ),
-    )
-)  # fmt: skip
+#: What web pages and word processors put for a space.
+SPACES: Final = "\xa0\u1680\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
+#: Characters without a width, from the web and right-to-left languages; not the joiners, which emoji need.
+INVISIBLE: Final = "\xad\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\ufeff"
+#: All that is trimmed.
+_BLANKS: Final = f"{SPACES}{INVISIBLE}\x85\u180e\u200c\u200d\u2028\u2029" + "".join(
+    map(chr, (*range(0x09, 0x0E), *range(0x1C, 0x21), *range(0x2061, 0x206A)))
+)
 #: Marks that can form a pair, straight ones first: of several languages, and of full width.
 DOUBLE_MARKS: Final = '"\u201c\u201d\u201e\u201f\u2033\u00ab\u00bb\uff02'
 SINGLE_MARKS: Final = "'\u2018\u2019\u201a\u201b\u2032\uff07"

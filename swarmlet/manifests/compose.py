@@ -103,7 +103,9 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
             lose = lambda entry: lost.append(entry.fault("is not kept"))  # noqa: E731
             builds[node_name] = build_of(build, variables, lose)
         elif not text_of(fields.get("image")):
-            faults.append(value.fault("it has neither image nor build"))
+            written = text_of(parts_of(value).get("image"))
+            lack = f"its image {written[:80]} has no value" if written else "it has neither image nor build"
+            faults.append(value.fault(lack))
             fields["image"] = value._replace(content="missing")  # the one fault is enough
         workloads[name] = value._replace(content=fields)
     lost += left_out

@@ -69,7 +69,7 @@ class Fields:
 
     def _ask(self, value: Value, right: str, what: str) -> None:
         """Record that the owner of a device has to allow something."""
-        text = f"it {what}. An owner allows that by  stratoswarm nodes readmit NODE --allow {right}"
+        text = f"it {what}. An owner allows that by  stratoswarm nodes grant NODE --allow {right}"
         self.asks.append(Ask(right, value.fault(text)))
 
     def _refuse(self, value: Value, why: str) -> None:

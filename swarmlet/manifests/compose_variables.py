@@ -33,15 +33,20 @@ class Missing:
         """
         self._lost, self._faults, self._advice = lost, faults, advice
         self._unset = dict[str, Value]()
+        self._reasons = dict[str, str]()
         self._is_needed = False
 
     def unset(self, value: Value, name: str) -> None:
         """Add a variable for which nothing is put in."""
         self._unset.setdefault(name, value)
 
-    def needed(self, value: Value, name: str, text: str) -> None:
-        """Add a variable, or ``.env`` itself, without which the file cannot be deployed."""
+    def needed(self, value: Value, name: str, text: str, reason: str = "") -> None:
+        """Add a variable, or ``.env`` itself, without which the file cannot be deployed.
+
+        ``reason`` is what the file's author says of it, as in ``${NAME:?reason}``.
+        """
         if self._advice and name:
+            self._reasons.update({name: f"{name} ({reason})"} if reason else {})
             self._unset.setdefault(name, value)
             self._is_needed = True
         else:
@@ -52,7 +57,7 @@ class Missing:
         if not self._unset:
             return
         first = min(self._unset.values(), key=lambda value: value.line)
-        names = few(sorted(self._unset.keys() - {_FILE}), _NAMED)
+        names = few([self._reasons.get(name, name) for name in sorted(self._unset.keys() - {_FILE})], _NAMED)
         if not self._advice:
             alone, several = (
                 "has nothing for {}, which is not set",
@@ -80,7 +85,7 @@ def fill(value: Value, variables: Mapping[str, str], missing: Missing) -> Value:
     try:
         text = filled(value.content, variables, unset)
     except NotSetError as fault:
-        missing.needed(value, fault.name, str(fault))
+        missing.needed(value, fault.name, str(fault), fault.reason)
         return value._replace(content=None)
     is_broken = any(path.fullmatch(value.path) and part.search(text) for path, part in _BROKEN)
     if unset and is_broken:

@@ -2,7 +2,7 @@
 
 They put no-break spaces for spaces, typographic quotation marks for straight ones and dashes for hyphens, and
 add invisible characters. Where such a character stands in the place of syntax, it is read as that syntax.
-Inside a text it stays, and every line keeps its number.
+Inside a text it stays, but for invisible ones in names, and every line keeps its number.
 """
 
 from __future__ import annotations
@@ -12,22 +12,17 @@ import unicodedata
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from swarmlet.config.written import DASHES, DOUBLE_MARKS, SINGLE_MARKS, marks_of
+from swarmlet.config.written import DASHES, DOUBLE_MARKS, INVISIBLE, SINGLE_MARKS, SPACES, marks_of
 
-_SPACES: Final = (
-    "\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a\u202f\u205f\u3000"
-)
-#: Not the joiners, which emoji and some scripts need.
-_INVISIBLE: Final = "\xad\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\ufeff"
 _BULLETS: Final = f"{DASHES}\u2022"
-_BLANKS: Final = _SPACES + _INVISIBLE
+_BLANKS: Final = SPACES + INVISIBLE
 _TYPOGRAPHIC: Final = DOUBLE_MARKS[1:] + SINGLE_MARKS[1:]
-_PLAIN_BLANKS: Final = str.maketrans(dict.fromkeys(_SPACES, " ") | dict.fromkeys(_INVISIBLE, ""))
+_PLAIN_BLANKS: Final = str.maketrans(dict.fromkeys(SPACES, " ") | dict.fromkeys(INVISIBLE, ""))
 
 #: What YAML counts as the end of a line.
 _BREAK: Final = "[\n\x85\u2028\u2029]"
 #: The indentation of a line, with the hyphens of lists, a name, and the blanks before its value.
-_SYNTAX: Final = rf"(?:[ {_BLANKS}]|[-{_BULLETS}](?=[ {_SPACES}]))*+(?:[\w.-]++:[ {_BLANKS}]*+)?"
+_SYNTAX: Final = rf"(?:[ {_BLANKS}]|[-{_BULLETS}](?=[ {SPACES}]))*+(?:[\w.-]++:[ {_BLANKS}]*+)?"
 _BULLET: Final = rf"(?m)^( *)[{_BULLETS}] "
 #: The parts of a command that a shell takes as they are.
 _QUOTED: Final = r""""(?:[^"\\]|\\.)*+"|'[^']*+'|\\."""
@@ -100,6 +95,8 @@ def _restored_scalar(text: str, start: int, end: int) -> tuple[str, int]:
     A pair of typographic marks may end behind the scalar, which ends at a comma or a comment.
     """
     value, marks = text[start:end].strip(_BLANKS), marks_of(text[start])
+    if text.startswith(":", end):  # a name, into which a web page has put a place to break the line
+        value = re.sub(f"[{INVISIBLE}]", "", value)
     closed = rf"([^{marks}\n]*+)[{marks}](?=[ {_BLANKS}]*+(?:[:,\]}}#\n]|\Z))"
     pair = re.compile(closed).match(text, start + 1) if marks else None
     if pair is None or pair.end() < start + len(value):

@@ -20,9 +20,9 @@ _LITERAL: Final = re.compile(r"^\s*(?:export\s+)?([\w.-]+)\s*=\s*'", re.MULTILIN
 class NotSetError(ValueError):
     """A variable that has to be set is not, or the text names none; the message says which."""
 
-    def __init__(self, message: str, name: str = "") -> None:
-        super().__init__(message)
-        self.name = name
+    def __init__(self, message: str, name: str = "", reason: str = "") -> None:
+        super().__init__(f"{message}: {reason}" if reason else message)
+        self.name, self.reason = name, reason
 
 
 def filled(text: str, variables: Mapping[str, str], unset: set[str] | None = None) -> str:
@@ -68,9 +68,7 @@ def _chosen(name: str, sign: str, alternative: str, variables: Mapping[str, str]
     if is_there:
         return variables[name]
     if "?" in sign:
-        raise NotSetError(
-            f"the variable {name} has to be set" + (f": {alternative[:200]}" if alternative else ""), name
-        )
+        raise NotSetError(f"the variable {name} has to be set", name, alternative[:200])
     return filled(alternative, variables, unset)
 
 

@@ -16,9 +16,12 @@ import base64
 import hashlib
 import re
 from collections.abc import Iterator
+from itertools import accumulate
 from typing import Final, NamedTuple
 
 import msgspec
+
+from swarmlet.config.written import DASHES
 
 TOKEN: Final = "swarm_api_"  # noqa: S105 - the prefix of each token
 INVITATION: Final = "swarm_user_"
@@ -26,6 +29,8 @@ _TOKEN: Final = re.compile(rf"{TOKEN}([0-9a-f]{{12}})_([A-Za-z0-9_-]{{43}})\Z")
 _INVITATION: Final = re.compile(rf"{INVITATION}([A-Za-z0-9_-]{{8,2000}})\Z")
 _ID: Final = 12
 _CHECKSUM: Final = 4
+#: Most pieces into which a pasted secret may be broken.
+_MOST_PIECES: Final = 64
 
 
 class Invitation(NamedTuple):
@@ -69,19 +74,24 @@ def invitation_text(invitation: Invitation) -> str:
 
 def read_pasted_invitation(text: str) -> Invitation | None:
     """Return the content of an invitation, also as mails and chats leave it; ``None`` for another text."""
-    return next(filter(None, map(read_invitation, _as_typed(text))), None)
+    return next(filter(None, map(read_invitation, _as_typed(text, INVITATION))), None)
 
 
-def _as_typed(text: str) -> Iterator[str]:
-    """Yield what a pasted invitation may have been; its checksum tells which is right.
+def pasted_token(text: str) -> str | None:
+    """Return the token in a text, also as mails and chats leave it; ``None`` if it has no whole one."""
+    return next(filter(read_token, _as_typed(text, TOKEN)), None)
+
+
+def _as_typed(text: str, prefix: str) -> Iterator[str]:
+    """Yield what a pasted secret with this prefix may have been; its checksum tells which is right.
 
     Programs break lines, add invisible characters and marks around it, and make dashes of one or two hyphens.
     """
-    _, prefix, rest = text.replace("\\_", "_").partition(INVITATION)
-    for hyphens in ("--", "-"):
-        restored = re.sub("[\u2013\u2014]", hyphens, re.sub("[\u2010-\u2012\u2212]", "-", rest))
-        words = (restored, *restored.split()[:1])
-        yield from (prefix + re.sub(r"[^A-Za-z0-9_-]", "", word) for word in words)
+    _, prefix, rest = text.replace("\\_", "_").partition(prefix)
+    for en_dash, em_dash in (("--", "--"), ("-", "--"), ("-", "-")):
+        restored = re.sub(f"[{DASHES}]", "-", rest.replace("\u2013", en_dash).replace("\u2014", em_dash))
+        pieces = re.findall(r"[A-Za-z0-9_-]+", restored)[:_MOST_PIECES]
+        yield from (prefix + joined for joined in accumulate(pieces))
 
 
 def read_invitation(text: str) -> Invitation | None:

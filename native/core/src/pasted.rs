@@ -16,6 +16,11 @@ const SLANTED: &[u8] = b"swarmjoin";
 /// An escape may itself have been escaped, by the next program on the way.
 const PASSES: usize = 3;
 
+/// The hyphens that an en dash and an em dash stand for.
+type Dashes = (&'static [u8], &'static [u8]);
+/// Word processors and chats differ in that.
+const DASHES: [Dashes; 3] = [(b"--", b"--"), (b"-", b"--"), (b"-", b"-")];
+
 /// A token in a text, and its place.
 struct Found {
     token: Token,
@@ -31,7 +36,20 @@ struct Found {
 /// # Errors
 /// [`TokenError::Several`] when there are different tokens, else the error of the longest text that begins like one.
 pub fn find(written: &[u8]) -> Result<Token, TokenError> {
-    let mut text = plain(written);
+    let [usual, others @ ..] = DASHES;
+    let text = plain(written, usual);
+    let length = text.len();
+    find_in(text).or_else(|refused| {
+        others
+            .into_iter()
+            .map(|dashes| plain(written, dashes))
+            .filter(|text| text.len() != length)
+            .find_map(|text| find_in(text).ok())
+            .ok_or(refused)
+    })
+}
+
+fn find_in(mut text: Zeroizing<Vec<u8>>) -> Result<Token, TokenError> {
     let refused = match look(&text) {
         Err(cause) if !matches!(cause, TokenError::Several(..)) => cause,
         outcome => return outcome,
@@ -155,17 +173,20 @@ fn is_coded(byte: u8) -> bool {
 }
 
 /// Returns a text with one byte for each character that a token may have.
-fn plain(written: &[u8]) -> Zeroizing<Vec<u8>> {
+fn plain(written: &[u8], dashes: Dashes) -> Zeroizing<Vec<u8>> {
     // No character needs more room than it had: a growing buffer would leave copies of the secret behind.
     let mut out = Zeroizing::new(Vec::with_capacity(written.len()));
     match written {
-        [0xff, 0xfe, rest @ ..] => put_wide(rest, u16::from_le_bytes, &mut out),
-        [0xfe, 0xff, rest @ ..] => put_wide(rest, u16::from_be_bytes, &mut out),
-        [first, 0, ..] if *first != 0 => put_wide(written, u16::from_le_bytes, &mut out),
-        [0, second, ..] if *second != 0 => put_wide(written, u16::from_be_bytes, &mut out),
+        [0xff, 0xfe, rest @ ..] => put_wide(rest, u16::from_le_bytes, dashes, &mut out),
+        [0xfe, 0xff, rest @ ..] => put_wide(rest, u16::from_be_bytes, dashes, &mut out),
+        [first, 0, ..] if *first != 0 => put_wide(written, u16::from_le_bytes, dashes, &mut out),
+        [0, second, ..] if *second != 0 => put_wide(written, u16::from_be_bytes, dashes, &mut out),
         _ => {
             for chunk in written.utf8_chunks() {
-                chunk.valid().chars().for_each(|one| put(one, &mut out));
+                chunk
+                    .valid()
+                    .chars()
+                    .for_each(|one| put(one, dashes, &mut out));
                 if !chunk.invalid().is_empty() {
                     out.push(OTHER);
                 }
@@ -176,21 +197,22 @@ fn plain(written: &[u8]) -> Zeroizing<Vec<u8>> {
 }
 
 /// Adds the characters of UTF-16.
-fn put_wide(text: &[u8], unit: fn([u8; 2]) -> u16, out: &mut Vec<u8>) {
+fn put_wide(text: &[u8], unit: fn([u8; 2]) -> u16, dashes: Dashes, out: &mut Vec<u8>) {
     let units = text
         .chunks_exact(2)
         .filter_map(|pair| pair.try_into().ok())
         .map(unit);
     for one in char::decode_utf16(units) {
-        put(one.unwrap_or(char::REPLACEMENT_CHARACTER), out);
+        put(one.unwrap_or(char::REPLACEMENT_CHARACTER), dashes, out);
     }
 }
 
-/// Adds one character. Word processors make one dash of two hyphens, and chats put marks without a width into words.
-fn put(character: char, out: &mut Vec<u8>) {
+/// Adds one character. Word processors make dashes of hyphens, and chats put marks without a width into words.
+fn put(character: char, (en_dash, em_dash): Dashes, out: &mut Vec<u8>) {
     match character {
-        '\u{2010}' | '\u{2011}' | '\u{2212}' => out.push(b'-'),
-        '\u{2013}'..='\u{2015}' => out.extend_from_slice(b"--"),
+        '\u{2010}'..='\u{2012}' | '\u{2212}' => out.push(b'-'),
+        '\u{2013}' => out.extend_from_slice(en_dash),
+        '\u{2014}' | '\u{2015}' => out.extend_from_slice(em_dash),
         '\u{ad}'
         | '\u{200b}'..='\u{200f}'
         | '\u{202a}'..='\u{202e}'

@@ -82,6 +82,10 @@ fn a_token_is_found_in_whatever_surrounds_it() {
         text.replace("--", "\u{2014}"),
         text.replace("--", "\u{2013}"),
         text.replace('-', "\u{2011}"),
+        text.replace('-', "\u{2012}"),
+        text.replace('-', "\u{2013}"),
+        text.replace('-', "\u{2014}"),
+        text.replace("--", "\u{2014}").replace('-', "\u{2013}"),
     ] {
         assert_eq!(
             find(saved.as_bytes()).unwrap().signed(),

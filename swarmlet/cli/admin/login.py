@@ -5,13 +5,13 @@ from __future__ import annotations
 import argparse
 import hashlib
 import os
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
 from swarmlet.cli.admin import context_files
 from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.admin.context_files import LOCAL, ContextInfo
+from swarmlet.cli.admin.inputs import piped_text
 from swarmlet.cli.admin.token_options import WHOLE_COMMAND, server_of, token_of
 from swarmlet.cli.admin.ways import There
 from swarmlet.cli.parser import Parser, add_common
@@ -134,7 +134,7 @@ def _read(text: str) -> Invitation:
     Raises:
         SwarmletError: ``SWL-400``: it is invalid or incomplete.
     """
-    text = (sys.stdin.readline() if text == "-" else text).strip()
+    text = (piped_text(read_pasted_invitation) if text == "-" else text).strip()
     if text.startswith("swarm_join_"):
         detail = "that is the join token of a device, not an invitation"
         raise usage_error(detail, "on the device:  swarmlet join --token TOKEN")

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import re
-import sys
 from typing import Final
 
+from swarmlet.cli.admin.inputs import piped_text
 from swarmlet.errors import usage_error
 from swarmlet.model.address import parse_address
 from swarmlet.model.coordinators import API_PORT
-from swarmlet.tokens.access import INVITATION, TOKEN, read_token
+from swarmlet.tokens.access import INVITATION, TOKEN, pasted_token
 
 WHOLE_COMMAND: Final = "stratoswarm users token  prints the whole command where the cluster has  --api"
-#: Most characters that are read from a pipe.
-_LONGEST: Final = 4096
 
 
 def token_of(text: str) -> str:
@@ -22,16 +20,16 @@ def token_of(text: str) -> str:
     Raises:
         SwarmletError: ``SWL-400``: there is no whole token.
     """
-    text = sys.stdin.read(_LONGEST) if text == "-" else text
+    text = piped_text(pasted_token) if text == "-" else text
     if INVITATION in text:
         raise usage_error("an invitation says itself where its cluster is", "leave --server and --pin out")
-    found = re.search(rf"{TOKEN}[\w-]+", text)
-    if found is None or read_token(found[0]) is None:
+    token = pasted_token(text)
+    if token is None:
         detail = (
             "the token is not whole: it was cut off or mistyped" if text.strip() else "the token is empty"
         )
         raise usage_error(detail, f"copy all of it, from  {TOKEN}  to its end")
-    return found[0]
+    return token
 
 
 def server_of(servers: str, pin: str | None) -> tuple[tuple[str, ...], bytes]:

@@ -35,6 +35,7 @@ def workload(fields: str) -> Any:
         (f"a:\n{NBSP} b: |\n{NBSP} {NBSP} c{NBSP}d\n", {"a": {"b": "c d\n"}}),
         (f"{ZERO}a: b{ZERO}\n{ZERO}c: d", {"a": "b", "c": "d"}),
         (f"a: b{NBSP} # c", {"a": "b"}),
+        (f"ima{ZERO}ge: b\nenviron\xadment: c", {"image": "b", "environment": "c"}),
         (f"a:\n  {DASH} b\n  \u2022 c\n  -{NBSP}d", {"a": ["b", "c", "d"]}),
         (
             f"a:\n- {LEFT}TZ=Europe/Berlin{RIGHT}\n- {RIGHT}80:80{RIGHT} # c",
@@ -116,3 +117,16 @@ def test_every_line_keeps_its_number(text: str) -> None:
     restored_command(text)
     with contextlib.suppress(FaultyError):
         read(text.encode())
+
+
+@pytest.mark.parametrize(
+    ("fields", "named"),
+    [
+        (f"image: web, max{DASH}replicas: 2", "U+2013 (en dash)"),
+        (f"image: web, restart: al{ZERO}ways", "U+200B (zero width space)"),
+        (f"image: web, replicas: 1{ZERO}0", "U+200B (zero width space)"),
+    ],
+)
+def test_a_look_alike_inside_a_refused_word_is_named(fields: str, named: str) -> None:
+    (fault,) = workload(fields)
+    assert named in fault

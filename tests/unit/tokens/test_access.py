@@ -8,6 +8,7 @@ from swarmlet.tokens.access import (
     Invitation,
     digest_of,
     invitation_text,
+    pasted_token,
     read_invitation,
     read_pasted_invitation,
     read_token,
@@ -56,3 +57,17 @@ def test_an_invitation_is_read_as_mails_and_chats_leave_it() -> None:
     ):
         assert read_pasted_invitation(pasted) == meant, pasted
     assert read_pasted_invitation(text[:-1]) is None
+
+
+def test_a_token_is_read_as_mails_and_chats_leave_it() -> None:
+    token = token_text(b"\xfb\xef\xbe" + SECRET[3:])
+    for pasted in (
+        f'TOKEN="{token}" # for CI',
+        f"{token[:30]}\r\n  {token[30:]}, thanks",
+        token.replace("--", "\u2014"),
+        token.replace("-", "\u2013"),
+        token.replace("_", "\\_"),
+        f"https://example.org/?token={token}&next=ps",
+    ):
+        assert pasted_token(pasted) == token, pasted
+    assert pasted_token(token[:-1]) is None

@@ -252,3 +252,13 @@ def test_a_password_that_loses_its_end_to_a_variable_is_told(
     assert asked()["web"].env == {"P": "hunter2", "Q": "a$b"}
     warnings = capsys.readouterr().err
     assert ".env has nothing for $ecret, which is not set:  single quotation marks keep a $" in warnings
+
+
+def test_what_the_author_says_of_a_needed_variable_is_shown_with_and_without_an_env_file(
+    folder: Path,
+) -> None:
+    write(folder, compose__yaml='services: {web: {image: "${IMAGE:?choose a release}"}}')
+    assert "which would set IMAGE (choose a release)" in refused()
+    write(folder, __env="OTHER=1\n")
+    assert "IMAGE has to be set: choose a release" in refused()
+    assert "neither image nor build" not in refused()
