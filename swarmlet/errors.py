@@ -600,7 +600,8 @@ CATALOGUE: dict[str, CatalogueEntry] = {
     "SWL-501": CatalogueEntry(
         "command-not-found", WorkError, Exit.FAILED,
         "the command {command} does not exist on the node {node}",
-        "nothing else was started", "check the path of the command, or give the full one",
+        "nothing else was started",
+        "check the path of the command, or give the full one; --source brings a program of your machine",
     ),
     "SWL-502": CatalogueEntry(
         "image-not-found", WorkError, Exit.FAILED,

@@ -144,12 +144,12 @@ A node runs containers with Docker 17.06 or Podman 4.3, or newer ones. It uses t
 | who allows that | how |
 |---|---|
 | the owner of a new node | `--allow docker`, and not `--allow docker,no-root`; `stratoswarm up`, and not `up --no-root` |
-| the owner of a node that joined before | `stratoswarm nodes readmit NODE --allow root` |
+| the owner of a node that joined before | `stratoswarm nodes grant NODE --allow root` |
 | an engine that runs without root, or maps users | nobody has to |
 
 Root in a container may give files away, change its user, end processes, listen below port 1024, use `chroot` and give rights to programs (`setcap`), all within the container. No program gains rights that the container lacks. With `isolation: strict` nothing begins as root.
 
-**Network**: a container has a network of its own. An owner may allow more, with `--allow` of the token or later: `stratoswarm nodes readmit NODE --allow host-network`.
+**Network**: a container has a network of its own. An owner may allow more, with `--allow` of the token or later: `stratoswarm nodes grant NODE --allow host-network`.
 
 | permission | what a container can do then |
 |---|---|

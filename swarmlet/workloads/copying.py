@@ -21,7 +21,7 @@ _STANDS_FOR_BYTE: Final = re.compile("[\uef80-\uefff]")
 _PYTHON: Final = """
 import io, os, shutil, stat, sys, tarfile
 way, path, *brought = (os.fsdecode(bytes.fromhex(word)) for word in sys.argv[1:])
-path = os.environ.get("HOME", ".") + path[1:] if path.startswith("~/") else path
+path = os.path.expanduser(path) if path.startswith("~/") else path
 brought, failed, last = {os.path.abspath(place) for place in brought}, [], []
 
 def complain(name, why):

@@ -872,7 +872,7 @@ def test_a_container_runs_as_who_is_asked_for_and_writes_where_it_was_given_room
         assert "write: done\nwrite: Permission denied" in said
         assert "CapEff:\t0000000000000000" in said
         refused = await node.until_state(State.FAILED, "r.0.1")
-        assert "stratoswarm nodes readmit node-1 --allow root" in refused.reason
+        assert "stratoswarm nodes grant node-1 --allow root" in refused.reason
         (found,) = listed(engine, uid)
         assert engine.inspect_container(found["Id"])["Config"]["StopSignal"] == "QUIT"
         await node.run(msgspec.structs.replace(own, stop=True))

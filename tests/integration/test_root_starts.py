@@ -103,7 +103,7 @@ def test_where_it_is_not_allowed_the_reason_names_the_command_that_allows_it(
         )
         for name in ("w.0.1", "r.0.1"):
             last = await node.until_state(State.FAILED, name)
-            assert last.reason.count("stratoswarm nodes readmit node-1 --allow root") == 1
+            assert last.reason.count("stratoswarm nodes grant node-1 --allow root") == 1
 
     play(tmp_path, uid, act, root=False)
 

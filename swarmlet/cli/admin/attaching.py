@@ -16,7 +16,7 @@ from swarmlet.model.views import WorkloadView
 #: With ``since=0`` the coordinator sends what it keeps, which has no gaps.
 _ALL = {"follow": "true", "since": "0"}
 _ERRORS = frozenset({LineKind.ERR, LineKind.ERR_PART})
-_REMARKS = frozenset({LineKind.NOTE, LineKind.ASIDE})
+_STDERR = _ERRORS | {LineKind.NOTE, LineKind.ASIDE}
 
 
 class Attachment:
@@ -64,7 +64,7 @@ class Attachment:
 
     def _write(self, lines: list[Line], writer: Writer) -> None:
         render = self._render
-        for is_output, run in groupby(lines, lambda line: line.kind not in _ERRORS | _REMARKS):
+        for is_output, run in groupby(lines, lambda line: line.kind not in _STDERR):
             if is_output:
                 render.raw(b"".join(writer.text(line, render) for line in run))
                 continue

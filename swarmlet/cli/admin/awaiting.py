@@ -46,7 +46,7 @@ def until_placed(admin: Admin, path: str, item: WorkloadView, render: Renderer) 
         raise
     if item.state is not WorkloadState.PENDING:
         when = f"; {item.reason}" if item.state is WorkloadState.SCHEDULED and item.reason else ""
-        render.say(f"{item.name} is {item.state}: {places(item.assignments)}{when}")
+        render.say(_placement(item) + when)
         for reason in {replica.reason for replica in item.assignments if DATA_ELSEWHERE in replica.reason}:
             render.warn(reason)
     elif item.waits_for is WaitsFor.ROOM:
@@ -135,7 +135,7 @@ def _state_reporter(render: Renderer) -> Callable[[WorkloadView], None]:
         if not _is_settled(item) or waits in reported or _is_hopeless(item):
             return
         reported.add(waits)
-        render.say(_waiting(item) if waits else f"{item.name} is {item.state}: {places(item.assignments)}")
+        render.say(_waiting(item) if waits else _placement(item))
 
     return report
 
@@ -147,10 +147,16 @@ def delay_reporter(render: Renderer) -> Callable[[WorkloadView], WorkloadView]:
     def report(item: WorkloadView) -> WorkloadView:
         if item.state is WorkloadState.STARTING and item.reason and not reported:
             reported.append(item.reason)
-            render.say(f"{item.name} is starting: {item.reason}")
+            has_run = any(replica.exit_code is not None for replica in item.assignments)
+            render.say(f"{item.name} {'has ended' if has_run else 'is starting'}: {item.reason}")
         return item
 
     return report
+
+
+def _placement(item: WorkloadView) -> str:
+    verb = "has" if item.state in {WorkloadState.FAILED, WorkloadState.SUCCEEDED} else "is"
+    return f"{item.name} {verb} {item.state}: {places(item.assignments)}"
 
 
 def _waiting(item: WorkloadView) -> str:

@@ -19,7 +19,7 @@ from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.exec_command import PartSender, received
 from swarmlet.cli.admin.fetching import Remarks, fetch, fetch_content
 from swarmlet.cli.admin.inputs import descriptor_of, open_input, output_descriptor_of
-from swarmlet.cli.admin.packing import refuse_special
+from swarmlet.cli.admin.packing import refuse_special, special
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.cli.words import whole
@@ -220,8 +220,9 @@ def _refuse_target(target: str, sources: int) -> None:
     try:
         if not needed.is_dir():
             raise _no_folder(needed)
-        if path.exists():
-            refuse_special(path)
+        if path.exists() and (kind := special(path.stat().st_mode)):
+            hint = f"write  /dev/stdout > {shlex.quote(target)}  in its place"
+            raise usage_error(f"{target} is neither a file nor a folder, but {kind}", hint)
     except OSError as failure:
         detail = f"{target} cannot be written: {(failure.strerror or '').lower()}"
         raise usage_error(detail, "choose another folder") from None

@@ -55,7 +55,8 @@ def events(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     else:
         render.emit(page, args.output, table=lambda _wide: tables.events(page.items), names=list)
     if args.output == "table":
-        legends.explain(render, tables.words_in(*(f"{event.what} {event.detail}" for event in page.items)))
+        words = tables.words_in(*(f"{event.what} {event.detail}" for event in page.items))
+        legends.explain(render, [*words, "FROM"] if page.items else [])
     while args.follow:
         last = page.items[-1].sequence if page.items else 0
         page = _after(admin, args.output, render, last) or page

@@ -37,18 +37,20 @@ def with_files(
     return request
 
 
-def unbrought_file(request: SubmitRequest) -> str:
-    """Return a word of a process's command that names a user's file on this machine, which stays here."""
+def unbrought_file(request: SubmitRequest, *, is_program: bool = False) -> str:
+    """Return the argument of a process, or its program, that names a user's file which stays here."""
     if request.image or request.files:
         return ""
     homes = ("/home/", "/Users/", f"{os.path.expanduser('~').rstrip('/') or '/root'}/")  # noqa: PTH111 - never fails
-    named = (word for word in request.command[1:] if word.startswith(homes) or not word.startswith("/"))
+    words = request.command[:1] if is_program else request.command[1:]
+    named = (word for word in words if word.startswith(homes) or not word.startswith("/"))
     return next((word for word in named if os.path.isfile(word)), "")  # noqa: PTH113 - never fails
 
 
-def how_to_bring(file: str) -> str:
-    """Return the advice for a workload that failed without a file of this machine."""
-    way = f"--python {shlex.quote(file)}" if file.endswith(".py") else f"--file {shlex.quote(file)}"
+def how_to_bring(file: str, *, is_program: bool = False) -> str:
+    """Return the advice for a command that failed without a file of this machine."""
+    option = "--python" if file.endswith(".py") else "--source" if is_program else "--file"
+    way = f"{option} {shlex.quote(file)}"
     return f"{file} is a file of this machine; to bring it to the node, into the workload's directory:  {way}"
 
 

@@ -47,7 +47,8 @@ def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
 
     def table(_wide: bool) -> tuple[list[str], list[list[str]]]:
         headers = ["NAME", "WORKLOAD", "REPLICA", "NODE", "SIZE", "LIMIT", "LAST USED", "LAST BACKUP"]
-        return [*headers, "APP/WORKLOAD"], [
+        has_apps = any(volume.app for volume in volumes.items)
+        return [*headers, *["APP"] * has_apps], [
             [
                 volume.name,
                 volume.workload,
@@ -57,7 +58,7 @@ def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
                 "-" if volume.limit is None else amount(volume.limit),
                 "now" if volume.used_by else f"{age(max(0, now_ms - volume.used_ms))} ago",
                 f"{age(max(0, now_ms - volume.backed_up_ms))} ago" if volume.backed_up_ms else "never",
-                f"{volume.app}/{volume.service}" if volume.app else "-",
+                *[volume.app or "-"] * has_apps,
             ]
             for volume in volumes.items
         ]

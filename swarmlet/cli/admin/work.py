@@ -57,16 +57,51 @@ def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
     request = replace(request, logs=request.logs or _WHILE_ATTACHED) if args.attach else request
     limit = None if args.timeout is None else float(length_of_time(args.timeout))
     item = admin.change(WorkloadView, "POST", "/v1/workloads", request)
-    path = f"/v1/workloads/{part(item.workload_id)}"
     if args.attach:
-        return _attached(admin, path, item, render, limit)
+        item = _attached(admin, item, render, limit)
+    else:
+        item = _followed(
+            args, admin, item, render, limit, may_miss_file=bool(programs.unbrought_file(request))
+        )
+    unstarted = awaiting.not_started(item)
+    is_program = unstarted is not None
+    if item.state is WorkloadState.FAILED and (
+        file := programs.unbrought_file(request, is_program=is_program)
+    ):
+        render.say(programs.how_to_bring(file, is_program=is_program))
+    if unstarted is not None:
+        raise unstarted
+    if args.attach:
+        if item.state is not WorkloadState.SUCCEEDED:
+            render.say(_outcome(item))
+        return _own_code(item)
+    if args.wait or item.state is WorkloadState.FAILED:
+        then = f"; next: {awaiting.why_failed(item)}" if item.state is WorkloadState.FAILED else ""
+        render.say(_outcome(item) + then)
+        return _own_code(item) if args.wait else Exit.FAILED
+    ports.print_addresses(admin, item, render)
+    return Exit.DONE
+
+
+def _followed(  # noqa: PLR0913 - as _attached, with the options
+    args: argparse.Namespace,
+    admin: Admin,
+    item: WorkloadView,
+    render: Renderer,
+    limit_s: float | None,
+    *,
+    may_miss_file: bool,
+) -> WorkloadView:
+    """Wait for a workload as long as the options ask, and print its name whatever ends the wait."""
+    path = f"/v1/workloads/{part(item.workload_id)}"
     try:
         if args.wait:
-            item = awaiting.until_over(admin, path, item, render, limit)
-        elif not args.detach:
-            item = _until_started(admin, path, item, render, programs.unbrought_file(request))
-        else:
+            item = awaiting.until_over(admin, path, item, render, limit_s)
+        elif args.detach:
             awaiting.delay_reporter(render)(item)
+        else:
+            item = awaiting.until_placed(admin, path, item, render)
+            item = awaiting.after_first_moments(admin, path, item) if may_miss_file else item
     except KeyboardInterrupt:
         _show_submitted(item, args.output, render)
         render.say(f"{item.name} keeps running; to stop it, stratoswarm stop {item.name}")
@@ -75,26 +110,6 @@ def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
         _show_submitted(item, args.output, render)  # the cluster accepted it, so print its name
         raise
     _show_submitted(item, args.output, render)
-    unstarted = awaiting.not_started(item)
-    if unstarted is not None:
-        raise unstarted
-    if args.wait:
-        _say_end(item, render)
-        return _own_code(item)
-    if item.state is WorkloadState.FAILED:
-        render.say(f"{item.name} failed: {item.reason}; next: {awaiting.why_failed(item)}")
-        return Exit.FAILED
-    ports.print_addresses(admin, item, render)
-    return Exit.DONE
-
-
-def _until_started(admin: Admin, path: str, item: WorkloadView, render: Renderer, file: str) -> WorkloadView:
-    """Wait until a workload is placed; if it names a ``file`` of this machine, also see whether it fails."""
-    item = awaiting.until_placed(admin, path, item, render)
-    if file:
-        item = awaiting.after_first_moments(admin, path, item)
-        if item.state is WorkloadState.FAILED:
-            render.say(programs.how_to_bring(file))
     return item
 
 
@@ -108,11 +123,11 @@ def _refuse_contradictions(args: argparse.Namespace) -> None:
         raise usage_error(f"--attach prints the workload's output, and {other} would not", "leave one out")
 
 
-def _attached(admin: Admin, path: str, item: WorkloadView, render: Renderer, limit_s: float | None) -> int:
-    """Show a workload's output and return its exit code; stop it when nobody wants the output any more."""
+def _attached(admin: Admin, item: WorkloadView, render: Renderer, limit_s: float | None) -> WorkloadView:
+    """Show a workload's output until it ends; stop it when nobody wants the output any more."""
     from swarmlet.cli.admin.attaching import Attachment  # noqa: PLC0415 - loads threads
 
-    attachment = Attachment(admin, render)
+    attachment, path = Attachment(admin, render), f"/v1/workloads/{part(item.workload_id)}"
     try:
         item = awaiting.until_over(admin, path, item, render, limit_s, attachment.observe)
     except (KeyboardInterrupt, ReaderGoneError) as cause:
@@ -121,12 +136,9 @@ def _attached(admin: Admin, path: str, item: WorkloadView, render: Renderer, lim
         if isinstance(cause, KeyboardInterrupt):  # for its last words; another Ctrl-C ends the wait
             attachment.finish(item.spec.stop_grace_s + _LAST_WORDS_S)
         raise
-    if unstarted := awaiting.not_started(item):
-        raise unstarted
-    attachment.finish()
-    if item.state is not WorkloadState.SUCCEEDED:
-        render.say(f"{item.name} {item.state}" + (f": {item.reason}" if item.reason else ""))
-    return _own_code(item)
+    if awaiting.not_started(item) is None:
+        attachment.finish()
+    return item
 
 
 def _show_submitted(item: WorkloadView, output: str, render: Renderer) -> None:
@@ -136,10 +148,8 @@ def _show_submitted(item: WorkloadView, output: str, render: Renderer) -> None:
         render.out(item.name)
 
 
-def _say_end(item: WorkloadView, render: Renderer) -> None:
-    why = f": {item.reason}" if item.reason else ""
-    then = f"; next: {awaiting.why_failed(item)}" if item.state is WorkloadState.FAILED else ""
-    render.say(f"{item.name} {item.state}{why}{then}")
+def _outcome(item: WorkloadView) -> str:
+    return f"{item.name} {item.state}" + (f": {item.reason}" if item.reason else "")
 
 
 def _own_code(item: WorkloadView) -> Exit | int:

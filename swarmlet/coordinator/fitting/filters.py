@@ -116,14 +116,14 @@ def _capability(demand: Demand, facts: NodeFacts) -> str | None:
     if not facts.docker:
         return _not_allowed("docker", facts)
     if demand.root and not facts.root:
-        return "containers may not begin as root there: stratoswarm nodes readmit NODE --allow root"
+        return "containers may not begin as root there: stratoswarm nodes grant NODE --allow root"
     missing = next((right for right in demand.rights if right not in facts.rights), None)
     return None if missing is None else f"its owner does not allow {missing}"
 
 
 def _not_allowed(capability: str, facts: NodeFacts) -> str:
     if facts.forgotten:
-        return f"a backup forgot its token: stratoswarm nodes readmit {facts.forgotten} --allow {capability}"
+        return f"a backup forgot its token: stratoswarm nodes grant {facts.forgotten} --allow {capability}"
     return f"its token did not allow {capability}"
 
 
@@ -161,8 +161,8 @@ def _gpu(facts: NodeFacts) -> NodeRefusal | None:
         return NodeRefusal("gpu", lacks)
     if facts.gpu:
         return None
-    readmit = f"a backup forgot its token: stratoswarm nodes readmit {facts.forgotten} --allow gpu"
-    return NodeRefusal("capability", readmit if facts.forgotten else "its token did not allow gpu")
+    forgotten = f"a backup forgot its token: stratoswarm nodes grant {facts.forgotten} --allow gpu"
+    return NodeRefusal("capability", forgotten if facts.forgotten else "its token did not allow gpu")
 
 
 def _image(demand: Demand, facts: NodeFacts) -> str | None:

@@ -46,7 +46,7 @@ _SHOWN_EVENTS = frozenset({"joined", "suspect", "unreachable", "back", "left", "
 _SAID_BY = {
     "itself": "it said so itself",
     "members": "members do not reach it",
-    "coordinator": "its lease lapsed",
+    "coordinator": "no heartbeat came in time, so its lease lapsed",
 }
 #: Most keys of user events that are kept, to send each event once.
 _MOST_EVENT_KEYS = 256

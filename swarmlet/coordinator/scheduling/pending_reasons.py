@@ -106,26 +106,26 @@ _CURES = (
     _Cure(
         lambda facts: facts._replace(availability=Availability.ACTIVE), "stratoswarm nodes uncordon {name}"
     ),
-    _Cure(lambda facts: facts._replace(docker=True), "stratoswarm nodes readmit {name} --allow docker"),
-    _Cure(lambda facts: facts._replace(root=True), "stratoswarm nodes readmit {name} --allow root"),
+    _Cure(lambda facts: facts._replace(docker=True), "stratoswarm nodes grant {name} --allow docker"),
+    _Cure(lambda facts: facts._replace(root=True), "stratoswarm nodes grant {name} --allow root"),
     _Cure(
         lambda facts: facts._replace(docker=True, root=True),
-        "stratoswarm nodes readmit {name} --allow docker,root",
+        "stratoswarm nodes grant {name} --allow docker,root",
     ),
     _Cure(
         lambda facts: facts._replace(rights=("host-network",)),
-        "stratoswarm nodes readmit {name} --allow host-network",
+        "stratoswarm nodes grant {name} --allow host-network",
     ),
     _Cure(
         lambda facts: facts._replace(rights=("net-admin",)),
-        "stratoswarm nodes readmit {name} --allow net-admin",
+        "stratoswarm nodes grant {name} --allow net-admin",
     ),
     _Cure(
         lambda facts: facts._replace(rights=("host-network", "net-admin")),
-        "stratoswarm nodes readmit {name} --allow host-network,net-admin",
+        "stratoswarm nodes grant {name} --allow host-network,net-admin",
     ),
-    _Cure(lambda facts: facts._replace(gpu=True), "stratoswarm nodes readmit {name} --allow gpu"),
-    _Cure(lambda facts: facts._replace(device=True), "stratoswarm nodes readmit {name} --allow device"),
+    _Cure(lambda facts: facts._replace(gpu=True), "stratoswarm nodes grant {name} --allow gpu"),
+    _Cure(lambda facts: facts._replace(device=True), "stratoswarm nodes grant {name} --allow device"),
     _Cure(lambda facts: facts._replace(engine=True), "start Docker or Podman on {name}"),
     _Cure(
         lambda facts: _enabled(facts, OPENS),
@@ -171,7 +171,7 @@ def _device_remedy(cluster: ClusterState, demand: Demand) -> str:
         if not demand.devices or not _would_fit(demand, lending):
             continue
         for node in _nodes_meeting(cluster, demand, groups):
-            allow = "" if facts.device else f"stratoswarm nodes readmit {node.name} --allow device; "
+            allow = "" if facts.device else f"stratoswarm nodes grant {node.name} --allow device; "
             if missing:
                 return f"{allow}add {missing} to SWARM_DEVICES on {node.name}, and start its agent again"
             return f"{allow}run  swarmlet doctor  on {node.name}, which says what helps"

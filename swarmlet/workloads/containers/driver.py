@@ -96,7 +96,7 @@ class ContainerDriver:
             raise error("SWL-507", detail=problem)
         facts = await self._connected()
         if begins_as_root(job.assignment.spec) and not self._allows_root(facts):
-            command = f"stratoswarm nodes readmit {self._node.name} --allow root"
+            command = f"stratoswarm nodes grant {self._node.name} --allow root"
             raise error(
                 "SWL-507", detail=f"it asks to run as root, which this node does not allow: {command}"
             )

@@ -154,7 +154,7 @@ def needs_root(output: bytes) -> bool:
 def hint(output: bytes, program: Program | None = None) -> str:
     """Return which right a failed program lacked in its container, by its last lines of output."""
     if program is not None and program.lacks_root and needs_root(output):
-        command = f"stratoswarm nodes readmit {program.node} --allow root"
+        command = f"stratoswarm nodes grant {program.node} --allow root"
         return f"its image expects to begin as root, which this node does not allow: {command}"
     for line in reversed(output.decode(errors="replace").splitlines()[-LAST_LINES:]):
         for pattern, why in _WANTED:

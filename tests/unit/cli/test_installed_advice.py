@@ -84,6 +84,11 @@ def test_a_script_of_this_machine_is_found_in_a_command(home):
         SubmitRequest(kind=Kind.PROCESS, command=("python3", "-u", f"{home}/x.py"))
     )
     assert programs.how_to_bring(script).endswith(f"--python {home}/x.py")
+    (home / "job").touch()
+    request = SubmitRequest(kind=Kind.PROCESS, command=(f"{home}/job",))
+    assert not programs.unbrought_file(request), "a program that has started was found"
+    program = programs.unbrought_file(request, is_program=True)
+    assert programs.how_to_bring(program, is_program=True).endswith(f"--source {home}/job")
     assert (
         programs.unbrought_file(SubmitRequest(kind=Kind.PROCESS, command=("cat", "/etc/passwd", "x" * 9000)))
         == ""

@@ -79,9 +79,9 @@ async def _remove_namespace(staging: Staging, stored: Mapping[Key, Record], name
     rows = [row for row in workloads if not row.stopping and namespace_of(row.spec.app) == name]
     await _stop(staging, rows)
     services = staging.call.services
-    _taken_along[services.state_writer] = _recent(staging.call) | dict.fromkeys(
-        keys, services.clock.wall_ms()
-    )
+    if not staging.is_dry_run:
+        deleted = dict.fromkeys(keys, services.clock.wall_ms())
+        _taken_along[services.state_writer] = _recent(staging.call) | deleted
     for key in keys:
         staging.records[key] = None
         if key.kind == "Secret":

@@ -60,23 +60,23 @@ def test_what_waits_is_told_from_what_never_fits(nodes, asked, waits_for) -> Non
         (
             [node(profile=profile(engine="docker 27"))],
             IMAGE,
-            "stratoswarm nodes readmit n --allow docker",
+            "stratoswarm nodes grant n --allow docker",
         ),
         ([node(capabilities=("docker",))], IMAGE, "start Docker or Podman on n"),
         (
             [node(profile=profile(engine="docker 27"), capabilities=("docker",))],
             {**IMAGE, "network": Network.HOST},
-            "stratoswarm nodes readmit n --allow host-network",
+            "stratoswarm nodes grant n --allow host-network",
         ),
         (
             [node(profile=profile(engine="docker 27"), capabilities=("docker", "host-network"))],
             {**IMAGE, "container": ContainerOptions(net_admin=True)},
-            "stratoswarm nodes readmit n --allow net-admin",
+            "stratoswarm nodes grant n --allow net-admin",
         ),
         (
             [node(profile=replace(profile(), devices=(Lent("i2c"),)))],
             {"devices": ("i2c",)},
-            "stratoswarm nodes readmit n --allow device",
+            "stratoswarm nodes grant n --allow device",
         ),
         (
             [node(capabilities=("device",), profile=replace(profile(), devices=(Lent("i2c"),)))],
@@ -92,7 +92,7 @@ def test_what_waits_is_told_from_what_never_fits(nodes, asked, waits_for) -> Non
             [node()],
             {"devices": ("i2c",)},
             (
-                "stratoswarm nodes readmit n --allow device; add i2c to SWARM_DEVICES on n, and"
+                "stratoswarm nodes grant n --allow device; add i2c to SWARM_DEVICES on n, and"
                 " start its agent again"
             ),
         ),
@@ -106,7 +106,7 @@ def test_what_waits_is_told_from_what_never_fits(nodes, asked, waits_for) -> Non
         ([node()], {"resources": Resources(memory_mb=9000)}, "ask for at most --memory 7600m"),
         ([node()], {"resources": Resources(cpu=9)}, "ask for at most --cpu 4"),
         ([node()], {"node_type": "DataCenter"}, "--node-type edge"),
-        ([node(profile=T4S)], {"resources": Resources(gpus=1)}, "stratoswarm nodes readmit n --allow gpu"),
+        ([node(profile=T4S)], {"resources": Resources(gpus=1)}, "stratoswarm nodes grant n --allow gpu"),
         (
             [node("a"), node(profile=T4S, capabilities=("gpu",))],
             {"resources": Resources(gpus=4)},
@@ -127,10 +127,10 @@ def test_a_remedy_is_told_where_it_alone_is_enough(nodes, asked, remedy) -> None
         (
             ("docker",),
             (),
-            "n: containers may not begin as root there: stratoswarm nodes readmit NODE --allow root",
-            "stratoswarm nodes readmit n --allow root",
+            "n: containers may not begin as root there: stratoswarm nodes grant NODE --allow root",
+            "stratoswarm nodes grant n --allow root",
         ),
-        ((), (), "n: its token did not allow docker", "stratoswarm nodes readmit n --allow docker,root"),
+        ((), (), "n: its token did not allow docker", "stratoswarm nodes grant n --allow docker,root"),
         (("docker", "root"), (), "", ""),
         (("docker",), (MAPS_ROOT,), "", ""),
     ],

@@ -162,6 +162,6 @@ def test_an_engine_that_does_not_see_what_the_agent_has_is_told_with_the_option(
 def test_an_image_that_wants_root_is_told_with_the_command_that_allows_it(output: str) -> None:
     program = ends.Program("/init", "pi-1", lacks_root=True)
     said = ends.hint(output.encode(), program)
-    assert said.endswith("this node does not allow: stratoswarm nodes readmit pi-1 --allow root")
-    assert "readmit" not in ends.hint(output.encode(), program._replace(lacks_root=False))
+    assert said.endswith("this node does not allow: stratoswarm nodes grant pi-1 --allow root")
+    assert "nodes grant" not in ends.hint(output.encode(), program._replace(lacks_root=False))
     assert not ends.hint(b"the rooted tree is no address", program)
