@@ -350,6 +350,8 @@ def _words(command: str, value: Value, faults: list[Fault]) -> list[str]:
             f"{option} begins with {pasted.look_alike_in(option)}: type - or --, or put it in quotation marks"
         )
         faults.append(value.fault(detail))
+    if escape := pasted.web_escape(command):
+        faults.append(value.fault(f"{escape} is an escape of a web page: type what it stands for"))
     try:
         return shlex.split(command)
     except ValueError:

@@ -185,8 +185,10 @@ def _decoded(data: bytes) -> str:
     return text
 
 
-def _with_look_alike(text: str, error: FaultyError) -> FaultyError:
-    """Return a fault of syntax with the name of a look-alike character in its line, if there is one."""
+def _with_cause(text: str, error: FaultyError) -> FaultyError:
+    """Return a fault of syntax with what copying did to the file: a leftover, or a look-alike in its line."""
+    if leftover := pasted.leftover_in(text):
+        return FaultyError(leftover[0], f"this is {leftover[1]}")
     line = error.fault.line
     character = pasted.look_alike_in("".join(text.split("\n")[line - 1 : line]))
     return FaultyError(line, f"{error}; the line has {character}: type it anew") if character else error
@@ -304,7 +306,7 @@ class _Tree:
         try:
             table = tomllib.loads(text, parse_float=_Fraction)
         except (ValueError, RecursionError) as fault:
-            raise _with_look_alike(text, _not_toml(text, str(fault))) from None
+            raise _with_cause(text, _not_toml(text, str(fault))) from None
         lines = dict(reversed(list(_lines_of(text))))
         return self._plain(table, "", 1, lines), self.faults
 
@@ -389,7 +391,7 @@ def _json_as_yaml(text: str) -> str:
     try:
         json.loads(text)
     except json.JSONDecodeError as fault:
-        raise _with_look_alike(
+        raise _with_cause(
             text, FaultyError(fault.lineno, f"it cannot be read as JSON: {fault.msg}")
         ) from None
     except (ValueError, RecursionError):
@@ -417,7 +419,7 @@ def _read_as_yaml(text: str) -> Iterator[None]:
     try:
         yield
     except yaml.MarkedYAMLError as fault:
-        raise _with_look_alike(text, _told(text, fault)) from None
+        raise _with_cause(text, _told(text, fault)) from None
     except yaml.YAMLError as fault:
         raise FaultyError(1, f"it cannot be read as YAML: {fault}") from None
     except RecursionError:

@@ -29,13 +29,41 @@ _QUOTED: Final = r""""(?:[^"\\]|\\.)*+"|'[^']*+'|\\."""
 _FENCED: Final = r"(?s)\A(\s*)(```+|~~~+)[\w ]*+(\n.*\n)\2\s*\Z"
 #: How files begin that people save in place of the one that they saw, and what they are.
 _OTHER_FILES: Final = (
-    (rb"(?i)\s*(<!doctype html|<html)", "a saved web page: download the raw file that the page shows"),
-    (rb"40[0-9]: [A-Z][a-zA-Z ]+\s*\Z", "a web server's refusal: check the address, and download it again"),
+    (
+        rb'(?i)\s*(<!doctype html|<html|\{"payload":)',
+        "a saved web page: download the raw file that the page shows",
+    ),
+    (
+        rb'40[0-9]:? [A-Z][a-zA-Z ]+\s*\Z|\{\s*"message": ?"|(<\?xml[^>]*>\s*)?<Error>',
+        "a web server's refusal: check the address, and download it again",
+    ),
+    (rb"<\?xml", "XML: a deploy file is YAML, JSON or TOML"),
+    (
+        rb"(?:\s|#.*+|ARG .*+)*+FROM [^\s=]",
+        "a Dockerfile: name its folder as  build:  in a Compose file, and deploy that",
+    ),
+    (
+        rb"(?:\s|#.*+)*+(\$ )?(sudo )?(docker|podman) run ",
+        "a command of Docker: write  stratoswarm run  in its place",
+    ),
+    (rb"diff --git |--- a/", "a patch: deploy the file that it changes"),
+    (
+        rb"\s*1[ \t|:].*\n\s*2\s*?[ \t|:\n]",
+        "copied with the numbers of its lines: download the raw file, or remove them",
+    ),
     (rb"version https://git-lfs", "a pointer of Git LFS: run  git lfs pull"),
     (rb"\{\\rtf", "a document in Rich Text Format: save it as plain text"),
     (rb"PK\x03\x04", "a ZIP archive or a document of a word processor: unpack it, or save it as plain text"),
     (rb"\x1f\x8b", "packed with gzip: unpack it"),
     (rb"%PDF-", "a PDF document: copy its text into a file"),
+)
+#: What chats, mails, terminals and Git leave in a file, each with its mend.
+_LEFTOVERS: Final = (
+    (r"^<{7} ", "a conflict of Git: keep one side, without the lines of <<<<<<<, ======= and >>>>>>>"),
+    (r"^(```|~~~)", "a mark of Markdown: keep only the lines between the marks"),
+    (r"\A\s*(\S+@\S+ ?[$#%]|\$) \w", "a command of a terminal: remove the line"),
+    (r"\A\s*>(?= |$)", "a quotation in a mail: remove the > before each line"),
+    (r"(: |- )&(quot|#39|#x27);", "an escape of a web page, such as &quot;: download the raw file"),
 )
 
 
@@ -55,6 +83,14 @@ def other_file(data: bytes) -> str:
     """Return what a file is and what to do, if it is known to be no configuration; else nothing."""
     start = data[:1024].removeprefix(b"\xef\xbb\xbf")
     return next((what for pattern, what in _OTHER_FILES if re.match(pattern, start)), "")
+
+
+def leftover_in(text: str) -> tuple[int, str] | None:
+    """Return the line and the description of what copying has left in a text that cannot be read."""
+    for pattern, what in _LEFTOVERS:
+        if found := re.search(pattern, text, re.MULTILINE):
+            return text.count("\n", 0, found.end()) + 1, what
+    return None
 
 
 def unfenced(text: str) -> str:
@@ -127,6 +163,11 @@ def dashed_option(command: str) -> str:
     """Return the first unquoted word that looks like an option with a dash for its hyphens; else nothing."""
     words = re.findall(rf"{_QUOTED}|(?<!\S)([{DASHES}]-?[A-Za-z][\w-]{{0,40}})", command)
     return next(filter(None, words), "")
+
+
+def web_escape(command: str) -> str:
+    """Return the first unquoted escape of a web page for a quotation mark or ``&&``; else nothing."""
+    return next(filter(None, re.findall(rf"{_QUOTED}|(&quot;|&#39;|&#x27;|&amp;&amp;)", command)), "")
 
 
 def look_alike_in(line: str) -> str:
