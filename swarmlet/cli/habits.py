@@ -97,11 +97,36 @@ _ELSEWHERE = "--constraint name==NODE"
 _SEVERAL = "--replicas N"
 _WITHIN = "leave it out, with  sh -c 'cd DIRECTORY && ...'  as the command"
 
+_PROJECT = "COMPOSE_PROJECT_NAME=NAME stratoswarm deploy"
+
 #: Options of ``deploy``.
 DEPLOY: Final = {
     "-f": "stratoswarm deploy FILE",
     "--file": "stratoswarm deploy FILE",
     "--profile": "COMPOSE_PROFILES=NAME stratoswarm deploy",
+    "--env-file": "COMPOSE_ENV_FILES=FILE stratoswarm deploy",
+    "-p": _PROJECT,
+    "--project-name": _PROJECT,
+    "--build": "leave it out: each deployment builds the services that have  build:  and no  image:",
+    "--force-recreate": "stratoswarm restart NAME",
+    "--remove-orphans": "--prune",
+    "--scale": "stratoswarm scale NAME=N  afterwards",
+    "--wait": "leave it out: the command waits unless it has  --detach",
+}
+
+_OWN_USER = "leave it out: a command runs as the workload's user"
+_VARIABLES = "stratoswarm exec NAME -- env KEY=VALUE COMMAND..."
+
+#: Options of ``exec``.
+EXEC: Final = {
+    "-T": "leave it out: a command gets a terminal only with  -t",
+    "-e": _VARIABLES,
+    "--env": _VARIABLES,
+    "--index": "--replica N",
+    "-u": _OWN_USER,
+    "--user": _OWN_USER,
+    "-w": _WITHIN,
+    "--workdir": _WITHIN,
 }
 
 #: Options of ``run``.

@@ -160,7 +160,8 @@ def _unused(
         prog = f"{active.prog} {workload}" if workload else active.prog
         equivalent = active.habits.get(unknown[0].split("=", 1)[0])
         # Behind an image it may belong to a command whose  --  was left out, unless it maps a port or a path.
-        if equivalent is not None and (first is None or ":" in "".join(unknown[1:2])):
+        is_ours = workload not in before and (first is None or ":" in "".join(unknown[1:2]))
+        if equivalent is not None and is_ours:
             return usage_error(f"{active.prog} has no option {unknown[0]}", equivalent)
         if script := getattr(namespace, "python", None):
             tail = words[words.index(unknown[0]) :]

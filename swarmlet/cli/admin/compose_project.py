@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -86,12 +87,20 @@ def has_project(folder: Path) -> bool:
     return bool(_settings(folder).get("COMPOSE_FILE")) or any((folder / name).is_file() for name in _NAMES)
 
 
+def _env_files(environment: Mapping[str, str]) -> list[str] | None:
+    """Return the files that Compose reads in place of ``.env``; ``None`` if it reads that."""
+    if names := environment.get("COMPOSE_ENV_FILES"):
+        return [str(Path.cwd() / name) for name in names.split(",")]
+    return [] if environment.get("COMPOSE_DISABLE_ENV_FILE", "").lower() in {"1", "t", "true"} else None
+
+
 def _settings(folder: Path) -> dict[str, str]:
-    """Return what the ``.env`` of a folder sets; nothing when it cannot be read."""
-    try:
-        return _variables(folder / ".env", os.environ)
-    except ValueError:
-        return {}
+    """Return what the ``.env`` of a folder sets, or the files in its place, as far as they can be read."""
+    env_files, settings = _env_files(os.environ), dict[str, str]()
+    for path in [".env"] if env_files is None else env_files:
+        with contextlib.suppress(ValueError):
+            settings |= _variables(folder / path, os.environ)
+    return settings
 
 
 def _variables(
@@ -152,16 +161,26 @@ class Project:
         if not chosen.is_whole and chosen.paths[0] != "-":
             self.paths += self._override(Path(chosen.paths[0]))
         self._environment = dict(os.environ)
-        self._advice = self._advise()
+        env_files = _env_files(self._environment)
+        self._advice = self._advise() if env_files is None else ""
         self._lost, self._faults = list[Fault](), list[Fault]()
         #: What the owner of a device has to allow first.
         self.asks: list[Fault] = []
         #: Devices that no node lends.
         self.unlent: list[Fault] = []
         if not self._advice:
+            self._load_variables([".env"] if env_files is None else env_files)
+        relative = [self._relative(path) for path in self.paths]
+        missing = Missing(self._lost, self._faults)
+        self.root = compose_files.assemble(relative, self, self._environment, missing, self._faults)
+        missing.report()
+
+    def _load_variables(self, paths: Sequence[str]) -> None:
+        """Add the variables of files; a later file goes before an earlier one, the environment before all."""
+        for path in paths:
             unset = set[str]()
             try:
-                self._environment = self.variables(".env", self._environment, unset) | self._environment
+                self._environment |= self.variables(path, self._environment, unset) | dict(os.environ)
             except ValueError as fault:
                 self._faults.append(Fault(1, "", str(fault)))
             if unset:
@@ -169,11 +188,7 @@ class Project:
                 notice = (
                     f"has nothing for {names}, which is not set:  single quotation marks keep a $ as it is"
                 )
-                self._lost.append(Fault(1, ".env", notice))
-        relative = [self._relative(path) for path in self.paths]
-        missing = Missing(self._lost, self._faults)
-        self.root = compose_files.assemble(relative, self, self._environment, missing, self._faults)
-        missing.report()
+                self._lost.append(Fault(1, Path(path).name, notice))
 
     def _override(self, path: Path) -> list[str]:
         """Return the file that lies over the first one without being named."""

@@ -15,6 +15,7 @@ import tty
 from collections.abc import Iterator
 from types import FrameType
 
+from swarmlet.cli import habits
 from swarmlet.cli.admin import replicas
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.parser import Parser, add_common
@@ -33,6 +34,7 @@ def add_exec(parser: Parser) -> None:
     """Add the arguments of ``exec``."""
     add_common(parser)
     parser.takes_command = True
+    parser.habits = habits.EXEC
     parser.add_argument("workload", help="name or id of the workload")
     parser.add_argument("words", nargs="*", metavar="COMMAND", help="what to run; put it after  --")
     parser.add_argument(

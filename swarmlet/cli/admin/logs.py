@@ -42,7 +42,7 @@ def add_range(parser: Parser) -> None:
     """Add the options that say which part of an output to show."""
     parser.add_argument("--follow", "-f", action="store_true", help="keep showing new output")
     parser.add_argument(
-        "--tail", "-n", type=whole, metavar="N", help="start with the last N lines, of each replica"
+        "--tail", "-n", type=_tail, metavar="N", help="start with the last N lines, of each replica"
     )
     parser.add_argument(
         "--since", metavar="TIME", help="leave out what is older: 10m, or a time such as 2026-08-01T15:30"
@@ -281,3 +281,8 @@ class Writer:
         line_end = b"\n" if remark and self._is_open else b""
         self._is_open = line.kind in PARTS
         return line_end + text + (b"" if self._is_open else b"\n")
+
+
+def _tail(text: str) -> int | None:
+    """Return the number of lines for ``--tail``; none for Docker's ``all`` and kubectl's -1."""
+    return None if text in {"all", "-1"} else whole(text)

@@ -10,7 +10,15 @@ from swarmlet.cli import cluster, habits, node
 from swarmlet.cli.parser import Parser, parse
 from swarmlet.errors import SwarmletError
 
-TABLES = (habits.CLUSTER, habits.DEVICE, habits.RUN, habits.DEPLOY, habits.NODES, habits.INNER_CLUSTER)
+TABLES = (
+    habits.CLUSTER,
+    habits.DEVICE,
+    habits.RUN,
+    habits.DEPLOY,
+    habits.EXEC,
+    habits.NODES,
+    habits.INNER_CLUSTER,
+)
 
 
 def refused(parser: Parser, *words: str) -> SwarmletError:

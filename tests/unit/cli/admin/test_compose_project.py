@@ -262,3 +262,18 @@ def test_what_the_author_says_of_a_needed_variable_is_shown_with_and_without_an_
     write(folder, __env="OTHER=1\n")
     assert "IMAGE has to be set: choose a release" in refused()
     assert "neither image nor build" not in refused()
+
+
+def test_files_of_variables_are_chosen_as_compose_does(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write(
+        folder, compose__yaml='services: {web: {image: "${A:-no}-${B:-no}:${C:-no}"}}', __env="A=env\nC=env\n"
+    )
+    write(folder, one__env="A=one\nB=one\n", two__env="B=two-$A\n")
+    monkeypatch.setenv("COMPOSE_DISABLE_ENV_FILE", "true")
+    assert asked()["web"].image == "no-no:no"
+    monkeypatch.setenv("COMPOSE_ENV_FILES", "one.env,two.env")
+    assert asked()["web"].image == "one-two-one:no"
+    monkeypatch.setenv("A", "shell")
+    assert asked()["web"].image == "shell-two-shell:no"
+    monkeypatch.setenv("COMPOSE_ENV_FILES", "three.env")
+    assert "three.env cannot be read" in refused()
