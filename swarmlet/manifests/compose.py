@@ -85,6 +85,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         parts_of(top.get("configs")),
         secrets,
         missing,
+        parts_of(fill(top.get("networks", app), variables, Missing([], []))),
     )
     ending = set(_ending(services))
     running, left_out = _running(services, variables)

@@ -26,3 +26,9 @@ def device_of(entry: Value) -> str | None:
         target = f"/{target}" if colon else ""
     device = source if target in {"", source} else f"{source}:{target}"
     return device if re.search(ASKED, device) else None
+
+
+def is_read_only(entry: Value) -> bool:
+    """Return whether an entry of ``devices`` names rights, and writing is not among them."""
+    rights = re.search(_RIGHTS, text_of(entry) or f":{text_of(parts_of(entry).get('permissions'))}")
+    return rights is not None and "w" not in rights[0]

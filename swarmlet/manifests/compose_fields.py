@@ -30,6 +30,7 @@ class Around(NamedTuple):
         faults: Gets what cannot be.
         configs, secrets: The files and secrets that services may name.
         missing: Gets the variables that are not set.
+        networks: The networks that services may name.
     """
 
     variables: Mapping[str, str]
@@ -39,6 +40,7 @@ class Around(NamedTuple):
     configs: Mapping[str, Value]
     secrets: Mapping[str, Value]
     missing: Missing
+    networks: Mapping[str, Value]
 
 
 class Ask(NamedTuple):
@@ -55,7 +57,7 @@ class Fields:
         """Begin with nothing; ``ends`` says that another service waits for its end."""
         self._where, self._ends = service, ends
         self._variables, self._load, self._lost, self._faults, self._configs, self._secrets = context[:6]
-        self._missing = context.missing
+        self._missing, self._networks = context.missing, context.networks
         self._fields: dict[str, Value] = {"mode": service._replace(content="batch")} if ends else {}
         #: What the owner of a device has to allow.
         self.asks: list[Ask] = []

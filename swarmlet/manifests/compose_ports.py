@@ -72,6 +72,14 @@ def distinct(entries: Iterable[Value]) -> list[Value]:
     return list(ports.values())
 
 
+def at_address(entries: Iterable[Value], address: str) -> list[Value]:
+    """Return entries of ``ports`` with an address before each ``8080:80``, which names none."""
+    return [
+        entry._replace(content=f"{address}:{entry.content}") if str(entry.content).count(":") == 1 else entry
+        for entry in entries
+    ]
+
+
 def _place(entry: Value) -> tuple[int, bool] | None:
     """Return the number and protocol under which an entry is published; ``None`` when it is faulty."""
     try:

@@ -13,10 +13,11 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
-from swarmlet.manifests.compose_devices import device_of
+from swarmlet.manifests import compose_networks
+from swarmlet.manifests.compose_devices import device_of, is_read_only
 from swarmlet.manifests.compose_fields import Around
 from swarmlet.manifests.compose_placement import Placement
-from swarmlet.manifests.compose_ports import distinct
+from swarmlet.manifests.compose_ports import at_address, distinct
 from swarmlet.manifests.compose_secrets import secrets_of
 from swarmlet.manifests.compose_values import items_of, pairs_of, parts_of, text_of
 from swarmlet.manifests.document import Value
@@ -70,6 +71,7 @@ class Service(Placement):
         """Begin with nothing; ``ends`` says that another service waits for its end."""
         super().__init__(service, context, ends=ends)
         self._name = name
+        self._scratch_mb = 0
         #: Further names under which services find each other, by service.
         self.names: defaultdict[str, list[str]] = defaultdict(list)
         #: The services that have to come first, each with how far.
@@ -108,11 +110,36 @@ class Service(Placement):
             else:
                 self._lose(value)
         self._settle_restart()
+        self._settle_network(keys_filled)
+        self._check_dropped_rights(keys_filled)
+        return self._fields
+
+    def _settle_network(self, keys: Mapping[str, Value]) -> None:
+        """Publish ports only where Docker would, and warn of what its networks would do besides."""
+        networks = [] if "network_mode" in keys else compose_networks.networks_of(keys, self._networks)
+        self._lost += compose_networks.unkept(keys, networks)
+        why = ""
         if text_of(self._fields.get("network")) == "host":
+            why = "with the host's network it has all ports of its device"
+        elif networks and all(map(compose_networks.is_internal, networks)):
+            why = "its networks are internal, and Docker publishes nothing of those"
+        if why:
             self.free_ports.clear()
             if ports := self._fields.pop("ports", None):
-                self._lose(ports, "with the host's network it has all ports of its device")
-        return self._fields
+                self._lose(ports, why)
+        elif address := compose_networks.binding_address(networks):
+            self.free_ports[:] = at_address(self.free_ports, address)
+            if ports := self._fields.get("ports"):
+                self._fields["ports"] = ports._replace(content=at_address(items_of(ports), address))
+
+    def _check_dropped_rights(self, keys: Mapping[str, Value]) -> None:
+        """Warn if a service that may begin as root keeps a capability that the file drops."""
+        dropped, added = (set(map(_capability, items_of(keys.get(key)))) for key in ("cap_drop", "cap_add"))
+        kept = {name for name in ROOT_CAPABILITIES if dropped & {name, "ALL"}} - added
+        if kept and text_of(keys.get("user")).partition(":")[0] in {"", "0", "root"}:
+            self._lose(
+                keys["cap_drop"], "an image that begins as root has its usual rights; with  user  it has none"
+            )
 
     # ---- what it runs and with what
 
@@ -176,8 +203,16 @@ class Service(Placement):
 
     def _on_tmpfs(self, value: Value) -> None:
         paths = [entry._replace(content=text_of(entry).partition(":")[0]) for entry in items_of(value)]
+        for entry in items_of(value):
+            if size := re.search(r"[:,]size=([1-9]\w*)(?:,|\Z)", text_of(entry)):
+                self._add_scratch_size(entry._replace(content=size[1]))
         scratch = self._fields.get("scratch", value._replace(content=[]))
         self._fields["scratch"] = scratch._replace(content=[*items_of(scratch), *paths])
+
+    def _add_scratch_size(self, value: Value) -> None:
+        if size := self._megabytes(value):
+            self._scratch_mb += int(text_of(size))
+            self._part("container", value, scratch_mb=str(self._scratch_mb))
 
     def _on_volumes(self, value: Value) -> None:
         """Keep the entries for ``compose_volumes.py``, which sees those of all services."""
@@ -186,6 +221,10 @@ class Service(Placement):
             parts = parts_of(entry)
             if text_of(parts.get("type")) == "tmpfs" and "target" in parts:
                 self._on_tmpfs(parts["target"])
+                if (size := parts_of(parts.get("tmpfs")).get("size")) and text_of(size) != "0":
+                    self._add_scratch_size(size)
+            elif subpath := parts_of(parts.get("volume")).get("subpath"):
+                self._refuse(subpath, "a service gets all of a volume: give each folder a volume of its own")
             elif (kind := text_of(parts.get("type"))) in {"cluster", "image", "npipe"}:
                 self._refuse(
                     parts["type"],
@@ -212,6 +251,8 @@ class Service(Placement):
             self._refuse(entry, f"there is no {name!r} among the configs at the top of the file")
             return {"content": entry._replace(content="")}
         parts = parts_of(self._filled(self._configs[name]))
+        if "template_driver" in parts:
+            self._lose(parts["template_driver"], "templates of Swarm are not filled in")
         variable = text_of(parts.get("environment"))
         if variable in self._variables:
             return {"content": entry._replace(content=self._variables[variable])}
@@ -372,12 +413,14 @@ class Service(Placement):
                 self._refuse(entry, _NO_DEVICE)
             else:
                 devices[device] = entry._replace(content=device, quoted=True)
+                if is_read_only(entry):
+                    self._lost.append(entry.fault("can be written too: a device is lent with both rights"))
         self._fields["devices"] = value._replace(content=list(devices.values()))
 
     def _on_cap_add(self, value: Value) -> None:
         """Accept the capabilities that a container has anyway if it begins as root; judge each by itself."""
         for entry in items_of(value):
-            name = text_of(entry).upper().removeprefix("CAP_")
+            name = _capability(entry)
             if name in _NETWORK:
                 self._ask(entry, "net-admin", "changes the settings of its network")
                 self._part("container", value, net_admin="true")
@@ -432,6 +475,10 @@ class Service(Placement):
         for entry in items_of(value):
             if not text_of(entry).startswith("no-new-privileges"):
                 self._lose(entry, "the sandbox is the same for all work, and most programs run in it")
+
+
+def _capability(entry: Value) -> str:
+    return text_of(entry).upper().removeprefix("CAP_")
 
 
 #: Keys of a step of ``pre_start``, with their names here.

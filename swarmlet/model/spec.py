@@ -382,7 +382,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         sysctls: Settings of the kernel for its own network, which need the same permission.
         ulimits: Limits of each process, such as that of open files; -1 stands for none.
         pids: The most processes and threads, if a fixed number does not suit it.
-        scratch_mb: The most megabytes in all its scratch directories, where steps put these on the disk.
+        scratch_mb: The most megabytes in each scratch directory in memory; in all, if steps put them on disk.
     """
 
     entrypoint: Annotated[tuple[Text, ...], limits(max_length=256)] = ()

@@ -200,7 +200,7 @@ def _given(grant: Grant) -> dict[str, Any]:
     return {name: value for name, value in options.items() if value}
 
 
-def _scratch(path: str, user: str, facts: EngineFeatures, *, strict: bool) -> str:
+def _scratch(path: str, user: str, facts: EngineFeatures, spec: WorkloadSpec) -> str:
     """Return the mount options of scratch space that ``user`` can write to.
 
     A runtime may give the mount the mode of the image's directory, whatever mode is asked for. So the user
@@ -209,6 +209,9 @@ def _scratch(path: str, user: str, facts: EngineFeatures, *, strict: bool) -> st
     a shell could run scripts from there anyway.
     """
     size = RUN_BYTES if f"{path}/".startswith("/run/") else TMP_BYTES
+    if spec.container and path in map(from_root, spec.scratch):
+        size = max(size, (spec.container.scratch_mb or 0) * 1_000_000)
+    strict = spec.isolation is Isolation.STRICT
     uid, _, gid = user.partition(":")
     owner = (f",uid={uid}" if uid.isdecimal() else "") + (f",gid={gid}" if gid.isdecimal() else "")
     return f"rw,{'noexec' if strict else 'exec'},nosuid,nodev,mode=1777,size={size}" + (
@@ -236,7 +239,7 @@ def _host_config(job: Job, facts: EngineFeatures, places: Places, grant: Grant) 
         **({} if strict else {"CapAdd": _added(spec, places)}),
         "ReadonlyRootfs": read_only,
         "Tmpfs": {
-            path: _scratch(path, places.owner, facts, strict=strict)
+            path: _scratch(path, places.owner, facts, spec)
             for path in (*memory, *map(from_root, spec.scratch))
             if not any(f"{path}/".startswith(f"{target}/") for target in granted)
         },

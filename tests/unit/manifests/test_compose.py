@@ -690,3 +690,56 @@ def test_a_port_without_a_number_outside_is_published_under_its_own_unless_someb
 def test_a_service_without_an_image_is_told_so_once() -> None:
     _, _, wrong = read_all("services: {a: {command: serve, init: true}, b: {image: , ports: [80]}}")
     assert wrong == [f"1 services.{name} it has neither image nor build" for name in "ab"]
+
+
+def with_network(service: str, network: str) -> tuple[SubmitRequest, list[str]]:
+    workloads, lost, wrong = read_all(
+        f"services: {{web: {{image: web, {service}}}}}\nnetworks: {{{network}}}"
+    )
+    assert not wrong
+    return workloads["web"], lost
+
+
+def test_ports_are_published_only_where_docker_would() -> None:
+    ports = 'ports: ["8080:80", 81, "10.0.0.1:82:82", {target: 83, published: 84}]'
+    binding = "default: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}"
+    web, lost = with_network(ports, binding)
+    addresses = {port.port: port.address for port in web.ports}
+    assert (addresses, lost) == ({80: "127.0.0.1", 81: "127.0.0.1", 82: "10.0.0.1", 83: "127.0.0.1"}, [])
+    web, lost = with_network(f"{ports}, networks: [back]", "back: {internal: true}")
+    assert not web.ports
+    assert [line.split()[1] for line in lost] == ["networks.back.internal", "services.web.ports"]
+    web, lost = with_network(f"{ports}, networks: [back, default]", "back: {internal: true}")
+    assert (len(web.ports), lost) == (4, [])
+
+
+@pytest.mark.parametrize(
+    ("service", "network", "path"),
+    [
+        ("networks: {lan: {ipv4_address: 10.2.0.2}}", "lan: {}", "services.web.networks.lan.ipv4_address"),
+        ("networks: [lan]", "lan: {driver: macvlan}", "networks.lan.driver"),
+        ("networks: [proxy]", "proxy: {external: true}", "networks.proxy.external"),
+        ("cap_drop: [ALL], cap_add: [CHOWN]", "", "services.web.cap_drop"),
+        ('devices: ["/dev/sda:/dev/sda:r"]', "", "services.web.devices[0]"),
+        ("devices: [{source: /dev/sda, permissions: rm}]", "", "services.web.devices[0]"),
+    ],
+)
+def test_what_would_change_something_is_not_left_out_silently(service: str, network: str, path: str) -> None:
+    (notice,) = with_network(service, network)[1]
+    assert notice.split()[1] == path
+
+
+def test_what_holds_anyway_gives_no_warning() -> None:
+    one('cap_drop: [ALL], user: "1000", devices: ["/dev/sda:/dev/sda:rwm", /dev/sdb]')
+    one("cap_drop: [NET_RAW]")
+
+
+def test_a_part_of_a_volume_is_refused_and_not_mounted_whole() -> None:
+    mount = "{type: volume, source: data, target: /data, volume: {subpath: web}}"
+    _, _, (wrong,) = read_all(f"services: {{web: {{image: web, volumes: [{mount}]}}}}")
+    assert "volume.subpath a service gets all of a volume" in wrong
+
+
+def test_directories_in_memory_get_the_size_that_the_file_names() -> None:
+    web = one('tmpfs: ["/a:rw,size=100m"], volumes: [{type: tmpfs, target: /b, tmpfs: {size: 1000000000}}]')
+    assert (web.scratch, web.container.scratch_mb) == (("/a", "/b"), 1105)

@@ -224,6 +224,11 @@ def test_scratch_is_in_memory_beside_what_everybody_has_and_each_place_is_there_
     assert "StopSignal" not in body()
 
 
+def test_scratch_gets_a_larger_size_and_the_other_places_keep_theirs() -> None:
+    made = body(scratch=("/cache",), container=ContainerOptions(scratch_mb=500))["HostConfig"]["Tmpfs"]
+    assert ("size=500000000" in made["/cache"], f"size={request.RUN_BYTES}" in made["/run"]) == (True, True)
+
+
 def test_the_user_and_the_signal_that_are_asked_for_replace_those_of_the_image() -> None:
     image = Image("root", "SIGTERM")
     asked = as_asked(image, assignment(image="img", user="1000:5", stop_signal="INT").spec)
