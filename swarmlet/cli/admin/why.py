@@ -49,7 +49,7 @@ def why(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     if len(shown) < len(wanted):
         render.out(f"and {len(wanted) - len(shown)} more; to see one, stratoswarm why {item.name} N")
     if not wanted:
-        render.out(item.placement_note or "the cluster has not placed a replica yet")
+        render.out(_without_decision(item, args.replica))
     words = tables.words_in(item.reason, *(no.reason for decision in shown for no in decision.refused))
     words += ["points"] if any(decision.scores for decision in shown) else []
     words += ["VERSION"] if item.update is not None and item.update.failed is not None else []
@@ -108,3 +108,10 @@ def _worse(best: ScoreView, other: ScoreView) -> str:
     return (
         legends.score_part(name) if gaps.get(name, 0.0) > 0 else "both are equally good, so the name decides"
     )
+
+
+def _without_decision(item: WorkloadView, number: int | None) -> str:
+    """Return why there is no decision to show about one replica, or about any."""
+    if number not in {None, *range(item.wanted), *(replica.replica for replica in item.assignments)}:
+        return f"it has no replica {number}"
+    return item.placement_note or "the cluster has not placed a replica yet"

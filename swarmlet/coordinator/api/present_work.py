@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from msgspec import UNSET
+from msgspec.structs import replace
 
-from swarmlet.coordinator.scheduling.pending_reasons import Prospect
+from swarmlet.coordinator.fitting.facts import demand_of
+from swarmlet.coordinator.scheduling.daemons import NO_NODE, why_left_out
+from swarmlet.coordinator.scheduling.pending_reasons import Prospect, remedy
 from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.losses import loss_on, why_lost
@@ -97,6 +100,14 @@ def workload_view(
         leaving=workload.rollout.leaving,
         stuck=workload.rollout.stuck,
     )
+
+
+def with_left_out(view: WorkloadView, cluster: ClusterState, workload: WorkloadRecord) -> WorkloadView:
+    """Return the view of a daemon workload with the reasons of the nodes that have no replica."""
+    reasons = why_left_out(cluster, workload)
+    if reasons and view.reason == NO_NODE:
+        return replace(view, reason=reasons, remedy=remedy(cluster, demand_of(workload.spec)))
+    return replace(view, placement_note=f"{_EVERYWHERE}. These do not fit: {reasons}") if reasons else view
 
 
 def _placement_note(workload: WorkloadRecord) -> str:

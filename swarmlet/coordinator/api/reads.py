@@ -8,7 +8,7 @@ from swarmlet.coordinator.api import lookup
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.images import with_other_tags
 from swarmlet.coordinator.api.present import claims_of, node_view, pairing_view, token_view
-from swarmlet.coordinator.api.present_work import workload_view
+from swarmlet.coordinator.api.present_work import with_left_out, workload_view
 from swarmlet.coordinator.api.reached import status_of
 from swarmlet.coordinator.api.roles import Role
 from swarmlet.coordinator.joining.pairings import Pairing
@@ -16,6 +16,7 @@ from swarmlet.coordinator.scheduling.pending_reasons import Prospect, prospect_o
 from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.model.records import NodeRecord, TokenRecord, WorkloadRecord
 from swarmlet.model.rollout import Obstacle
+from swarmlet.model.spec import Mode
 from swarmlet.model.views import (
     ClusterView,
     NodeView,
@@ -98,6 +99,8 @@ def show_workload(call: Call, row: WorkloadRecord) -> WorkloadView:
         prospect = Prospect(None, prospect_of(cluster, row).remedy)
     placement = services.planning.placement(row.workload_id)
     view = workload_view(cluster, row, placement, status_of(services, row), prospect)
+    if row.spec.mode is Mode.DAEMON and not row.stopping:
+        view = with_left_out(view, cluster, row)
     if call.role >= Role.ADMIN:
         view = replace(view, spec=cluster.whole_spec(row.workload_id, view.version))
     return replace(view, unserved=services.publishing.unserved(row)) if row.spec.ports else view

@@ -7,8 +7,9 @@ again.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from itertools import count
+from itertools import count, islice
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -20,13 +21,17 @@ from swarmlet.coordinator.state.losses import loss_on, misses_volume, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.health import Health
 from swarmlet.model.membership import PAST, Availability, NodeState
+from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, Rollout, format_numbers
 from swarmlet.model.volumes import LOST
 from swarmlet.model.workload import AssignmentState
 
 #: The reason of a workload that no node fits.
-_NO_NODE: Final = "no node fits; it starts on the first node that does"
+NO_NODE: Final = "no node fits; it starts on the first node that does"
+#: Most nodes without a replica that one answer looks at, and most nodes and reasons that it names.
+_MOST_ASKED: Final = 200
+_MOST_NAMED: Final = 4
 
 
 class DaemonPlan(NamedTuple):
@@ -98,9 +103,23 @@ def plan_daemon(
         tuple(place),
         stop=_live_ids((*leaving, *waiting)),
         lose=_live_ids(gone),
-        reason=_combined_reason(reasons) if keep or reasons else _NO_NODE,
+        reason=_combined_reason(reasons) if keep or reasons else NO_NODE,
         homeless=homeless,
     )
+
+
+def why_left_out(cluster: ClusterState, workload: WorkloadRecord) -> str:
+    """Return why nodes have no replica of a daemon workload, the commonest reason first; else nothing."""
+    demand, names = demand_of(workload.spec), defaultdict[str, list[str]](list)
+    members = (node for node in cluster.nodes.values() if node.state not in PAST)
+    without = (node for node in members if _assignment_of(cluster, workload, node.node_uid) is None)
+    for node in islice(without, _MOST_ASKED):
+        if refusal := unmet(demand.constraints, node) or _refusal(cluster, demand, node, Usage()):
+            names[refusal.reason].append(node.name)
+    reasons = sorted(names, key=lambda reason: (-len(names[reason]), reason))
+    named = [f"{few(sorted(names[reason]), _MOST_NAMED)}: {reason}" for reason in reasons[:_MOST_NAMED]]
+    has_more = len(reasons) > _MOST_NAMED or next(without, None) is not None
+    return "; ".join(named) + ("; and more nodes" if named and has_more else "")
 
 
 def _own_demand(

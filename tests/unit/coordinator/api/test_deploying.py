@@ -251,3 +251,17 @@ async def test_what_does_not_concern_nodes_changes_without_a_new_version(tmp_pat
         assert {one["change"] for one in (await deploy(client, *asked)).values()} == {"unchanged"}
         _, answer = await client.ask("GET", "/v1/audit")
         assert any("adjust=web job" in one["detail"] for one in answer["items"])
+
+
+async def test_a_workload_on_every_node_names_the_nodes_that_do_not_fit_and_why(tmp_path) -> None:
+    everywhere = {**WEB, "mode": "daemon", "replicas": 1}
+    async with api(tmp_path) as client:
+        for name in ("pi", "nas", "box"):
+            await client.parts.join(name)
+        nowhere = {**everywhere, "name": "camera", "constraints": ["room==hall"]}
+        await deploy(client, {**everywhere, "constraints": ["name!=nas"]}, nowhere)
+        await placed(client, "web", 2)
+        assert "These do not fit: nas: name!=nas" in (await shown(client, "web"))["placement_note"]
+        camera = await shown(client, "camera")
+        assert camera["reason"].startswith("box, nas, pi: room==hall")
+        assert "room=hall" in camera["remedy"]
