@@ -261,15 +261,45 @@ def test_a_link_is_for_one_screen_which_is_offered_what_its_role_may(world: Worl
         tab.errors.clear()
 
 
-@pytest.mark.usefixtures("world")
-def test_a_browser_that_refuses_the_stream_alone_is_told_why(browser: Browser) -> None:
-    with Site(browser, f"https://{API}/").tab() as tab:
-        tab.page.add_init_script(
-            "window.WebSocket = class { constructor() { setTimeout(() => this.onclose({ code: 1006 })); } }"
-        )
-        tab.page.reload()
-        expect(tab.page.get_by_role("status").first).to_contain_text("its connection for news is refused")
-        tab.errors.clear()
+#: As in Safari behind a password, and as behind a proxy that takes a WebSocket and passes nothing on.
+REFUSED_SOCKET = (
+    "window.WebSocket = class { constructor() { setTimeout(() => this.onclose({ code: 1006 })); } }"
+)
+MUTE_SOCKET = "window.WebSocket = class { send() {} close() {} }"
+
+
+@pytest.mark.parametrize("socket", [REFUSED_SOCKET, MUTE_SOCKET], ids=["refused", "mute"])
+def test_without_a_websocket_the_page_gets_its_news_by_a_request(
+    dashboard: Dashboard, tab: Tab, socket: str
+) -> None:
+    page = tab.page
+    page.clock.install()
+    page.add_init_script(socket)
+    page.goto(dashboard.place)
+    page.get_by_role("navigation").wait_for()
+    page.clock.fast_forward(4000 if socket == MUTE_SOCKET else 0)
+    expect(page.get_by_role("link", name=re.compile("pi")).first).to_be_visible()
+    output = tab.open("workloads/talker").get_by_role("region", name="Output")
+    expect(output).to_contain_text(f"line {newest(output) + 2}.")
+    assert are_whole(output.inner_text())
+    tab.errors.clear()  # of the request that asks whether the page is refused
+
+
+def test_a_page_whose_news_get_through_in_no_way_says_so(dashboard: Dashboard, tab: Tab) -> None:
+    tab.page.add_init_script(REFUSED_SOCKET)
+    tab.page.route("**/v1/stream?*", lambda route: route.abort())
+    tab.page.goto(dashboard.place)
+    expect(tab.page.get_by_role("status").first).to_contain_text("its news do not get through")
+    tab.errors.clear()
+
+
+def test_a_browser_that_cannot_read_a_script_says_that_it_is_too_old(dashboard: Dashboard, tab: Tab) -> None:
+    tab.page.route(
+        "**/parts.js", lambda route: route.fulfill(body="from the future", content_type="text/javascript")
+    )
+    tab.page.goto(dashboard.place)
+    expect(tab.page.get_by_text("older than Safari 15.4")).to_be_visible()
+    tab.errors.clear()
 
 
 def test_whom_a_proxy_has_signed_in_needs_no_token(world: World, browser: Browser) -> None:
@@ -550,6 +580,10 @@ daemon off; master_process off; pid nginx.pid; events {{}}
 http {{ access_log off; {folders} server {{
   listen 127.0.0.1:{secure} ssl; listen 127.0.0.1:{plain};
   ssl_certificate cert.pem; ssl_certificate_key key.pem;
+  location /bare {{
+    rewrite ^/bare/?(.*) /$1 break; proxy_pass https://{API}; proxy_ssl_protocols TLSv1.3;
+    proxy_set_header X-Forwarded-User bea;
+  }}
   location /swarm/ {{
     proxy_pass https://{API}/; proxy_ssl_protocols TLSv1.3;
     proxy_set_header X-Forwarded-User bea; proxy_set_header Host $http_host;
@@ -558,11 +592,15 @@ http {{ access_log off; {folders} server {{
     world.stratoswarm_ok("users", "invite", "bea", "--role", "operator")
     proxy = world.start(["nginx", "-p", str(tmp_path), "-e", "stderr", "-c", "nginx.conf"], "nginx.log")
     eventually((tmp_path / "nginx.pid").exists, "the proxy listening")
-    with Site(browser, f"https://127.0.0.1:{secure}/swarm/").tab() as tab:
-        page = tab.open("nodes/pi")
-        button(page, "No new work")
-        button(page, "Give it work again")
-        expect(page.get_by_role("button", name="No new work")).to_be_visible()
+    for folder in ("swarm/", "bare"):  # the second has no slash, no WebSocket, another Host and HTTP/1.0
+        with Site(browser, f"https://127.0.0.1:{secure}/{folder}").tab() as tab:
+            page = tab.page
+            page.get_by_role("link", name=re.compile("pi")).first.click()
+            button(page, "No new work")
+            button(page, "Give it work again")
+            expect(page.get_by_role("button", name="No new work")).to_be_visible()
+            if folder == "bare":
+                tab.errors.clear()
     with Site(browser, f"http://127.0.0.1:{plain}/swarm/").tab() as tab:
         expect(tab.page.get_by_role("alert")).to_contain_text("a proxy has to take HTTPS")
         tab.page.route("**/main.js", lambda route: route.abort())

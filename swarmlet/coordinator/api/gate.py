@@ -138,13 +138,14 @@ class Gate:
         visitor = opener(request)
         if isinstance(visitor, Visitor) and self._proxies.has(visitor.seen):
             visitor.proven()  # many people share its address
-        origin = request.headers.get("Origin")
         # The page's files are no secret, and without its script a browser would not show this refusal.
         is_script = request.method == "GET" and re.fullmatch(r"(/vendor)?/\w+\.js", request.path)
-        if origin not in {None, f"https://{request.host}"} and not is_script:
-            detail = f"a page of {str(origin)[:100]} sent it, and only the cluster's own page may"
+        if _is_from_another_site(request) and not is_script:
+            detail = (
+                f"a page of {request.headers['Origin'][:100]} sent it, and only the cluster's own page may"
+            )
             hint = "a proxy has to take HTTPS from browsers, and pass on their header Host"
-            raise invalid_request(detail, f"open  https://{request.host[:100]}/  ({hint})")
+            raise invalid_request(detail, f"open the page by https:// ({hint})")
         try:
             response: web.StreamResponse = await handler(request)
         except SwarmletError as failure:
@@ -171,3 +172,12 @@ class Gate:
         if wait_s > 0:
             raise error("SWL-713", seen=seen, seconds=f"{max(1, round(wait_s))}")
         self._limiter.failed(source, now)
+
+
+def _is_from_another_site(request: web.Request) -> bool:
+    """Return whether a page sent a request that is not the cluster's own page, served by HTTPS."""
+    origin = request.headers.get("Origin")
+    if origin is None or origin == f"https://{request.host}":
+        return False
+    # Many proxies put their own word in ``Host``. No page can set the browser's word, which they pass on.
+    return not (origin.startswith("https://") and request.headers.get("Sec-Fetch-Site") == "same-origin")

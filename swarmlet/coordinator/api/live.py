@@ -3,13 +3,16 @@
 The page says ``{"id": 1, "topic": "nodes"}`` and gets ``{"id": 1, "at": MS, "snapshot": [...]}``, then
 ``{"id": 1, "at": MS, "changes": [...], "gone": [...]}`` once a second while something changes. ``{"id": 1,
 "end": true}`` ends that. The topic ``logs`` answers with ``lines``, each ``[replica, time, kind, text]``.
+
+Where no WebSocket gets through, ``?watch=[{"id": 1, "topic": "nodes"}]`` brings the same messages as
+server-sent events. A page that wants other topics asks anew.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -21,6 +24,7 @@ from swarmlet.coordinator.api.boards import Board
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.roles import Access
 from swarmlet.coordinator.api.topics import TOPICS
+from swarmlet.coordinator.host.tasks import cancel_all, wait_for_first
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.lines import Reader
 
@@ -29,6 +33,14 @@ MOST: Final = 16
 _LONGEST: Final = 4096
 #: Seconds for a page without a header to send its token.
 _PROOF_S: Final = 2.0
+#: Seconds between two signs of life in server-sent events; proxies end an answer that is silent for 30.
+_BEAT_S: Final = 15.0
+#: nginx holds an answer back without the second header.
+_EVENTS: Final = {
+    "Content-Type": "text/event-stream",
+    "X-Accel-Buffering": "no",
+    "Cache-Control": "no-store, no-transform",
+}
 #: Most lines in one message.
 _LINES: Final = 2000
 _encoder: Final = msgspec.json.Encoder()
@@ -53,14 +65,24 @@ class _Proof(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Live(NamedTuple):
-    """An answer that continues as a WebSocket."""
+    """An answer that continues as a WebSocket, or as server-sent events about the ``watched`` topics."""
 
     call: Call
+    watched: list[Asked] | None = None
 
 
 async def stream(call: Call) -> Live:
-    """``GET /v1/stream``."""
-    return Live(call)
+    """``GET /v1/stream``.
+
+    Raises:
+        SwarmletError: ``SWL-608`` for a malformed ``watch``.
+    """
+    if "watch" not in call.query:
+        return Live(call)
+    try:
+        return Live(call, msgspec.json.decode(call.query["watch"], type=list[Asked]))
+    except (msgspec.MsgspecError, UnicodeError) as fault:
+        raise invalid_request(str(fault), 'watch=[{"id": 1, "topic": "nodes"}]') from None
 
 
 class Boards:
@@ -91,7 +113,9 @@ async def opened(request: web.Request) -> web.WebSocketResponse:
     """
     page = web.WebSocketResponse(heartbeat=30, max_msg_size=_LONGEST)
     if not page.can_prepare(request):
-        raise invalid_request("this route is a WebSocket", "connect with a WebSocket client")
+        raise invalid_request(
+            "this route is a WebSocket", "connect with a WebSocket client, or name topics by  ?watch="
+        )
     await page.prepare(request)
     return page
 
@@ -112,17 +136,37 @@ async def introduced(page: web.WebSocketResponse, admit: Callable[[str], Access]
 async def converse(page: web.WebSocketResponse, call: Call, boards: Boards) -> web.StreamResponse:
     """Serve a page until it disconnects or the coordinator stops."""
     stopping = call.services.stopping
-    talk = _Talk(page, call, boards)
-    listening = asyncio.ensure_future(talk.listen())
-    stopped = asyncio.ensure_future(stopping.wait())
+    talk = _Talk(page.send_str, call, boards)
     try:
-        await asyncio.wait([listening, stopped], return_when=asyncio.FIRST_COMPLETED)
+        await wait_for_first(talk.listen(page), stopping.wait())
     finally:
-        for task in (listening, stopped):
-            task.cancel()
         await talk.end()
     await page.close(code=1001 if stopping.is_set() else 1000)
     return page
+
+
+async def answer(request: web.Request, live: Live, boards: Boards) -> web.StreamResponse:
+    """Serve a page in the way that it asked for, until it disconnects or the coordinator stops."""
+    if live.watched is None:
+        return await converse(await opened(request), live.call, boards)
+    events = web.StreamResponse(headers=_EVENTS)
+    await events.prepare(request)
+    talk = _Talk(lambda message: events.write(f"data: {message}\n\n".encode()), live.call, boards)
+    try:
+        for asked in live.watched:
+            await talk.take(asked)
+        await wait_for_first(_beat(events), live.call.services.stopping.wait())
+    finally:
+        await talk.end()
+    return events
+
+
+async def _beat(events: web.StreamResponse) -> None:
+    """Send signs of life until the page is gone."""
+    with contextlib.suppress(ConnectionError):
+        while True:
+            await events.write(b":\n\n")
+            await asyncio.sleep(_BEAT_S)
 
 
 def _request_in(text: str) -> Asked | None:
@@ -142,14 +186,14 @@ def _request_in(text: str) -> Asked | None:
 class _Talk:
     """One page and the topics that it watches."""
 
-    def __init__(self, page: web.WebSocketResponse, call: Call, boards: Boards) -> None:
-        self._page = page
+    def __init__(self, tell: Callable[[str], Awaitable[None]], call: Call, boards: Boards) -> None:
+        self._tell = tell
         self._call = call
         self._boards = boards
         self._tasks: dict[int, asyncio.Task[None]] = {}
 
-    async def listen(self) -> None:
-        async for message in self._page:
+    async def listen(self, page: web.WebSocketResponse) -> None:
+        async for message in page:
             if message.type is not WSMsgType.TEXT:
                 return
             try:
@@ -157,18 +201,19 @@ class _Talk:
             except (msgspec.MsgspecError, UnicodeError) as fault:
                 await self._refuse(None, invalid_request(str(fault), '{"id": 1, "topic": "nodes"}'))
                 continue
-            if request is None:
-                continue
-            previous = self._tasks.pop(request.id, None)
-            if previous is not None:
-                previous.cancel()
-            if not request.end:
-                await self._begin(request)
+            if request is not None:
+                await self.take(request)
+
+    async def take(self, request: Asked) -> None:
+        """Begin or end a topic, in place of the one with the same id."""
+        previous = self._tasks.pop(request.id, None)
+        if previous is not None:
+            previous.cancel()
+        if not request.end:
+            await self._begin(request)
 
     async def end(self) -> None:
-        for task in self._tasks.values():
-            task.cancel()
-        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        await cancel_all(self._tasks.values())
 
     async def _begin(self, request: Asked) -> None:
         topic = TOPICS.get(request.topic)
@@ -192,8 +237,8 @@ class _Talk:
             async with contextlib.aclosing(showing):
                 async for part in showing:
                     head = f'{{"id":{number},"at":{self._call.services.clock.wall_ms()},'
-                    await self._page.send_str(head + part.decode() + "}")
-            await self._page.send_str(f'{{"id":{number},"end":true}}')
+                    await self._tell(head + part.decode() + "}")
+            await self._tell(f'{{"id":{number},"end":true}}')
         except SwarmletError as failure:
             await self._refuse(number, failure)
         except ConnectionError:
@@ -202,7 +247,7 @@ class _Talk:
     async def _refuse(self, number: int | None, failure: SwarmletError) -> None:
         answer = {"id": number, "error": msgspec.Raw(answers.body_of(failure))}
         with contextlib.suppress(ConnectionError):
-            await self._page.send_str(_encoder.encode(answer).decode())
+            await self._tell(_encoder.encode(answer).decode())
 
     async def _show_board(self, request: Asked) -> AsyncGenerator[bytes, None]:
         key, board = self._boards.of(self._call, request)

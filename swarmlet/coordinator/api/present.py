@@ -35,7 +35,7 @@ _HEALTH = {0: "ok", 1: "degraded", 2: "failing"}
 #: The next step for a node that is not ready.
 _NEXT_STEP = {
     NodeState.JOINED: "on the node run  swarmlet run",
-    NodeState.SUSPECT: "wait until it comes back or its lease ends",
+    NodeState.SUSPECT: "wait: its work stays there until it is back or counts as down",
     NodeState.DOWN: "check its power and network; on the node run  swarmlet status",
     NodeState.LEFT: "to get it back, join the device again with a new token",
     NodeState.REVOKED: "to get it back, run  swarmlet leave  on the device, then join it with a new token",

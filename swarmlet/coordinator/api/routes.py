@@ -138,7 +138,7 @@ ROUTES: tuple[Route, ...] = (
     _read("/v1/workloads/{ref}/logs", replica_text.logs, "follow", "tail", "replica", "previous", part=True),
     _read("/v1/workloads/{ref}/lines", workload_lines.lines, "follow", "tail", "replica", "since", part=True),
     _enter("GET", "/v1/workloads/{ref}/port", node_streams.port, None, "port", "replica"),
-    _read("/v1/stream", live.stream, part=True),
+    _read("/v1/stream", live.stream, "watch", part=True),
     _read("/v1/usage", usages.usage, part=True),
     _read("/v1/workloads/{ref}/usage", usages.usage, part=True),
     _enter("POST", "/v1/workloads/{ref}/exec", exec_stream.execute, requests.ExecRequest),

@@ -97,7 +97,7 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Gate | Non
 
     async def endpoint(request: web.Request) -> web.StreamResponse:
         access = local_user(request) if gate is None else gate.greet(request)
-        if gate is not None and access.is_unproven and route.handler is live.stream:
+        if gate is not None and access.is_unproven and route.handler is live.stream and not request.query:
             return await greeted(request, gate)
         call = await _call(route, sections, request, access)
         if whole.group is not None:
@@ -108,7 +108,7 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Gate | Non
         if isinstance(answer, Upgrade):
             return await upgrade(request, answer, whole.stopping)
         if isinstance(answer, Live):
-            return await live.converse(await live.opened(request), answer.call, boards)
+            return await live.answer(request, answer, boards)
         return await stream(request, answer, whole.stopping)
 
     async def greeted(request: web.Request, gate: Gate) -> web.StreamResponse:

@@ -42,7 +42,6 @@ async def _send_listing(request: web.Request, listing: Listing[Any]) -> web.Stre
     """Answer with a listing; other requests are served after each slice of it."""
     response = web.StreamResponse()
     response.content_type = "application/json"
-    response.enable_chunked_encoding()
     pieces: list[bytes] = []
     size = 0
     try:
@@ -80,7 +79,6 @@ async def _send_text(
     response = web.StreamResponse()
     response.content_type = "text/plain"
     response.charset = "utf-8"
-    response.enable_chunked_encoding()
     mark = secrets.token_hex(16)
     response.headers[MARK] = mark
     async with contextlib.aclosing(chunks), contextlib.aclosing(until_stopped(chunks, stopping)) as coming:

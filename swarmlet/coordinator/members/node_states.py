@@ -202,10 +202,12 @@ class NodeStates:
             return f"its connection ended ({ending})" if ending else f"no heartbeat for {age}"
         if change == "lost":
             cause = f"its connection ended ({ending}) and " if ending else ""
-            return f"{cause}no heartbeat came for {age}: its lease of {self.lease_s:g} s lapsed"
+            return f"{cause}no heartbeat came for {age}: after {self.lease_s:g} s a node counts as down"
         if node.state is NodeState.JOINED:
             return "it connected with its certificate"
-        return f"it is back after being {node.state}"
+        return (
+            "it answers again" if node.state is NodeState.SUSPECT else f"it is back after being {node.state}"
+        )
 
 
 def _transition(node: NodeRecord, state: NodeState, reason: str, at_ms: int) -> NodeTransition:

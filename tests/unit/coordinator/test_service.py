@@ -294,7 +294,7 @@ async def test_a_silent_node_goes_down_and_its_work_moves(tmp_path: Path, monkey
         moved = await expect(other, m.Desired)
         assert [(one.epoch, one.replica) for one in moved.assignments] == [(2, 0)]
         shown = await one.admin.until("/v1/nodes/a", lambda node: node["state"] == "down")
-        assert "its lease of 0.6 s lapsed" in shown["reason"]
+        assert "after 0.6 s a node counts as down" in shown["reason"]
         await first.greet(observed=(seen,))
         await one.admin.until("/v1/nodes/a", lambda node: node["state"] == "ready")
         work = await one.admin.get("/v1/workloads/w")

@@ -21,11 +21,13 @@ _TYPES: Final = {
     ".json": "application/json",
     ".svg": "image/svg+xml",
 }
+#: The one script inside ``index.html``. It adds the slash to a proxy's folder, or no file is found.
+_INLINE: Final = "sha256-9537+uxUmtyQYMhhyBXLsyAjmZMRf8mVfpoIV441AIY="
 #: What a browser may do with the page: run its own files, and ask the server that sent them.
 HEADERS: Final = {
     "Content-Security-Policy": (
-        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:;"
-        " base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        f"default-src 'none'; script-src 'self' '{_INLINE}'; style-src 'self'; connect-src 'self';"
+        " img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
     ),
     "X-Content-Type-Options": "nosniff",
     "Referrer-Policy": "no-referrer",

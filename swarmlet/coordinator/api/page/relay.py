@@ -21,6 +21,7 @@ from aiohttp import web
 from swarmlet.coordinator.api import answers
 from swarmlet.coordinator.api.page.files import HEADERS, add_files
 from swarmlet.coordinator.api.page.sessions import Sessions
+from swarmlet.coordinator.host.tasks import wait_for_first
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link.tls import Context
 
@@ -101,7 +102,7 @@ class Relay:
         host, origin = request.headers.get("Host"), request.headers.get("Origin")
         if host not in self._hosts or origin not in {None, f"http://{host}"}:
             return web.Response(status=403, text="open the page at the address that stratoswarm ui printed\n")
-        if request.path.startswith(("/v1/", "/invitation")) and request.path != "/v1/stream":
+        if request.path.startswith(("/v1/", "/invitation")) and request.path_qs != "/v1/stream":
             _, _, session = request.headers.get("Authorization", "").partition("Bearer ")
             if not self._sessions.left_s(session):
                 return _refusal(error("SWL-704"), 401)
@@ -149,6 +150,8 @@ class Relay:
 
     async def _stream(self, request: web.Request) -> web.StreamResponse:
         """``GET /v1/stream``: a browser cannot send a header along; the first message proves the session."""
+        if request.path_qs != request.path:  # no WebSocket, and its header has proved the session
+            return await self._pass_on(request)
         page = web.WebSocketResponse(heartbeat=30, max_msg_size=_LONGEST, compress=False)
         await page.prepare(request)
         left_s = 0.0
@@ -168,13 +171,7 @@ class Relay:
         """Pass messages on, both ways, until one side ends."""
         try:
             async with self._ask.ws_connect(f"{self._behind.url}/v1/stream", max_msg_size=0) as far:
-                ways = [asyncio.ensure_future(_pour(page, far)), asyncio.ensure_future(_pour(far, page))]
-                try:
-                    await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
-                finally:
-                    for way in ways:
-                        way.cancel()
-                    await asyncio.gather(*ways, return_exceptions=True)
+                await wait_for_first(_pour(page, far), _pour(far, page))
         except aiohttp.ClientError:
             await page.close(code=4503, message=b"the coordinator does not answer")
         else:
@@ -195,10 +192,11 @@ async def _pour(
     source: web.WebSocketResponse | aiohttp.ClientWebSocketResponse,
     sink: web.WebSocketResponse | aiohttp.ClientWebSocketResponse,
 ) -> None:
-    async for message in source:
-        if message.type is not aiohttp.WSMsgType.TEXT:
-            return
-        await sink.send_str(message.data)
+    with contextlib.suppress(ConnectionError):
+        async for message in source:
+            if message.type is not aiohttp.WSMsgType.TEXT:
+                return
+            await sink.send_str(message.data)
 
 
 def _refusal(failure: SwarmletError, status: int) -> web.Response:

@@ -297,6 +297,40 @@ async def test_a_page_behind_a_proxy_has_no_token_and_ends_with_the_role(tmp_pat
                 assert code in {None, page.close_code}
 
 
+async def test_without_a_websocket_the_stream_comes_as_events_and_ends_with_the_right_to_it(tmp_path) -> None:
+    async with outside(tmp_path) as far:
+        token, path = await far.token("wall", Granted.VIEWER), '/v1/stream?watch=[{"id":7,"topic":"nodes"}]'
+        assert await far.ask("GET", path) == (401, "SWL-705")
+        assert await far.ask("GET", "/v1/stream?watch=nodes", token) == (400, "SWL-608")
+        async with far.request("GET", path, token) as events, asyncio.timeout(10):
+            assert events.content_type == "text/event-stream"
+            await events.content.readuntil(b"data: ")
+            assert json.loads(await events.content.readline()).keys() == {"id", "at", "snapshot"}
+            await far.parts.join("pi")
+            await events.content.readuntil(b'"name":"pi"')
+            await far.parts.apply(RemovePrincipal, name="wall")
+            with pytest.raises(aiohttp.ClientError):
+                await events.content.read()
+
+
+@pytest.mark.parametrize(
+    ("origin", "site", "status"),
+    [
+        ("https://home", "same-origin", 200),
+        ("https://home", "same-site", 400),
+        ("http://home", "same-origin", 400),
+    ],
+)
+async def test_behind_a_proxy_that_changes_the_host_the_browser_says_whose_page_asks(
+    tmp_path, origin, site, status
+) -> None:
+    async with outside(tmp_path) as far:
+        token = await far.token("ana", Granted.VIEWER)
+        assert (await far.ask("GET", "/v1/nodes", token, Origin=origin, **{"Sec-Fetch-Site": site}))[
+            0
+        ] == status
+
+
 async def test_the_page_of_somebody_else_is_refused(tmp_path) -> None:
     async with outside(tmp_path) as far:
         token = await far.token("ana", Granted.VIEWER)

@@ -45,7 +45,7 @@ def test_reasons_say_what_happened() -> None:
     assert lease(registry, node(), "suspect").reason == "its connection ended (timed-out)"
     lost = lease(registry, node(state=NodeState.SUSPECT), "lost", age_ms=15_000)
     assert lost.reason == (
-        "its connection ended (timed-out) and no heartbeat came for 15 s: its lease of 15 s lapsed"
+        "its connection ended (timed-out) and no heartbeat came for 15 s: after 15 s a node counts as down"
     )
     back = lease(registry, node(state=NodeState.DOWN), "back")
     assert back.reason == "it is back after being down"

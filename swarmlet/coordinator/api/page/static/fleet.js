@@ -2,7 +2,7 @@
 import { Component, html, useMemo, useState } from "./vendor/preact.js";
 import { say } from "./words.js";
 import { useTopic } from "./wire.js";
-import { Advice, ago, Bar, cell, degrees, Failure, inOrder, Loading, look, mood, percent, size, State, Table, useClock, useMay, useSome, versionOf } from "./parts.js";
+import { Advice, ago, Bar, cell, degrees, Failure, inOrder, Loading, look, mood, percent, size, State, stateName, Table, useClock, useMay, useSome, versionOf } from "./parts.js";
 
 const SHOWN_PROBLEMS = 20;
 const SHOWN_LINES = 100;
@@ -102,13 +102,13 @@ function Devices({ nodes }) {
   </section>`;
 }
 
-const says = (node) => `${node.name} ${node.node_class} ${node.arch} ${versionOf(node)} ${mood(node)} ${node.seen}
+const says = (node) => `${node.name} ${node.node_class} ${node.arch} ${versionOf(node)} ${mood(node)} ${stateName(mood(node))} ${node.seen}
   ${Object.entries(node.labels).map((pair) => pair.join("=")).join(" ")}`.toLowerCase();
 
 function group(node, by) {
   if (!by) return "";
   if (by === "class") return node.node_class;
-  if (by === "state") return mood(node);
+  if (by === "state") return stateName(mood(node));
   const name = by.slice("label:".length);
   return node.labels[name] || `${say("without")} ${name}`;
 }
@@ -131,7 +131,7 @@ class Card extends Component {
     const cpu = isThere ? node.cpu_permille : null;
     const memory = isThere && node.memory_total ? 1000 * node.memory_used / node.memory_total : null;
     return html`<li><a class="card" href="#/nodes/${node.node_uid}">
-      <strong><span class=${tone} title=${mood(node)}>${symbol}</span> ${node.name}</strong>
+      <strong><span class=${tone} title=${stateName(mood(node))}>${symbol}</span> ${node.name}</strong>
       <span class="quiet">${say("cpu")} ${percent(cpu)}<${Bar} permille=${cpu} /></span>
       <span class="quiet">${say("memory")} ${percent(memory)}<${Bar} permille=${memory} /></span>
       <span class="quiet">${facts(node).join(" · ")}</span>
@@ -149,7 +149,7 @@ function Cells({ nodes }) {
     if (next) { event.preventDefault(); next.focus(); }
   };
   return html`<ul class="map" onKeyDown=${move}>${nodes.map((node, at) => html`
-    <${Cell} key=${node.node_uid} uid=${node.node_uid} told="${node.name}: ${mood(node)}" state=${mood(node)} first=${at === 0} />`)}</ul>`;
+    <${Cell} key=${node.node_uid} uid=${node.node_uid} told="${node.name}: ${stateName(mood(node))}" state=${mood(node)} first=${at === 0} />`)}</ul>`;
 }
 
 /** Drawn anew only when its node is in another state: a thousand of them report their load all the time. */

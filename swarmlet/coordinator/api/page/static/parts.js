@@ -17,6 +17,9 @@ const LOOKS = {
   joining: ["busy", "◌"], ailing: ["warn", "!"], note: ["warn", "!"],
 };
 
+/** Returns what the page calls a state. */
+export const stateName = (state) => (state === "suspect" ? say("late") : state);
+
 /** Returns the tone and symbol of a state. */
 export const look = (state) => LOOKS[state] || ["calm", "○"]; // of a newer coordinator
 
@@ -29,7 +32,7 @@ export function mood(node) {
 
 export function State({ of }) {
   const [tone, symbol] = look(of);
-  return html`<span class="state ${tone}"><span aria-hidden="true">${symbol}</span> ${of}</span>`;
+  return html`<span class="state ${tone}"><span aria-hidden="true">${symbol}</span> ${stateName(of)}</span>`;
 }
 
 /** A button that copies a text; `of` says which, for whoever does not see what stands beside it. */
@@ -44,7 +47,7 @@ export function Copy({ text, of = text }) {
 }
 
 /** The version of a node's agent, with the one that it lacks. */
-export const versionOf = (node) => (node.behind ? `${node.version} (${say("behind")} ${node.behind})` : node.version);
+export const versionOf = (node) => (node.behind ? `${node.version} (${say("olderThan")} ${node.behind})` : node.version);
 
 /** A command to be typed, with a button that copies it. */
 export const Command = ({ text }) => html`<span class="command"><code>${text}</code> <${Copy} text=${text} /></span>`;

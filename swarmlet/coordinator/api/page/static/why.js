@@ -4,6 +4,9 @@ import { say } from "./words.js";
 
 const SCORES = 6;
 const NAMED = 8;
+// Parts of a score whose names do not explain themselves.
+const PLAIN = { "spares GPUs": "sparesGpus", mains: "mains", "keeps limits": "keepsLimits" };
+const plain = (name) => (PLAIN[name] ? say(PLAIN[name]) : name);
 
 export function Why({ placement, note }) {
   const waiting = placement.findIndex((one) => one.node === null);
@@ -23,7 +26,8 @@ function Scores({ of: one }) {
   const scores = [...one.scores].sort((a, b) => (b.node === one.node) - (a.node === one.node) || b.total - a.total);
   const names = [...new Set(scores.flatMap((score) => Object.keys(score.parts)))];
   const most = Math.max(...scores.map((score) => Object.values(score.parts).reduce((sum, part) => sum + Math.max(0, part), 0)), 0.01);
-  return html`<ul class="legend">${names.map((name, at) => html`<li><span class="swatch part${at % 12}"></span> ${name}</li>`)}</ul>
+  return html`<p class="quiet">${say("pointsMean")}</p>
+    <ul class="legend">${names.map((name, at) => html`<li><span class="swatch part${at % 12}"></span> ${plain(name)}</li>`)}</ul>
     <table class="scores"><thead><tr><th scope="col">${say("device1")}</th><th scope="col">${say("score")}</th><th scope="col">${say("parts")}</th></tr></thead>
     <tbody>${scores.slice(0, SCORES).map((score) => html`<tr key=${score.node}>
       <th scope="row">${score.node === one.node ? html`<strong>✓ ${score.node}</strong>` : score.node}</th><td>${score.total.toFixed(2)}</td>
@@ -33,7 +37,7 @@ function Scores({ of: one }) {
 }
 
 const told = (score) => Object.entries(score.parts).filter(([, value]) => value)
-  .map(([name, value]) => `${name} ${value > 0 ? "+" : ""}${value.toFixed(2)}`).join(", ") || say("onlyOne");
+  .map(([name, value]) => `${plain(name)} ${value > 0 ? "+" : ""}${value.toFixed(2)}`).join(", ") || say("onlyOne");
 
 function bars(score, names, most) {
   let x = 0;

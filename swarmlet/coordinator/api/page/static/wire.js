@@ -2,9 +2,12 @@
 import { useEffect, useState } from "./vendor/preact.js";
 import { say } from "./words.js";
 import { codeOf, newToken } from "./credentials.js";
+import { byRequest, bySocket } from "./carriers.js";
 
 // A proxy may serve the page in a folder of its site, and several clusters beside each other.
 const FOLDER = new URL(".", location.href).pathname.slice(0, -1);
+// Whole, because browsers refuse requests with the password that a screen on the wall may have in its address.
+const HOME = location.origin + FOLDER;
 // Where the browser keeps our session, for this tab and others.
 const SESSION = `stratoswarm${FOLDER}`;
 // What names a row of each topic.
@@ -12,9 +15,6 @@ const KEYS = {
   cluster: "cluster_id", nodes: "node_uid", node: "node_uid", workloads: "workload_id", workload: "workload_id",
   events: "sequence", pairings: "pairing_id",
 };
-// How the server of the page ends a stream without a session; the browser says the other when there is no server.
-const SIGNED_OUT = 4401;
-const NOBODY = 1006;
 const LONGEST_PAUSE_MS = 10000;
 const AGAIN_MS = 10000;
 // A tab that nobody sees needs no news.
@@ -44,7 +44,7 @@ export async function begin() {
   try {
     if (kind === "i") await logIn(code);
     else {
-      const answer = await fetch(`${FOLDER}/session`, { method: "POST", body: code });
+      const answer = await fetch(`${HOME}/session`, { method: "POST", body: code });
       if (answer.ok) localStorage.setItem(SESSION, await answer.text());
     }
   } catch (why) {
@@ -69,13 +69,16 @@ export const invites = () => Boolean(begun().invites);
 
 // ---- requests
 
+// Without a session a proxy may know who we are, by a header of the same name.
+const headersOf = (session) => (session ? { Authorization: `Bearer ${session}` } : {});
+
 /** Asks once and returns the answer; throws a Refusal. A change gets a key of its own, so that it is made once. */
 export async function ask(method, path, body, session = token()) {
-  const headers = session ? { Authorization: `Bearer ${session}` } : {}; // without one a proxy may know who we are
-  if (method !== "GET") headers["Idempotency-Key"] = crypto.randomUUID();
+  const headers = headersOf(session);
+  if (method !== "GET") headers["Idempotency-Key"] = crypto.getRandomValues(new Uint32Array(4)).join("-");
   let answer;
   try {
-    answer = await fetch(FOLDER + path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body) });
+    answer = await fetch(HOME + path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body) });
   } catch {
     throw new Refusal({ code: "", what: say("gone") });
   }
@@ -89,7 +92,8 @@ export async function ask(method, path, body, session = token()) {
 
 // ---- the stream
 
-let socket = null;
+let carrier = null;
+let isConnecting = false;
 let state = "starting";
 let ahead = 0; // milliseconds by which the coordinator's clock is ahead of ours
 let tries = 0; // since there was news
@@ -108,60 +112,55 @@ function setState(now) {
 export const now = () => Date.now() + ahead;
 
 /** Opens the stream, and opens it again whenever it breaks. */
-export function connect() {
+export async function connect() {
   clearTimeout(pause);
-  if (socket || document.hidden) return;
-  socket = new WebSocket(`${location.protocol === "https:" ? "wss" : "ws"}://${location.host}${FOLDER}/v1/stream`);
-  socket.onopen = () => {
-    tell({ auth: token() });
-    for (const [id, one] of watched) tell({ id, ...one.ask() });
-  };
-  socket.onmessage = ({ data }) => {
-    const told = JSON.parse(data);
-    if (told.at) ahead = told.at - Date.now();
-    tries = 0;
-    refusal = null;
-    setState("open");
-    watched.get(told.id)?.hear(told);
-    // What was refused may be there later, such as the output of work that waits.
-    if (told.error) setTimeout(() => watched.has(told.id) && tell({ id: told.id, ...watched.get(told.id).ask() }), AGAIN_MS);
-  };
-  socket.onclose = async ({ code }) => {
-    socket = null;
-    if (code === SIGNED_OUT) return setState("signed-out");
-    if (document.hidden) return; // it goes on once somebody looks
-    const wasThere = !["starting", "refused"].includes(state);
-    const found = code !== NOBODY ? "lost" : !wasThere && await isServed() ? "refused" : "gone";
-    refusal = found === "refused" ? await refusalOfPage() : null;
-    if (socket) return; // somebody looked meanwhile
-    setState(found);
-    pause = setTimeout(connect, Math.min(LONGEST_PAUSE_MS, 250 * 2 ** tries++));
-  };
+  if (isConnecting || document.hidden) return;
+  isConnecting = true;
+  const wanted = () => [...watched].map(([id, one]) => ({ id, ...one.ask() }));
+  const url = `${HOME}/v1/stream`;
+  let found = await (carrier = bySocket(url, token(), wanted, hear)).ended;
+  if (found === "unheard") {
+    refusal = await refusalOfPage();
+    if (!refusal) found = await (carrier = byRequest(url, headersOf(token()), wanted, hear)).ended;
+  }
+  carrier = null;
+  if (found === "unheard") found = await isServed() ? "refused" : "gone";
+  isConnecting = false;
+  if (found === "signed-out") return setState(found);
+  if (document.hidden) return; // it goes on once somebody looks
+  setState(found);
+  pause = setTimeout(connect, Math.min(LONGEST_PAUSE_MS, 250 * 2 ** tries++));
 }
 
-/** Returns whether only the stream is kept away: some browsers take a certificate for pages alone, and some proxies pass none on. */
+function hear(told) {
+  if (told.at) ahead = told.at - Date.now();
+  tries = 0;
+  refusal = null;
+  setState("open");
+  watched.get(told.id)?.hear(told);
+  // What was refused may be there later, such as the output of work that waits.
+  if (told.error) setTimeout(() => watched.has(told.id) && carrier?.tell({ id: told.id, ...watched.get(told.id).ask() }), AGAIN_MS);
+}
+
+/** Returns whether the files of the page come, so that only the stream is kept away. */
 async function isServed() {
-  try { return (await fetch("icon.svg", { cache: "no-store" })).ok; } catch { return false; }
+  try { return (await fetch(`${HOME}/icon.svg`, { cache: "no-store" })).ok; } catch { return false; }
 }
 
 /** Why the coordinator takes nothing from a page at this address, as behind a proxy that changes it; else null. */
 export let refusal = null;
 
 async function refusalOfPage() {
-  try { // a browser hides the answer to a stream, and names the page only in requests that change something
-    const answer = await fetch(`${FOLDER}/icon.svg`, { method: "POST" });
+  try { // a browser names the page only in requests that change something
+    const answer = await fetch(`${HOME}/icon.svg`, { method: "POST" });
     return answer.status === 400 ? new Refusal((await answer.json()).error) : null;
   } catch { return null; }
-}
-
-function tell(what) {
-  if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(what));
 }
 
 let hiding = 0;
 document.addEventListener("visibilitychange", () => {
   clearTimeout(hiding);
-  if (document.hidden) hiding = setTimeout(() => socket?.close(), HIDDEN_MS);
+  if (document.hidden) hiding = setTimeout(() => carrier?.close(), carrier?.isScarce ? 0 : HIDDEN_MS);
   else if (state !== "signed-out") connect();
 });
 
@@ -172,11 +171,11 @@ document.addEventListener("visibilitychange", () => {
 export function watch(ask, hear) {
   const id = ++last;
   watched.set(id, { ask, hear });
-  tell({ id, ...ask() });
-  return () => { watched.delete(id); tell({ id, end: true }); };
+  carrier?.tell({ id, ...ask() });
+  return () => { watched.delete(id); carrier?.tell({ id, end: true }); };
 }
 
-/** Returns whether there is news: starting, open, lost (no coordinator), gone (no server of this page), refused (by the browser or a proxy) or signed-out. */
+/** Returns whether there is news: starting, open, lost (no coordinator), gone (no server of this page), refused (by a proxy) or signed-out. */
 export function useLink() {
   const [link, setLink] = useState(state);
   useEffect(() => { followers.add(setLink); setLink(state); return () => followers.delete(setLink); }, []);

@@ -8,6 +8,7 @@ import { Logs } from "./logs.js";
 import { Why } from "./why.js";
 
 const SHOWN = 50;
+const PHASES = ["settled", "canary", "rolling", "reverting", "paused"];
 const FINISHED = ["succeeded", "failed", "stopped"];
 
 export function Workload({ path: [ref] }) {
@@ -22,6 +23,7 @@ export function Workload({ path: [ref] }) {
   return html`<h1>${one.name}</h1>
     <p><${State} of=${one.state} /> <span class="quiet">${ago(one.since_ms, at)} ·${" "}
       ${say("runningOf", { n: one.running, wanted: one.wanted })}${one.succeeded > 0 && `, ${say("succeeded", { n: one.succeeded })}`}</span></p>
+    ${one.reached && html`<p>${say("reachedAt")} ${one.reached}</p>`}
     ${one.reason && html`<div class="panel"><strong>${one.reason}</strong>
       ${one.remedy && html`<${Advice} text=${one.remedy} />`}</div>`}
     ${one.update && html`<${Update} of=${one} isOperator=${isOperator} />`}
@@ -37,11 +39,12 @@ function Update({ of: { workload_id: id, update }, isOperator }) {
   const [change, failure] = useChange();
   const button = (action) => html`<button type="button"
     onClick=${() => change("POST", `/v1/workloads/${id}/update`, { action })}>${say(action)}</button>`;
-  return html`<div class="panel"><label>${say("version")} ${update.version}: ${update.phase}
+  return html`<div class="panel"><label>${say("deployment")} ${update.version}: ${PHASES.includes(update.phase) ? say(update.phase) : update.phase}
       <progress max=${update.wanted} value=${update.updated}></progress> ${update.updated}/${update.wanted}</label>
-    ${update.reason && html`<p>${say("version")} ${update.failed ?? update.version}: ${update.reason}</p>`}
+    ${update.reason && html`<p>${say("deployment")} ${update.failed ?? update.version}: ${update.reason}</p>`}
     ${isOperator && update.phase !== "settled" && html`<div class="tools">
       ${button(update.phase === "paused" ? "resume" : "pause")} ${button("revert")}</div>`}
+    <p class="quiet">${say("versionMeans")}</p>
     <${Failure} why=${failure} /></div>`;
 }
 
@@ -68,11 +71,11 @@ function Actions({ of: one }) {
 function Replicas({ list, at }) {
   const [shown, more] = useSome(list, SHOWN);
   if (!list.length) return html`<p class="quiet">${say("nothing")}</p>`;
-  return html`<${Table} name=${say("replicas")} columns=${["replica", "device1", "status", "since", "restarts", "version", "why"]}>
+  return html`<${Table} name=${say("replicas")} columns=${["replica", "device1", "status", "since", "restarts", "deployment", "why"]}>
       ${shown.map((one) => html`<tr key=${one.assignment_id}><th scope="row">${one.replica}</th>
         ${cell("device1", html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}
         ${cell("status", html`<${State} of=${one.healthy === false ? "ailing" : one.state} />`)}
-        ${cell("since", ago(one.since_ms, at))}${cell("restarts", one.restarts)}${cell("version", one.version)}
+        ${cell("since", ago(one.since_ms, at))}${cell("restarts", one.restarts)}${cell("deployment", one.version)}
         ${cell("why", one.reason, "text")}</tr>`)}<//>
     ${more}`;
 }

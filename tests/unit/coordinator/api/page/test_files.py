@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import re
 from pathlib import Path
+
+import pytest
 
 from swarmlet.coordinator.api.page import files
 from swarmlet.model.membership import Availability, NodeState
@@ -12,12 +15,28 @@ from swarmlet.model.views import WorkloadState
 from swarmlet.model.workload import AssignmentState
 
 PLACE = Path(files.__file__).parent / "static"
-#: As published: Preact 10.27.2 with hooks and htm 3.1.1, uPlot 1.6.31.
+#: As published: htm 3.1.1 with Preact 10.5.14 and its hooks, uPlot 1.6.31.
 VENDORED = {
     "preact.js": "2ad4f06c517e968b6382c26262363ebb89ebd7bcf3f7dc29a8368fe5b542861b",
     "uplot.js": "2d27e8ad3d228164525ce213f9dc716f39b4e3aee0cc773fb3491c96cf4921a2",
     "uplot.css": "df630c6a8d6f8eeaff264b50f73ce5b114f646ffd9a0bb74f049b0a00135fa04",
 }
+#: What came with Safari 16 or later, and breaks a page without it.
+TOO_NEW = {
+    "js": (
+        r"\(\?<[=!]", r"\bstatic\s*\{", r"/[dgimsy]*v[dgimsy]*\.(test|exec)\(", r"\bimport\b.*\bwith\s*\{",
+        r"\.(toSorted|toReversed|toSpliced|with|isWellFormed|union|intersection|difference|isSubsetOf)\(",
+        r"\.(requestSubmit|showPicker|showPopover|checkVisibility|bytes|toBase64|fromBase64)\(",
+        r"\.(keys|values|entries)\(\)\.(map|filter|find|some|every|reduce|forEach|toArray)\(",
+        r"\b((Object|Map)\.groupBy|Array\.fromAsync|Promise\.(withResolvers|try)|URL\.(canParse|parse))\b",
+        r"\b(AbortSignal\.(timeout|any)|RegExp\.escape|Intl\.DurationFormat|requestIdleCallback)\b",
+        r"\b(OffscreenCanvas|(De)?[cC]ompressionStream|Temporal\.)", r"for await \(.* of \w+\.body\)",
+    ),
+    "css": (
+        r"&", r"@(container|scope|property|starting-style)\b", r"@media[^{]*[<>]", r"\bsubgrid\b",
+        r"\b(color-mix|light-dark)\(", r"\(from ", r"\d(lh|cq[whib])\b",
+    ),
+}  # fmt: skip
 
 
 def own() -> dict[str, str]:
@@ -35,6 +54,18 @@ def test_libraries_are_as_they_were_published() -> None:
 
 def test_everything_together_is_small() -> None:
     assert sum(len(file.packed) for file in files.files().values()) < 80_000
+
+
+def test_the_policy_lets_the_script_inside_the_page_run() -> None:
+    (script,) = re.findall(r"<script>(.*)</script>", (PLACE / "index.html").read_text())
+    digest = base64.b64encode(hashlib.sha256(script.encode()).digest()).decode()
+    assert f"'sha256-{digest}'" in files.HEADERS["Content-Security-Policy"]
+
+
+@pytest.mark.parametrize("suffix", TOO_NEW)
+def test_nothing_needs_a_safari_after_15_4(suffix: str) -> None:
+    for path in PLACE.rglob(f"*.{suffix}"):
+        assert [one for one in TOO_NEW[suffix] if re.search(one, path.read_text())] == [], path.name
 
 
 def test_each_module_that_is_imported_exists() -> None:
