@@ -14,13 +14,13 @@ import socket
 from swarmlet import _native
 from swarmlet.agent import app
 from swarmlet.agent.connection import reach
-from swarmlet.agent.place.lasting import how_fleeting, in_its_place
+from swarmlet.agent.place.lasting import how_fleeting
 from swarmlet.clock import SystemClock
 from swarmlet.config import devices, interpreter, node_settings
 from swarmlet.config.folders import find_folder
 from swarmlet.config.holders import holder_of
 from swarmlet.config.node_settings import Config
-from swarmlet.config.places import nearest
+from swarmlet.config.places import in_its_place, nearest
 from swarmlet.config.resolve import Resolution
 from swarmlet.doctor import facts
 from swarmlet.errors import SwarmletError

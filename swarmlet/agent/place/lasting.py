@@ -6,9 +6,8 @@ import errno
 import os
 
 from swarmlet.agent.place.mounts import Fleeting, fleeting
-from swarmlet.config.keeping import mountinfo
+from swarmlet.config.keeping import mountinfo, why_refused
 from swarmlet.config.load import in_container
-from swarmlet.config.places import nearest
 from swarmlet.hardware.gather import is_container
 from swarmlet.hardware.reader import Reader
 
@@ -44,17 +43,9 @@ def dies_with_container(*, has_waiter: bool = False) -> bool:
 
 
 def refusal(path: str, fault: OSError) -> str:
-    """Return why a directory cannot be created or written, in the system's words if they are clear."""
-    if fault.errno in {errno.EEXIST, errno.ENOTDIR, errno.ELOOP} and (other := in_its_place(path)):
-        return other
-    words = (fault.strerror or str(fault)).lower()
+    """Return why a directory cannot be created or written, with the fix if it lacks a volume."""
+    words = why_refused(path, fault)
     loss = how_fleeting(path) if fault.errno == errno.EROFS else None
     return f"{words}, and it is no volume: {loss.fix}" if loss and loss.unmounted else words
 
 
-def in_its_place(path: str) -> str:
-    """Return what blocks a directory at ``path`` or above it; empty when nothing does."""
-    path = nearest(path)
-    if os.path.islink(path) and not os.path.exists(path):  # noqa: PTH110, PTH114
-        return f"{path} is a link to {os.readlink(path)}, which is not there"  # noqa: PTH115
-    return "" if os.path.isdir(path) else f"{path} is a file and no directory"  # noqa: PTH112

@@ -10,8 +10,8 @@ from typing import Final
 from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.admin.login import admitted
 from swarmlet.cli.render import Renderer
+from swarmlet.config import keeping
 from swarmlet.config.cluster_settings import ClusterConfig
-from swarmlet.config.keeping import make_private
 from swarmlet.errors import error
 from swarmlet.model import places
 from swarmlet.model.address import Address, parse_address
@@ -45,7 +45,8 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
         return
     if is_taken(directory):
         raise error("SWL-731", path=str(directory))
-    make_private(str(directory))  # before the invitation is used up
+    keeping.make(str(directory))
+    keeping.check_writable(str(directory))  # before the invitation is used up
     token_file, copy = directory / _TOKEN, directory / _COPY
     admin, endpoint = admitted(text, render.say, token_file)
     request = _request(config, _own_host(endpoint), machine_name())

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from swarmlet._native import NativeError, SigningKey
 from swarmlet.clock import Clock
-from swarmlet.config.keeping import unfit
+from swarmlet.config import keeping
 from swarmlet.coordinator.authority.ca import Authority
 from swarmlet.coordinator.authority.files import AuthorityFiles
 from swarmlet.coordinator.host import lock
@@ -48,13 +48,8 @@ def init_cluster(directory: Path, name: str, clock: Clock) -> ClusterRecord:
         raise usage_error(detail, f"--name of 1 to {MOST_NAME} bytes of printable text")
     if clock.wall_ms() < _EARLIEST_MS:
         raise error("SWL-614", at=instant(clock.wall_ms() // 1000))
-    try:
-        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    except OSError as failure:
-        raise error("SWL-301", path=str(directory), detail=failure.strerror or "?") from None
-    unusable = unfit(str(directory))
-    if unusable is not None:
-        raise unusable
+    keeping.make(str(directory))
+    keeping.check_writable(str(directory))
     with lock.locked(directory):
         return asyncio.run(_found(directory, name, clock))
 
@@ -107,4 +102,4 @@ def signing_key(directory: Path) -> SigningKey:
     except NativeError as failure:
         kind, detail = failure.args
         refusal = from_native(kind, detail, path=path)
-        raise (refusal.code == "SWL-610" and unfit(str(directory))) or refusal from None
+        raise (refusal.code == "SWL-610" and keeping.unfit(str(directory))) or refusal from None
