@@ -44,6 +44,10 @@ logger = logging.getLogger(__name__)
 INSIDE = "/run/secrets"
 VARIABLE = "SWARM_SECRETS"
 _SHARED = "/dev/shm"  # noqa: S108 - a directory of our own in it
+#: In memory, open to all users on Debian and its like, and not emptied at a logout.
+_LASTING = "/run/lock"
+#: Free bytes that a place needs: those of the largest secret, and more.
+_ROOM = 1 << 16
 #: The most bytes of all variables with secrets: Linux starts no program with twice as much, by default.
 MOST_VARIABLE_BYTES = 1 << 20
 _IN_MEMORY = frozenset({"tmpfs", "ramfs"})
@@ -72,7 +76,7 @@ class Secrets:
         """Return the directory with a replica's secrets, and the variables that have secrets.
 
         Raises:
-            SwarmletError: ``SWL-542`` this node has no memory for secrets, or a value cannot be a
+            SwarmletError: ``SWL-508`` this node has no memory for secrets, ``SWL-542`` a value cannot be a
                 variable; as :meth:`Sealed.get`.
             NotYetError: The secrets have to be fetched, and cannot be fetched now.
         """
@@ -86,7 +90,7 @@ class Secrets:
         if not files:
             return Grant(secret_env=variables)
         path = await asyncio.to_thread(self._open, job, sealed)
-        if not self._has_warned and (user := _logout_risk()):
+        if not (self._has_warned or path.startswith(_LASTING)) and (user := _logout_risk()):
             self._has_warned = True
             logger.warning("a logout of %s removes the secrets of workloads; %s %s", user, _KEEP, user)
         places = [
@@ -207,7 +211,7 @@ class Secrets:
             if kind == "secret-closed":  # this node has a new key since
                 self._sealed.forget(secret)
                 raise NotYetError(error("SWL-544", name=secret.name, detail=detail)) from None
-            raise self._refusal(secret.name, detail, "give it more room in memory") from None
+            raise self._homeless(secret.name, detail) from None
 
     def _home(self, job: Job) -> Path:
         """Return the directory of this node in memory.
@@ -220,10 +224,12 @@ class Secrets:
             places = places[::-1]
         elif runtime_directory():
             places = places[:-1]  # processes end with the agent, and their users may not enter it
+        if _logout_risk():
+            places = (_LASTING, *places)
         mounts = parse_mounts(Path("/proc/self/mountinfo").read_text(errors="replace"))
         for place in places:
             mount = mount_of(mounts, os.path.realpath(place))
-            if mount is not None and mount.kind in _IN_MEMORY and os.access(place, os.W_OK | os.X_OK):
+            if mount is not None and mount.kind in _IN_MEMORY and _has_room(place):
                 home = Path(place, self._name)
                 home.mkdir(mode=0o711, exist_ok=True)
                 status = home.lstat()
@@ -231,14 +237,19 @@ class Secrets:
                     home.chmod(0o711)
                     return home
         names = ", ".join(secret.name for secret in job.assignment.spec.secrets)
-        detail = "they are opened in memory alone, and neither /run nor /dev/shm is a tmpfs that it may use"
-        raise self._refusal(names, detail, f"mount one there:  mount -t tmpfs tmpfs {_SHARED}")
+        raise self._homeless(names, "neither /run nor /dev/shm is a tmpfs with room that the agent may use")
+
+    def _homeless(self, names: str, why: str) -> SwarmletError:
+        """Return the error of secrets without a place in memory: a fault of this node, not of the work."""
+        hint = f"on the node make room there, or mount one:  mount -t tmpfs tmpfs {_SHARED}"
+        detail = f"secrets ({names}) are opened in memory alone, and {why}"
+        return error("SWL-508", node=self._node.name, detail=detail, instead=hint)
 
     def _directories(self) -> list[tuple[str, Path]]:
         """Return the directories in memory, each with the id of its assignment."""
-        homes = (Path(place, self._name) for place in _places())
-        with self._directory_lock:
-            paths = [path for home in homes if home.is_dir() for path in home.iterdir()]
+        homes = (Path(place, self._name) for place in (_LASTING, *_places()))
+        with self._directory_lock:  # a unit may close /run/user, and pathlib raises for what is closed
+            paths = [path for home in homes if os.path.isdir(home) for path in home.iterdir()]  # noqa: PTH112
         return [(path.name.rpartition(".")[0], path) for path in paths]
 
     def _remove(self, assignment_ids: set[str]) -> None:
@@ -248,7 +259,7 @@ class Secrets:
         for name, path in self._directories():
             if name in assignment_ids:
                 shutil.rmtree(path, ignore_errors=True)
-        for place in _places():
+        for place in (_LASTING, *_places()):
             with self._directory_lock, contextlib.suppress(OSError):  # it is not empty, or does not exist
                 Path(place, self._name).rmdir()
 
@@ -279,6 +290,14 @@ def _with_folders(directory: Path, name: str) -> Path:
 def _places() -> tuple[str, ...]:
     """Return the directories that may lie in memory."""
     return "/run", f"/run/user/{os.geteuid()}", _SHARED, *filter(None, [runtime_directory()])
+
+
+def _has_room(place: str) -> bool:
+    """Return whether this user can write a secret to a directory; one without a limit reports no blocks."""
+    if not os.access(place, os.W_OK | os.X_OK):
+        return False
+    disk = os.statvfs(place)
+    return not disk.f_blocks or disk.f_bavail * disk.f_frsize >= _ROOM
 
 
 def _logout_risk() -> str | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
+import errno
 import json
 import os
 import tempfile
@@ -18,6 +19,7 @@ import pytest
 from swarmlet.coordinator.sealing.nodes import sealed_for
 from swarmlet.errors import SwarmletError
 from swarmlet.link.streaming import SecretSent, SecretWant
+from swarmlet.model.ailments import NODE_FAULTS
 from swarmlet.model.spec import Secret
 from swarmlet.model.workload import Resources
 from swarmlet.workloads import secrets
@@ -168,7 +170,7 @@ async def test_a_node_without_files_in_memory_says_what_to_mount(
     monkeypatch.setattr(secrets, "_IN_MEMORY", frozenset())
     with pytest.raises(SwarmletError) as refused:
         await cluster.provider.grant(cluster.job())
-    assert refused.value.code == "SWL-542"
+    assert refused.value.code in NODE_FAULTS
     assert "mount -t tmpfs" in refused.value.next
 
 
@@ -266,3 +268,33 @@ async def test_secrets_of_containers_lie_where_the_unit_keeps_them(
         monkeypatch.setenv("RUNTIME_DIRECTORY", kept)
         assert (await cluster.provider.grant(cluster.job(image="web"))).places[0].source.startswith(kept)
         assert not (await cluster.provider.grant(cluster.job())).places[0].source.startswith(kept)
+
+
+async def test_a_place_that_the_unit_closes_is_passed_over(cluster: Cluster, monkeypatch) -> None:
+    real = os.stat
+
+    def stat(path, **options):
+        if str(path).startswith("/run/user/"):  # ProtectHome=yes
+            raise PermissionError(errno.EACCES, "Permission denied")
+        return real(path, **options)
+
+    monkeypatch.setattr(os, "stat", stat)
+    grant = await cluster.provider.grant(cluster.job())
+    assert Path(grant.env["SWARM_SECRETS"], "password").read_bytes() == VALUE
+
+
+async def test_a_full_place_is_passed_over(cluster: Cluster, monkeypatch) -> None:
+    real, full = os.statvfs, os.statvfs_result((4096, 4096, 9, 0, 0, 9, 9, 9, 0, 255))
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as first:
+        monkeypatch.setattr(secrets, "_places", lambda: (first, "/dev/shm"))
+        monkeypatch.setattr(os, "statvfs", lambda path: full if path == first else real(path))
+        assert not (await cluster.provider.grant(cluster.job())).env["SWARM_SECRETS"].startswith(first)
+
+
+async def test_secrets_lie_where_no_logout_removes_them(cluster: Cluster, monkeypatch) -> None:
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as lasting:
+        monkeypatch.setattr(secrets, "_LASTING", lasting)
+        monkeypatch.setattr(secrets, "_logout_risk", lambda: "ana")
+        assert (await cluster.provider.grant(cluster.job())).env["SWARM_SECRETS"].startswith(lasting)
+        await cluster.provider.take_back("w.0.1")
+        assert not os.listdir(lasting)  # noqa: PTH208
