@@ -365,6 +365,8 @@ class Runner:
     def _failed(self, key: Key, attempt: int, failure: Exception) -> None:
         is_not_yet = isinstance(failure, NotYetError)
         failure = failure.why if isinstance(failure, NotYetError) else failure
+        if isinstance(failure, OSError):  # the system refused something, which another node's may not
+            failure = error("SWL-508", node=self._node.name, detail=str(failure))
         code = failure.code if isinstance(failure, SwarmletError) else ""
         waits = is_not_yet or code in WAITING or code == _DISK_FULL
         failed = ev.Failed(attempt, _sentence(failure), passing=code in PASSING, waits=waits)

@@ -194,6 +194,15 @@ def test_a_failure_that_may_pass_is_tried_again_only_when_restarts_are_wanted(
     assert one.phase is (Phase.BACKING_OFF if again else Phase.ENDED)
 
 
+def test_a_task_waits_with_a_fault_of_its_node_until_another_could_have_taken_it() -> None:
+    fault = ev.Failed(-1, "SWL-301: not a directory", passing=True)
+    one, _ = drive(replica(restart=RestartPolicy.NEVER), ev.Begin(), fault)
+    for _ in range(6):
+        assert one.phase is Phase.BACKING_OFF
+        one, _ = drive(one, ev.RestartDue(-1), fault)
+    assert one.phase is Phase.ENDED
+
+
 @pytest.mark.parametrize("policy", list(RestartPolicy))
 def test_what_cannot_be_fetched_is_tried_again_by_growing_pauses_and_says_why_all_the_time(
     policy: RestartPolicy,

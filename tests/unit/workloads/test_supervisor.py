@@ -235,6 +235,19 @@ def test_a_failed_start_is_told_with_its_code(tmp_path: Path) -> None:
     play(tmp_path, act)
 
 
+def test_what_the_system_refuses_is_a_fault_of_the_node_and_is_tried_again(tmp_path: Path) -> None:
+    async def act(scene: Scene) -> None:
+        def refused(_: object) -> None:
+            raise OSError(24, "Too many open files")
+
+        scene.processes.on_start = refused
+        await scene.supervisor.apply(snapshot(assignment()))
+        await scene.until(lambda: scene.supervisor.start_fault)
+        assert "Too many open files" in scene.supervisor.start_fault
+
+    play(tmp_path, act)
+
+
 def test_a_fault_of_a_driver_fails_the_replica_and_nothing_else(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
