@@ -85,6 +85,8 @@ _DRIVERS: Final = frozenset({"ipheth", "rndis_host"})
 _PPP: Final = "512"
 #: The text that an Android phone sends to the devices on its hotspot, as systemd-networkd stores it.
 _ANDROID: Final = b"ANDROID_METERED".hex()
+#: The network of an iPhone's hotspot, 172.20.10.0/28, as destination and mask in /proc/net/route.
+_IPHONE: Final = ["000A14AC", "F0FFFFFF"]
 
 
 def why_metered(
@@ -118,4 +120,7 @@ def why_metered(
     lease = reader.text(f"/run/systemd/netif/leases/{index}") or (
         describe(int(index)) if index.isdecimal() else ""
     )
-    return f"{name} is a phone's connection" if driver in _DRIVERS or _ANDROID in lease.lower() else ""
+    rows = map(str.split, (routes[0] or "").splitlines())
+    is_iphone = any(row[:2] + row[7:8] == [name, *_IPHONE] for row in rows)
+    is_phone = is_iphone or driver in _DRIVERS or _ANDROID in lease.lower()
+    return f"{name} is a phone's connection" if is_phone else ""

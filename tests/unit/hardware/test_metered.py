@@ -71,6 +71,17 @@ def test_a_hotspot_is_known_by_what_networkd_describes_where_it_keeps_no_file(tm
     assert why_metered(reader, lambda: None, links.get) == "wlan0 is a phone's connection"
 
 
+@pytest.mark.parametrize(
+    ("name", "mask", "is_metered"),
+    [("wlan0", "F0FFFFFF", True), ("wlan0", "00FFFFFF", False), ("wlan1", "F0FFFFFF", False)],
+)
+def test_the_hotspot_of_an_iphone_is_known_by_its_network(
+    tmp_path: Path, name: str, mask: str, is_metered: bool
+) -> None:
+    routes = ROUTE.format("wlan0") + f"\n{name} 000A14AC 00000000 0001 0 0 1 {mask} 0 0 0"
+    assert bool(why_metered(device(tmp_path, "wlan0", proc__net__route=routes), lambda: None)) == is_metered
+
+
 def test_without_a_default_route_nothing_is_metered(tmp_path: Path) -> None:
     assert why_metered(Reader(str(tmp_path)), lambda: True) == ""
 
