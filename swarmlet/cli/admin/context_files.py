@@ -129,6 +129,10 @@ def _refuse_open(name: str, folder: Path) -> None:
             raise error("SWL-711", name=name, detail=detail, hint=hint)
 
 
+#: Bytes that a draft holds for the facts, which are known only when the invitation is used up.
+_FACTS_ROOM = 8192
+
+
 @contextlib.contextmanager
 def drafted(authority: str, token: str) -> Iterator[Path]:
     """Yield a directory with the secrets of a context; it is gone after the block unless it was kept.
@@ -148,6 +152,7 @@ def drafted(authority: str, token: str) -> Iterator[Path]:
         with _writing("new"):
             _write(draft / _AUTHORITY, authority)
             _write(draft / _TOKEN, token + "\n")
+            _write(draft / _FACTS, " " * _FACTS_ROOM)
             if refusal := lost(str(draft / _TOKEN)):
                 detail = f"{contexts} is on {refusal.fields['system']}, where {refusal.fields['detail']}"
                 raise error(
@@ -164,6 +169,7 @@ def drafted(authority: str, token: str) -> Iterator[Path]:
 def keep(draft: Path, name: str, facts: ContextInfo) -> None:
     """Complete a draft and store it as the context ``name``, in place of an earlier one."""
     with _writing(name):
+        (draft / _FACTS).unlink(missing_ok=True)
         _write(draft / _FACTS, msgspec.json.encode(facts).decode() + "\n")
         folder, old = draft.parent / name, draft.with_name(f".old-{os.getpid()}")
         with contextlib.suppress(FileNotFoundError):

@@ -63,6 +63,10 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
             entered.passphrase.encode,
             lambda database: take_place(directory, database, own),
         )
+    except OSError as fault:
+        if fault.errno not in keeping.FULL:
+            raise
+        raise keeping.failure(str(directory), fault, keeping.why_refused) from None
     finally:
         copy.unlink(missing_ok=True)
     token_file.unlink()

@@ -108,3 +108,17 @@ def test_a_login_notices_such_a_place_before_it_uses_its_invitation(
     monkeypatch.setenv("XDG_CONFIG_HOME", str(place))
     with pytest.raises(SwarmletError, match="fuse"), context_files.drafted("", "token"):
         pytest.fail("the invitation would be sent now")
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
+def test_a_login_notices_a_disk_that_takes_only_a_part_before_it_uses_its_invitation(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8k", "none", tmp_path], check=False).returncode:
+        pytest.skip("no file system can be mounted here")
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    try:
+        with pytest.raises(SwarmletError, match="no space"), context_files.drafted("authority", "token"):
+            pytest.fail("the invitation would be sent now")
+    finally:
+        subprocess.run(["umount", tmp_path], check=True)
