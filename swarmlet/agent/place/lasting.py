@@ -10,7 +10,10 @@ from swarmlet.config.keeping import mountinfo, why_refused
 from swarmlet.config.load import in_container
 from swarmlet.hardware.gather import is_container
 from swarmlet.hardware.reader import Reader
+from swarmlet.model.container import MANAGER
 
+#: Managers of containers that are whole systems and last, as in Proxmox.
+_OF_SYSTEMS = frozenset({"lxc", "lxc-libvirt", "openvz", "systemd-nspawn"})
 #: Inits that `docker run --init`, Podman and others start before a container's program.
 _SMALL_INITS = frozenset({"docker-init", "tini", "catatonit", "dumb-init", "podman-init"})
 
@@ -21,8 +24,13 @@ def how_fleeting(data_dir: str) -> Fleeting | None:
 
 
 def contained() -> bool:
-    """Return whether this process runs in a container. An overlay at the root alone does not prove it."""
+    """Return whether this process runs in a container that is thrown away, not in a system of its own.
+
+    An overlay at the root alone does not prove it.
+    """
     reader = Reader()
+    if reader.text(MANAGER) in _OF_SYSTEMS:
+        return False
     return in_container() or is_container(reader, None, reader.text("/proc/self/cgroup"))
 
 
@@ -47,5 +55,3 @@ def refusal(path: str, fault: OSError) -> str:
     words = why_refused(path, fault)
     loss = how_fleeting(path) if fault.errno == errno.EROFS else None
     return f"{words}, and it is no volume: {loss.fix}" if loss and loss.unmounted else words
-
-

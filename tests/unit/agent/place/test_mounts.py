@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from swarmlet.agent.place import lasting
 from swarmlet.agent.place.mounts import fleeting, mount_of, parse_mounts
 
 HERE = Path(__file__).parents[3] / "fixtures" / "mounts"
@@ -72,3 +73,10 @@ def test_of_what_is_unknown_nothing_is_said(nothing):
 @given(st.text(), st.booleans())
 def test_no_text_makes_it_fail(anything, contained):
     fleeting(anything, "/data", in_container=contained)
+
+
+@pytest.mark.parametrize(("manager", "is_thrown_away"), [("lxc", False), ("podman", True)])
+def test_a_system_in_a_container_of_proxmox_lasts(monkeypatch, manager, is_thrown_away):
+    monkeypatch.setenv("container", manager)
+    monkeypatch.setattr(lasting.Reader, "text", lambda _reader, _path: manager)
+    assert lasting.contained() == is_thrown_away
