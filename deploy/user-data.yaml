@@ -71,6 +71,11 @@ write_files:
 
       [Install]
       WantedBy=multi-user.target
+bootcmd:
+  - |
+    # After a power cut the first boot begins again, until it has come to its end.
+    [ -e /var/lib/cloud/instance/swarmlet-done ] ||
+      for step in write_files runcmd scripts_user; do rm -f /var/lib/cloud/instance/sem/config_$step; done
 runcmd:
   - |
     if ! grep -qsw memory /sys/fs/cgroup/cgroup.controllers /proc/self/cgroup; then
@@ -85,15 +90,18 @@ runcmd:
     fi
   - |
     set -e
+    rm -rf /usr/local/lib/swarmlet # pip takes what a power cut has left for whole
     # Until a device without a clock has the time, apt and pip refuse what they fetch.
     until python3 -m venv /usr/local/lib/swarmlet &&
       /usr/local/lib/swarmlet/bin/pip install --quiet swarmlet &&
       ln -sf /usr/local/lib/swarmlet/bin/swarmlet /usr/local/bin/swarmlet; do
       sleep 20
+      dpkg --configure -a || true
       apt-get update -qq && apt-get install -qq python3-venv || true
     done
     systemctl daemon-reload
     systemctl enable swarmlet.service
+    sync; touch /var/lib/cloud/instance/swarmlet-done; sync
     [ -e /run/swarmlet-restart ] || systemctl start --no-block swarmlet.service
 power_state:
   mode: reboot

@@ -283,7 +283,7 @@ def test_cloud_init_runs_the_line(cluster: World, device: Device) -> None:
     data = yaml.safe_load(cluster.stratoswarm_ok("cluster", "create-join-token", "-o", "cloud-init"))
     device.give("curl")
     assert "packages" not in data
-    assert device.paste(data["runcmd"][-1]).returncode == 0
+    assert device.paste("sync() { :; }; touch() { :; }\n" + data["runcmd"][-1]).returncode == 0
     assert device.started is not None
 
 

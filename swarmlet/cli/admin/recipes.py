@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.boot.units import AGENT_UNIT, CONTAINERS_UNIT, DROP_IN_FILE, TOKEN_FILE, UNIT_FILE, VENV
 from swarmlet.cli.admin import one_line
+from swarmlet.errors import Exit
 from swarmlet.model.views import Installer
 
 IMAGE: Final = "stratoswarm/swarmlet:latest"
@@ -99,6 +100,15 @@ if ! grep -qsw memory /sys/fs/cgroup/cgroup.controllers /proc/self/cgroup; then
 fi
 """
 
+#: cloud-init notes a step as done before it runs it, so a power cut would end the first boot for good.
+_INSTANCE: Final = "/var/lib/cloud/instance"
+_AGAIN: Final = f"""\
+# After a power cut the first boot begins again, until it has come to its end.
+[ -e {_INSTANCE}/swarmlet-done ] ||
+  for step in write_files runcmd scripts_user; do rm -f {_INSTANCE}/sem/config_$step; done
+"""
+_DONE: Final = f"sync; touch {_INSTANCE}/swarmlet-done; sync"
+
 
 #: The start of the specification's line.
 DOCKER_RUN: Final = (
@@ -155,6 +165,8 @@ def cloud_init(invitation: Invitation) -> str:
         f"# The token admits {invitation.devices} until {invitation.expires}.",
         *([f"# {_allows(_BESIDE)}"] if invitation.containers else []),
         *setup,
+        "bootcmd:",
+        *_block("  - ", _AGAIN),
         "runcmd:",
         *_block("  - ", _MEMORY_CGROUP),
         *_block("  - ", commands),
@@ -172,13 +184,16 @@ def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
     start = "[ -e /run/swarmlet-restart ] || systemctl start --no-block swarmlet.service"
     commands = [
         "set -e",
+        f"rm -rf {VENV} # pip takes what a power cut has left for whole",
         "# Until a device without a clock has the time, apt and pip refuse what they fetch.",
         "until " + " &&\n  ".join(_install()) + "; do",
         "  sleep 20",
+        "  dpkg --configure -a || true",
         "  apt-get update -qq && apt-get install -qq python3-venv || true",
         "done",
         "systemctl daemon-reload",
         "systemctl enable swarmlet.service",
+        _DONE,
         start,
     ]
     setup = [
@@ -193,7 +208,7 @@ def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
 
 
 def _by_line(installer: Installer, token: str) -> str:
-    """Return commands that run the one line, again and again while the cluster does not answer."""
+    """Return commands that run the one line, again and again until the device has joined or is refused."""
     return f"""\
 pause=0
 while sleep $pause; do
@@ -203,9 +218,10 @@ while sleep $pause; do
     {one_line.wget(installer, token)}
   fi
   status=$?
-  [ $status -eq {one_line.NO_SCRIPT} ] || break
+  case $status in {Exit.DONE:d} | {Exit.USAGE:d} | {Exit.REFUSED:d}) break ;; esac
   [ $pause -ge 120 ] || pause=$((pause * 2 + 5))
 done
+{_DONE}
 [ $status -eq 0 ]
 """
 

@@ -181,6 +181,9 @@ def test_user_data_tries_again_until_a_device_without_a_clock_can_install(tmp_pa
     device = f"""cd {tmp_path}
 sleep() {{ echo >>waited; }}
 ln() {{ :; }}
+rm() {{ :; }}
+dpkg() {{ :; }}
+sync() {{ :; }}
 systemctl() {{ echo "$@"; }}
 python3() {{ [ -e installed ]; }}
 """
@@ -190,9 +193,22 @@ python3() {{ [ -e installed ]; }}
         (tmp_path / "bin" / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / "bin" / name).chmod(0o755)
     script = f"PATH={tmp_path}/bin:$PATH\n{device}{commands.replace(recipes.VENV, str(tmp_path))}"
+    script = script.replace("/var/lib/cloud/instance", str(tmp_path))
     said = subprocess.check_output(["sh"], input=script, text=True, timeout=30)
     assert "enable swarmlet.service" in said
     assert (tmp_path / "waited").read_text() == "\n" * 3
+    assert (tmp_path / "swarmlet-done").exists()
+
+
+@pytest.mark.parametrize("is_done", [False, True])
+def test_a_first_boot_that_the_power_cut_short_begins_again(tmp_path: Path, is_done: bool) -> None:
+    (command,) = yaml.safe_load(recipes.cloud_init(INVITATION))["bootcmd"]
+    (tmp_path / "sem").mkdir()
+    for name in ("sem/config_scripts_user", "sem/config_ssh", *["swarmlet-done"][:is_done]):
+        (tmp_path / name).touch()
+    subprocess.run(["sh", "-ec", command.replace("/var/lib/cloud/instance", str(tmp_path))], check=True)
+    assert (tmp_path / "sem/config_scripts_user").exists() == is_done
+    assert (tmp_path / "sem/config_ssh").exists()
 
 
 @pytest.mark.parametrize(
