@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from swarmlet.boot.reading import text_of
 from swarmlet.boot.service import AGENT
 from swarmlet.config import service_settings
+from swarmlet.config.places import nearest
 from swarmlet.config.private import is_private
 from swarmlet.model import places
 
@@ -71,23 +72,26 @@ def find(program: str) -> list[Found]:
 
 
 def _is_closed(program: str, directory: str) -> bool:
-    """Return whether this is root's directory, which this user cannot look into."""
-    return (
-        directory == f"/var/lib/{program}"
-        and os.path.lexists(directory)
-        and not os.access(directory, os.X_OK)
-    )
+    """Return whether this is root's directory, and this user cannot look into it."""
+    if directory != _of_root(program) or os.access(directory, os.X_OK):
+        return False
+    return os.path.lexists(directory) or not os.access(nearest(directory), os.X_OK)
+
+
+def _stored(program: str, home: str | None) -> str | None:
+    name = "SWARM_DATA_DIR" if program == AGENT else "STRATOSWARM_DATA_DIR"
+    return service_settings.read(program, home).get(name)
+
+
+def _of_root(program: str) -> str:
+    return _stored(program, None) or f"/var/lib/{program}"
 
 
 def _usual(program: str) -> Iterator[str]:
-    name = "SWARM_DATA_DIR" if program == AGENT else "STRATOSWARM_DATA_DIR"
-    yield service_settings.read(program, None).get(name) or f"/var/lib/{program}"
+    yield _of_root(program)
     for user in pwd.getpwall():
         if user.pw_uid in _PEOPLE:
-            yield (
-                service_settings.read(program, user.pw_dir).get(name)
-                or f"{user.pw_dir}/.local/state/{program}"
-            )
+            yield _stored(program, user.pw_dir) or f"{user.pw_dir}/.local/state/{program}"
 
 
 def _in_use(program: str) -> Iterator[str]:

@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 from typing import Final
 
-from swarmlet.boot import units
+from swarmlet.boot import account, units
 from swarmlet.boot.changes import Changes, remove, remove_if_empty
 from swarmlet.boot.manager import Manager, attempt, check_writable, complaint, run
 from swarmlet.boot.reading import text_of
@@ -105,6 +105,10 @@ class Systemd(Manager):
                 changes.write(Path(units.DROP_IN_FILE), units.CONTAINERS_UNIT)
             elif text_of(Path(units.DROP_IN_FILE)) == units.CONTAINERS_UNIT:
                 changes.delete(Path(units.DROP_IN_FILE))
+        if self.program == AGENT and "User=root" not in text_of(self.file) + text_of(
+            Path(units.DROP_IN_FILE)
+        ):
+            account.add(changes)
 
     def uninstall(self) -> None:
         """Disable and remove the unit, with its additions."""
@@ -113,6 +117,8 @@ class Systemd(Manager):
         remove(self.file)
         self._systemctl("daemon-reload")
         self._ask("reset-failed", self._unit)
+        if self.program == AGENT and self.home is None:
+            account.remove()
 
     def starts_at_boot(self) -> bool:
         """Return whether the unit is enabled."""

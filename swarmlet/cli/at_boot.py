@@ -28,7 +28,7 @@ from swarmlet.boot.present import Found
 from swarmlet.boot.reading import text_of
 from swarmlet.boot.service import AGENT, CLUSTER, Needs, Service, at_boot
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.services import directory_of, home, sudo
+from swarmlet.cli.services import directory_of, home, path_advice, sudo, to_path
 from swarmlet.config import devices, installation, service_settings
 from swarmlet.config.load import NODE, Program, as_variables, foreign_variable, load
 from swarmlet.config.node_settings import Config
@@ -306,7 +306,9 @@ class Installation:
         if installation.is_one_file():
             directory = os.path.dirname(self._start[0]).replace(f"/lib/{CLUSTER}", "/bin")  # noqa: PTH120
             if directory not in os.get_exec_path():
-                self._render.say(f'for the command {name} in this shell:  export PATH="{directory}:$PATH"')
+                self._render.say(to_path(name, directory))
+        elif advice := path_advice(name):
+            self._render.say(advice)
         word = sudo(os.geteuid())
         self._render.say(
             f"settings: {manager.settings}; log:  {word}{manager.log_command};  to undo:  {word}{undo}"

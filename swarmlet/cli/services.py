@@ -6,6 +6,7 @@ import argparse
 import contextlib
 import os
 import shlex
+import sys
 from typing import TYPE_CHECKING, Any, Final
 
 from swarmlet.boot.service import AGENT, CLUSTER, KEPT, at_boot
@@ -19,6 +20,7 @@ from swarmlet.errors import SwarmletError, error
 
 if TYPE_CHECKING:
     from swarmlet.boot.manager import Manager
+    from swarmlet.boot.present import Found
 
 # ruff: noqa: PLC0415 - only a command that has to do with a service loads the managers
 
@@ -105,6 +107,19 @@ def logout_warning() -> str:
     )
 
 
+def path_advice(name: str) -> str:
+    """Return how a shell comes to find a command of a virtual environment; nothing if it does already."""
+    directory, file = os.path.split(os.path.abspath(sys.argv[0]))  # noqa: PTH100
+    if file != name or installation.launcher() or is_kept() or _is_on_path(name):
+        return ""
+    return to_path(name, directory)
+
+
+def to_path(name: str, directory: str) -> str:
+    """Return the advice that makes a shell find the command in a directory."""
+    return f'for the command {name} in this shell:  export PATH="{directory}:$PATH"'
+
+
 def _is_on_path(name: str) -> bool:
     return any(os.access(f"{directory}/{name}", os.X_OK) for directory in os.get_exec_path())
 
@@ -114,12 +129,14 @@ def with_service(failure: SwarmletError) -> SwarmletError:
     if failure.code not in _ADVISED or "because" in failure.fields:  # no service starts a removed node
         return failure
     directory = failure.fields.get("path", "").removesuffix("/identity")
-    manager = None if failure.code == "SWL-307" else service_of(AGENT, directory)
+    manager = None if failure.code == "SWL-307" else service_of_node(directory)
     first = ""
     if manager is not None and failure.code == "SWL-306":
         first = f"nothing, as {manager.name} keeps it running; for other settings add --at-boot"
     elif manager is not None:
-        first = f"{at_boot(AGENT)}  starts its service;  {manager.log_command}  says why it ended"
+        word = sudo(os.geteuid())
+        start = f"{word}{at_boot(manager.program)}  starts its service"
+        first = f"{start};  {word}{manager.log_command}  says why it ended"
     elif failure.code == "SWL-307":
         first = other_node(directory)
     return error(failure.code, **{**failure.fields, "first": f"{first};  or  "}) if first else failure
@@ -145,12 +162,26 @@ def other_node(directory: str) -> str:
     """Return how a command reaches this machine's node if ``directory`` has none; else an empty text."""
     from swarmlet.boot import present
 
-    others = [] if present.has_data(AGENT, directory) else present.find(AGENT)
-    if not others:
+    if present.has_data(AGENT, directory):
         return ""
-    found, uid = others[0]
-    ways = {0: "with sudo", os.geteuid(): f"with --data-dir {found}"}
-    return f"the same command {ways.get(uid, 'as its owner')}, for the node in {found}"
+    others = present.find(AGENT) or [
+        present.Found(f"{cluster.directory}/node", cluster.uid)
+        for cluster in present.find(CLUSTER)
+        if not os.access(cluster.directory, os.X_OK) or present.has_data(AGENT, f"{cluster.directory}/node")
+    ]
+    return f"the same command {way_to(others[0])}, for the node in {others[0].directory}" if others else ""
+
+
+def way_to(found: Found) -> str:
+    """Return how to type a command so that it is about a node or a cluster of this machine."""
+    import pwd
+
+    if found.uid == os.geteuid():
+        return f"with --data-dir {found.directory}"
+    if found.uid == 0:
+        return "with sudo"
+    name = pwd.getpwuid(found.uid).pw_name
+    return "without sudo" if name == foreign_variable("SUDO_USER") else f"as {name}"
 
 
 def with_settings_of(manager: Manager | None) -> dict[str, str]:

@@ -91,6 +91,9 @@ def starts(facts: Facts) -> Iterator[Finding]:
     if fault := facts.device.start_fault:
         fix = "mend that; the node counts as well again when work has started, or after 10 minutes"
         yield _finding("work", WARNING, f"it did not start: {fault}", fix)
+    if facts.device.nameless:
+        why = "the users of processes have no names, which ssh and git need"
+        yield _finding("user names", WARNING, why, "sudo apt-get install libnss-systemd")
 
 
 def free_space(facts: Facts) -> Iterator[Finding]:

@@ -15,6 +15,7 @@ from swarmlet import _native
 from swarmlet.agent import app
 from swarmlet.agent.connection import reach
 from swarmlet.agent.place.lasting import how_fleeting
+from swarmlet.boot import account, systemd
 from swarmlet.clock import SystemClock
 from swarmlet.config import devices, interpreter, node_settings
 from swarmlet.config.folders import find_folder
@@ -68,6 +69,7 @@ async def gather_facts(config: Config, settings: Resolution, token: _native.Toke
             there=devices.there(),
             python_closed=interpreter.closed_at(),
             start_fault="" if agent is None else agent.start_fault,
+            nameless=agent is not None and _are_nameless(reader, agent.pid),
         ),
         engine=engine.find_engine(config.docker_host),
         user=facts.User(os.geteuid(), _CLOCK.wall_ms()),
@@ -78,6 +80,14 @@ async def _agent(config: Config) -> StatusView | None:
     with contextlib.suppress(SwarmletError):
         return await app.status(config)
     return None
+
+
+def _are_nameless(reader: Reader, pid: int) -> bool:
+    """Return whether an agent's processes have users that a system with systemd cannot look up."""
+    if not systemd.is_running() or account.knows_systemds_users():
+        return False
+    uid = (reader.text(f"/proc/{pid}/status") or "").partition("\nUid:\t")[2].partition("\t")[0]
+    return uid == "0" or (uid != "" and f":x:{uid}:" not in (reader.text("/etc/passwd") or ""))
 
 
 def _gossip(agent: StatusView | None) -> str | None:

@@ -17,7 +17,7 @@ from swarmlet.cli.admin.contexts import meant
 from swarmlet.cli.admin.up_record import Record, writing
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.services import is_kept, last_line, logout_warning, service_of
+from swarmlet.cli.services import is_kept, last_line, logout_warning, path_advice, service_of
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.cli.words import instant
 from swarmlet.clock import SystemClock
@@ -238,13 +238,13 @@ def _refuse_running(record: Record, render: Renderer) -> None:
 
 
 def _warn_of_second(args: argparse.Namespace, render: Renderer) -> None:
-    """Warn before a cluster is founded in the default directory while root has one as a service."""
+    """Warn before a cluster is founded in the default directory while another user has one."""
     from swarmlet.boot.present import has_data  # noqa: PLC0415 - for  up  alone
-    from swarmlet.cli.admin.other_clusters import beside_roots_service  # noqa: PLC0415 - as above
+    from swarmlet.cli.admin.other_clusters import beside_roots_service, beside_users  # noqa: PLC0415 - as above
 
     loaded = load_cluster_settings(args)
     is_new = not loaded.chosen("data_dir") and not has_data(_NAME, loaded.config.data_dir)
-    if is_new and not args.no_invitation and (warning := beside_roots_service()):
+    if is_new and not args.no_invitation and (warning := beside_roots_service() or beside_users()):
         render.warn(warning)
 
 
@@ -344,6 +344,8 @@ def _welcome(
 
 
 def _say_when_it_ends(args: argparse.Namespace, render: Renderer) -> None:
+    if advice := path_advice(_NAME):
+        render.say(advice)
     if line := last_line(CLUSTER, args, *(["--no-node"] if args.no_node else [])):
         render.say(line)
 

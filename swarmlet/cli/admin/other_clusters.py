@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import os
 
-from swarmlet.boot import managers
+from swarmlet.boot import managers, present
 from swarmlet.boot.manager import Manager
 from swarmlet.cli.admin.admin_socket import socket_of
-from swarmlet.cli.services import directory_of, home, sudo
+from swarmlet.cli.services import directory_of, home, sudo, way_to
 from swarmlet.config import service_settings
 from swarmlet.config.check import Environment, default_data_dir
 from swarmlet.config.load import foreign_variable
@@ -30,7 +30,7 @@ def with_others(failure: SwarmletError, *, is_named: bool = False) -> SwarmletEr
             (of_roots_service() or of_root()) if os.geteuid() else of_caller(foreign_variable("SUDO_USER"))
         )
         if not first and not os.path.exists(f"{os.path.dirname(path)}/{DATABASE}"):  # noqa: PTH110, PTH120
-            first = "for a cluster on another machine  stratoswarm login INVITATION"
+            first = of_others() or "for a cluster on another machine  stratoswarm login INVITATION"
     return failure if not first else error(failure.code, **{**failure.fields, "first": f"{first};  or  "})
 
 
@@ -61,6 +61,27 @@ def beside_roots_service() -> str:
         f" {_directory_of_root(manager)}; this command creates a second one."
         " For the first:  stratoswarm down,  then each command with sudo"
     )
+
+
+def of_others() -> str:
+    """Return the advice for a cluster of another user, as far as this one can see it."""
+    found = _of_another_user()
+    return f"the same command {way_to(found)}, as there is a cluster in {found.directory}" if found else ""
+
+
+def beside_users() -> str:
+    """Return the warning for a user who founds a cluster while another one has one; else nothing."""
+    found = _of_another_user()
+    if found is None:
+        return ""
+    return (
+        f"this machine has a cluster already, in {found.directory}; this command creates a second one."
+        f" For the first:  stratoswarm down,  then each command {way_to(found)}"
+    )
+
+
+def _of_another_user() -> present.Found | None:
+    return next((found for found in present.find(_PROGRAM) if found.uid != os.geteuid()), None)
 
 
 def _directory_of_root(manager: Manager) -> str:

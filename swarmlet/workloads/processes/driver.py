@@ -33,7 +33,7 @@ from swarmlet.workloads.processes.ports import Ports
 from swarmlet.workloads.processes.python_packages import Packages, command_of, variables_of
 from swarmlet.workloads.processes.readable import Readable
 from swarmlet.workloads.processes.run import MOST_PROCESSES, Hint, ProcessRun
-from swarmlet.workloads.processes.user_names import RECORDS, UserNames
+from swarmlet.workloads.processes.user_names import RECORDS, UserNames, own_name
 from swarmlet.workloads.processes.workdirs import FIRST_UID, TEMPORARY, UIDS, WorkDirs
 
 logger = logging.getLogger(__name__)
@@ -224,8 +224,10 @@ class ProcessDriver:
         own_user = bounds["uid"] is not None
         if own_user:
             user = self._user_names.add(bounds["uid"], directory)
-            env = {"USER": user, "LOGNAME": user, **env}
             extra_paths = (*extra_paths, str(RECORDS)) if RECORDS.is_dir() else extra_paths
+        else:
+            user = own_name()
+        env = {"USER": user, "LOGNAME": user, **env}
         readable = (*self._may_read(command, env["PATH"]), *extra_paths)
 
         def start(words: list[str], *, by_itself: bool = False, **options: Any) -> _native.Process:

@@ -8,16 +8,30 @@ The agent leaves ``/etc/passwd`` alone. It writes user records for systemd's sou
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
+from swarmlet.config.load import foreign_variable
+
 RECORDS: Final = Path("/run/userdb")
 PREFIX: Final = "swarmlet-"
 #: Exists where systemd runs, or at least is installed.
 _SYSTEMD: Final = Path("/usr/lib/systemd")
+
+
+@functools.cache
+def own_name() -> str:
+    """Return the name of the agent's user, for processes that have none of their own."""
+    import pwd  # noqa: PLC0415 - only with the first process
+
+    try:
+        return pwd.getpwuid(os.geteuid()).pw_name
+    except KeyError:  # a static program does not ask systemd, which names a unit's user in the environment
+        return foreign_variable("USER") or f"{PREFIX}{os.geteuid()}"
 
 
 class UserNames:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import atexit
 import os
+import pwd
 import sys
 from types import SimpleNamespace
 
 import pytest
 
-from swarmlet.boot import managers, present, program, systemd
+from swarmlet.boot import account, managers, present, program, systemd
 from swarmlet.boot.changes import Changes
 from swarmlet.cli import at_boot, cluster, services
 from swarmlet.cli.admin import other_clusters, uninstall
@@ -114,3 +115,60 @@ def test_lingering_that_failed_halfway_is_turned_off(tmp_path, monkeypatch):
     with pytest.raises(SwarmletError), Changes() as changes:
         systemd.UserSystemd("stratoswarm", str(tmp_path)).prepare(changes)
     assert len(ended) == 1
+
+
+def test_a_cluster_of_another_user_is_named_before_a_second_one_is_advised(home, monkeypatch):
+    nobody = pwd.getpwnam("nobody")
+    monkeypatch.delenv("SUDO_USER", raising=False)
+    monkeypatch.setattr(other_clusters, "of_root", lambda: "")
+    found = [present.Found(f"{home}/theirs", nobody.pw_uid)]
+    monkeypatch.setattr(present, "find", lambda name: found if name == "stratoswarm" else [])
+    away = error("SWL-700", path=f"{home}/none/admin.sock", detail="the socket does not exist")
+    assert other_clusters.with_others(away).next.startswith("the same command as nobody")
+    assert other_clusters.beside_users().endswith("then each command as nobody")
+    monkeypatch.setenv("SUDO_USER", "nobody")
+    assert services.other_node(f"{home}/none").startswith("the same command without sudo")
+
+
+def test_roots_node_is_found_in_a_closed_directory_of_its_choice(tmp_path, monkeypatch):
+    stored = {"SWARM_DATA_DIR": str(tmp_path)}
+    monkeypatch.setattr(present.service_settings, "read", lambda _program, of: {} if of else stored)
+    monkeypatch.setattr(os, "access", lambda _path, _mode: False)
+    assert str(tmp_path) in [found.directory for found in present.find("swarmlet")]
+
+
+def test_the_node_of_a_stopped_cluster_leads_to_the_clusters_service(home, monkeypatch):
+    service = SimpleNamespace(program="stratoswarm", log_command="tail it")
+    monkeypatch.setattr(
+        services, "service_of", lambda name, _path: service if name == "stratoswarm" else None
+    )
+    advice = services.with_service(error("SWL-308", path=f"{home}/data/node")).next
+    assert "stratoswarm up --at-boot  starts its service" in advice
+
+
+def test_a_command_of_a_virtual_environment_says_how_the_shell_finds_it(monkeypatch):
+    monkeypatch.setattr(services, "is_kept", lambda: False)
+    monkeypatch.setattr(sys, "argv", ["/home/ana/v/bin/stratoswarm", "up"])
+    monkeypatch.setenv("PATH", "/nowhere")
+    assert services.path_advice("stratoswarm").endswith('export PATH="/home/ana/v/bin:$PATH"')
+
+
+@pytest.mark.parametrize(("sources", "commands"), [("files", ["useradd", "userdel"]), ("files systemd", [])])
+def test_the_units_user_has_an_account_where_it_has_no_name_otherwise(
+    tmp_path, monkeypatch, sources, commands
+):
+    ran = []
+
+    def attempt(*words):
+        ran.append(words[0])
+        (tmp_path / "passwd").write_text(f"swarmlet:x:999:999:{words[-2]}:/:/bin/false\n")
+        return SimpleNamespace(returncode=0)
+
+    (tmp_path / "sources").write_text(f"passwd: {sources}\n")
+    (tmp_path / "passwd").write_text("swarmlet:x:999:999:made by hand:/:/bin/false\n")
+    monkeypatch.setattr(account, "_SOURCES", tmp_path / "sources")
+    monkeypatch.setattr(account, "_ACCOUNTS", tmp_path / "passwd")
+    monkeypatch.setattr(account, "attempt", attempt)
+    account.add(Changes())
+    account.remove()
+    assert ran == commands
