@@ -50,6 +50,7 @@ OUTSIDE = frozenset(
         "WATCHDOG_PID",
         "SUDO_USER",
         "DOAS_USER",
+        "USER",
         "PATH",
     }
 )
