@@ -91,6 +91,9 @@ In a bridged container you cannot publish port 8080, because the agent listens o
 """
 
 _CONTAINER = """\
+On btrfs a snapshot shares the blocks that are kept for a full disk. If that disk fills up then, a node cannot save its journal or a new certificate, and a
+coordinator stops until there is room: give their data directories a subvolume without snapshots.
+
 ## Stored formats
 
 A newer version opens everything that an older one stored. An older version refuses a newer database (`SWL-609`) and a newer backup (`SWL-620`).

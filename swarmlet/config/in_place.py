@@ -27,8 +27,13 @@ def prepare(directory: str) -> None:
         with _opened(f"{directory}/..") as parent:
             os.fsync(parent)
     with contextlib.suppress(OSError), _opened(directory) as descriptor:
-        if not (flags := _flags(descriptor)) & _NO_COPY:
-            fcntl.ioctl(descriptor, _SET, struct.pack("I4x", flags | _NO_COPY))
+        _mark(descriptor)
+
+
+def create(path: str) -> None:
+    """Create an empty file that is written in place, unless it exists. Never raises."""
+    with contextlib.suppress(OSError), _opened(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL) as descriptor:
+        _mark(descriptor)
 
 
 def give_blocks(path: str) -> None:
@@ -59,6 +64,11 @@ def is_prepared(path: str) -> bool:
     with contextlib.suppress(OSError), _opened(path) as descriptor:
         return bool(_flags(descriptor) & _NO_COPY)
     return False
+
+
+def _mark(descriptor: int) -> None:
+    if not (flags := _flags(descriptor)) & _NO_COPY:
+        fcntl.ioctl(descriptor, _SET, struct.pack("I4x", flags | _NO_COPY))
 
 
 def _flags(descriptor: int) -> int:

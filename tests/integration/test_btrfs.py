@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from swarmlet.config import in_place
+from swarmlet.coordinator.store.connection import open_writer
 from swarmlet.identity.store import Vault
 from swarmlet.workloads.persistence.journal import Journal, JournalState
 from swarmlet.workloads.persistence.reserve import Reserve
@@ -57,3 +58,9 @@ def test_the_journal_and_the_identity_are_written_again_and_again(disk: Path, me
         vault.save(member[2])
     assert Journal(str(disk / "journal")).load()[0].generation == 7
     assert vault.load() is not None
+
+
+def test_the_mapped_index_of_the_database_is_written_in_place(disk: Path) -> None:
+    for _start in range(2):
+        with contextlib.closing(open_writer(disk / "cluster.db")):
+            assert in_place.is_prepared(str(disk / "cluster.db-shm"))

@@ -281,7 +281,8 @@ def keep_running(
     while not interrupted.asked and living:
         living = [child for child in living if child.keep(render)]
         if [(child.plan.name, child.process.pid) for child in children] != recorded:
-            recorded = note(children, record)
+            with contextlib.suppress(SwarmletError):  # a full disk must not end the cluster
+                recorded = note(children, record)
         up_log.shorten(record.directory)
         time.sleep(0.2)
     render.say("stopping")

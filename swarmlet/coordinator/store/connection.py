@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from swarmlet.config import in_place
 from swarmlet.config.keeping import mounted
 from swarmlet.coordinator.host.disk import sync
 from swarmlet.coordinator.store import schema
@@ -122,9 +123,11 @@ def open_writer(path: Path) -> sqlite3.Connection:
     """
     with translated(path):
         if path.exists():
+            _prepare_index(path)
             _inspect(path)
         else:
             _create(path)
+        _prepare_index(path)  # the last connection removes it
         db = _connect(f"{path.absolute().as_uri()}?mode=rw")
         try:
             db.execute("PRAGMA journal_mode = WAL")
@@ -141,6 +144,13 @@ def open_reader(path: Path) -> sqlite3.Connection:
     """Open ``path`` for reading only; a statement sees every commit that was acknowledged before it began."""
     with translated(path):
         return _connect(f"{path.absolute().as_uri()}?mode=ro")
+
+
+def _prepare_index(path: Path) -> None:
+    """Have btrfs write the log's index in place: it is mapped, so a write without room kills the process."""
+    mount = mounted(str(path.parent))
+    if mount is not None and mount.kind == "btrfs":
+        in_place.create(f"{path}-shm")
 
 
 def _connect(uri: str) -> sqlite3.Connection:
