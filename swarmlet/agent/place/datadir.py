@@ -13,7 +13,7 @@ import os
 from typing import NamedTuple
 
 from swarmlet.agent.place.lasting import refusal
-from swarmlet.config import keeping
+from swarmlet.config import directories
 from swarmlet.errors import error
 from swarmlet.report.local import LOCK_NAME
 
@@ -49,15 +49,15 @@ class Claim(NamedTuple):
 
 
 def claim(path: str) -> Claim:
-    """Create the directory unless it exists, and lock it; errors as :func:`keeping.make`, :func:`lock`."""
-    created = keeping.make(path, refusal)
+    """Create and lock the directory; errors as :func:`directories.make` and :func:`lock`."""
+    created = directories.make(path, refusal)
     lock_fd, file = _take(path, "swarmlet agent")
     return Claim(path, lock_fd, file, created)
 
 
 def check_writable(path: str) -> None:
-    """Check the directory before a join uses its token; errors as :func:`keeping.check_writable`."""
-    keeping.check_writable(path, refusal)
+    """Check the directory before a join uses its token; errors as :func:`directories.check_writable`."""
+    directories.check_writable(path, refusal)
 
 
 def lock(path: str, program: str = "swarmlet agent") -> int:
@@ -86,7 +86,7 @@ def _take(path: str, program: str) -> tuple[int, str | None]:
             os.close(fd)
             if fault.errno in {errno.EWOULDBLOCK, errno.EACCES}:
                 raise error("SWL-306", program=program, path=path, pid=pid) from None
-            raise keeping.failure(path, fault, refusal) from None
+            raise directories.failure(path, fault, refusal) from None
         if _is_same_file(name, fd):
             _sign(fd)
             return fd, name if is_new else None
@@ -117,12 +117,12 @@ def _open_lock(path: str) -> tuple[int, str, bool]:
             return os.open(name, flags | os.O_EXCL, 0o600), name, True
         return os.open(name, flags, 0o600), name, False
     except OSError as fault:
-        if fault.errno not in {errno.EROFS, *keeping.FULL}:
-            raise keeping.failure(path, fault, refusal) from None
+        if fault.errno not in {errno.EROFS, *directories.FULL}:
+            raise directories.failure(path, fault, refusal) from None
     try:
         return os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC), path, False
     except OSError as fault:
-        raise keeping.failure(path, fault, refusal) from None
+        raise directories.failure(path, fault, refusal) from None
 
 
 def _read_pid(fd: int) -> str:

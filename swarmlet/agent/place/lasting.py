@@ -6,7 +6,8 @@ import errno
 import os
 
 from swarmlet.agent.place.mounts import Fleeting, fleeting
-from swarmlet.config.keeping import mountinfo, why_refused
+from swarmlet.config.directories import why_refused
+from swarmlet.config.keeping import mountinfo
 from swarmlet.config.load import in_container
 from swarmlet.hardware.gather import is_container
 from swarmlet.hardware.reader import Reader

@@ -10,7 +10,7 @@ from typing import Final
 from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.admin.login import admitted
 from swarmlet.cli.render import Renderer
-from swarmlet.config import keeping
+from swarmlet.config import directories
 from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.errors import error
 from swarmlet.model import places
@@ -45,8 +45,8 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
         return
     if is_taken(directory):
         raise error("SWL-731", path=str(directory))
-    keeping.make(str(directory))
-    keeping.check_writable(str(directory))  # before the invitation is used up
+    directories.make(str(directory))
+    directories.check_writable(str(directory))  # before the invitation is used up
     token_file, copy = directory / _TOKEN, directory / _COPY
     admin, endpoint = admitted(text, render.say, token_file)
     request = _request(config, _own_host(endpoint), machine_name())
@@ -64,9 +64,9 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
             lambda database: take_place(directory, database, own),
         )
     except OSError as fault:
-        if fault.errno not in keeping.FULL:
+        if fault.errno not in directories.FULL:
             raise
-        raise keeping.failure(str(directory), fault, keeping.why_refused) from None
+        raise directories.failure(str(directory), fault) from None
     finally:
         copy.unlink(missing_ok=True)
     token_file.unlink()

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
+from typing import TYPE_CHECKING
 
-from swarmlet.boot import managers, present
+from swarmlet.boot import managers
 from swarmlet.boot.manager import Manager
 from swarmlet.cli.admin.admin_socket import socket_of
 from swarmlet.cli.services import directory_of, home, sudo, way_to
@@ -13,6 +14,9 @@ from swarmlet.config.check import Environment, default_data_dir
 from swarmlet.config.load import foreign_variable
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.places import DATABASE
+
+if TYPE_CHECKING:
+    from swarmlet.boot.present import Found
 
 _PROGRAM = "stratoswarm"
 _WITH_SUDO = "the same command with sudo, as there is a cluster in {}"
@@ -80,7 +84,9 @@ def beside_users() -> str:
     )
 
 
-def _of_another_user() -> present.Found | None:
+def _of_another_user() -> Found | None:
+    from swarmlet.boot import present  # noqa: PLC0415 - only where this user has no cluster
+
     return next((found for found in present.find(_PROGRAM) if found.uid != os.geteuid()), None)
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from swarmlet._native import NativeError, SigningKey
 from swarmlet.clock import Clock
-from swarmlet.config import keeping
+from swarmlet.config import directories, keeping
 from swarmlet.coordinator.authority.ca import Authority
 from swarmlet.coordinator.authority.files import AuthorityFiles
 from swarmlet.coordinator.host import lock
@@ -48,8 +48,8 @@ def init_cluster(directory: Path, name: str, clock: Clock) -> ClusterRecord:
         raise usage_error(detail, f"--name of 1 to {MOST_NAME} bytes of printable text")
     if clock.wall_ms() < _EARLIEST_MS:
         raise error("SWL-614", at=instant(clock.wall_ms() // 1000))
-    keeping.make(str(directory))
-    keeping.check_writable(str(directory))
+    directories.make(str(directory))
+    directories.check_writable(str(directory))
     with lock.locked(directory):
         return asyncio.run(_found(directory, name, clock))
 

@@ -11,7 +11,7 @@ import sys
 import pytest
 
 from swarmlet.agent.place import datadir
-from swarmlet.config import keeping
+from swarmlet.config import directories
 from swarmlet.errors import SwarmletError
 
 ROOT = os.geteuid() == 0
@@ -19,15 +19,15 @@ ROOT = os.geteuid() == 0
 
 def test_it_is_made_for_this_user_alone(tmp_path):
     path = tmp_path / "a" / "b"
-    keeping.make(str(path))
+    directories.make(str(path))
     assert path.stat().st_mode & 0o777 == 0o700
-    keeping.make(str(path))
+    directories.make(str(path))
 
 
 def test_a_file_in_its_place_is_an_error_of_the_catalogue(tmp_path):
     (tmp_path / "file").write_text("x")
     with pytest.raises(SwarmletError) as caught:
-        keeping.make(str(tmp_path / "file" / "data"))
+        directories.make(str(tmp_path / "file" / "data"))
     assert caught.value.code == "SWL-301"
     assert f"{tmp_path}/file is a file and no directory" in caught.value.what
 
@@ -35,7 +35,7 @@ def test_a_file_in_its_place_is_an_error_of_the_catalogue(tmp_path):
 def test_a_link_that_leads_nowhere_is_told(tmp_path):
     (tmp_path / "data").symlink_to("/mnt/stick/swarm")
     with pytest.raises(SwarmletError, match="is a link to /mnt/stick/swarm, which is not there"):
-        keeping.make(str(tmp_path / "data"))
+        directories.make(str(tmp_path / "data"))
 
 
 @pytest.mark.skipif(not ROOT, reason="mounting needs root")
