@@ -26,7 +26,7 @@ from swarmlet.coordinator.host import tuning
 from swarmlet.coordinator.host.addresses import ANY_IPV4, usual_bind
 from swarmlet.coordinator.host.ended import note_end
 from swarmlet.coordinator.host.listening import Flood, ListenOptions
-from swarmlet.coordinator.host.tasks import wait_for_first, waits_of
+from swarmlet.coordinator.host.tasks import leaves_of, wait_for_first, waits_of
 from swarmlet.coordinator.service import CoordinatorConfig
 from swarmlet.coordinator.serving import serve
 from swarmlet.coordinator.updating.own_program import OwnProgram
@@ -148,11 +148,7 @@ def _loop_factory() -> Callable[[], asyncio.AbstractEventLoop]:
 
 def _first_of(failures: BaseExceptionGroup[BaseException]) -> BaseException:
     """Return the failure to show: an error of the catalogue if there is one among the failures."""
-    catalogued = failures.subgroup(SwarmletError)
-    failure: BaseException = catalogued or failures
-    while isinstance(failure, BaseExceptionGroup):
-        failure = failure.exceptions[0]
-    return failure
+    return next(leaves_of(failures.subgroup(SwarmletError) or failures))
 
 
 async def _until_ended(config: CoordinatorConfig, cleanup: contextlib.ExitStack) -> bool:

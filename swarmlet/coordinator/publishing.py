@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 
 from swarmlet import _native
 from swarmlet.config.holders import holder_of
-from swarmlet.coordinator.fitting.facts import NO_PORTS, demand_of
+from swarmlet.coordinator.fitting.facts import NO_PORTS, demand_of, own_ports
 from swarmlet.coordinator.fitting.filters import barred
 from swarmlet.coordinator.host.published_sockets import MOST_CONNECTIONS, bind_udp, listen_tcp, prepare
 from swarmlet.coordinator.host.staggering import stagger
@@ -139,7 +139,7 @@ class Publishing:
         return {
             entry.mdns: entry.publish
             for entry in ports
-            if entry.mdns and entry.publish and _place(entry) in self._wanted
+            if entry.mdns and entry.publish and place_of(entry) in self._wanted
         }
 
     def refuse_taken(self, specs: Iterable[WorkloadSpec]) -> None:
@@ -150,7 +150,7 @@ class Publishing:
         """
         submitted = list(specs)
         for port in (
-            _place(port_spec) for spec in submitted for port_spec in spec.ports if port_spec.publish
+            place_of(port_spec) for spec in submitted for port_spec in spec.ports if port_spec.publish
         ):
             holder = self._holder(port)
             if holder is not None and all(spec.name != holder.spec.name for spec in submitted):
@@ -185,7 +185,7 @@ class Publishing:
 
     def unserved(self, workload: WorkloadRecord) -> dict[int, str]:
         """Return the ports of a workload that the coordinator cannot serve now, with the reasons."""
-        ports = [_place(port_spec) for port_spec in workload.spec.ports if port_spec.publish]
+        ports = [place_of(port_spec) for port_spec in workload.spec.ports if port_spec.publish]
         return {
             port.number: self.troubles[port]
             for port in ports
@@ -196,7 +196,7 @@ class Publishing:
         """Return the ports that the coordinator could not open for a workload now, with the reasons."""
         reasons = {}
         for entry in spec.ports:
-            port = _place(entry)
+            port = place_of(entry)
             if not entry.publish or (port in self._servers and port not in self.troubles):
                 continue
             try:
@@ -377,7 +377,8 @@ class Publishing:
             yield healthy[(start + step) % len(healthy)]
 
 
-def _place(port: Port) -> PublishedPort:
+def place_of(port: Port) -> PublishedPort:
+    """Return the port of the coordinator at which a port of a workload is published."""
     return PublishedPort(port.publish or 0, port.is_udp)
 
 
@@ -385,6 +386,8 @@ def _reason(failure: OSError) -> str:
     """Return why a port cannot be opened."""
     if failure.errno == errno.EADDRINUSE:
         return "taken"
+    if failure.errno == errno.EADDRNOTAVAIL:
+        return "closed (the coordinator that leads does not have the address that it is published at)"
     return f"closed ({os.strerror(failure.errno or errno.EIO).lower()})"
 
 
@@ -400,4 +403,20 @@ def published_by(workload: WorkloadRecord) -> Iterator[tuple[PublishedPort, Want
     for port_spec in workload.spec.ports:
         if port_spec.publish is not None:
             target = port_spec.port if workload.spec.kind.has_own_network else None
-            yield _place(port_spec), Wanted(workload.workload_id, target, port_spec.address or "")
+            yield place_of(port_spec), Wanted(workload.workload_id, target, port_spec.address or "")
+
+
+def forwarded_ports(workloads: Iterable[WorkloadRecord]) -> frozenset[PublishedPort]:
+    """Return the published ports on which a follower listens.
+
+    A port with an address of its own is not meant for other machines, and a port that replicas need for
+    themselves stays free for those that run beside the follower.
+    """
+    active = [workload for workload in workloads if not workload.stopping]
+    needed = frozenset[int]().union(*(own_ports(workload.spec) for workload in active))
+    return frozenset(
+        port
+        for workload in active
+        for port, wanted in published_by(workload)
+        if not wanted.address and port.number not in needed
+    )

@@ -421,6 +421,7 @@ class Coordinator:
             collecting=self._collecting,
             history=self._recording.history,
             group=self._group,
+            hosts=self._api_hosts,
             take_company=self._restart_in_group,
         )
 

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import logging
 import shutil
-from collections.abc import Awaitable, Iterator
+from collections.abc import Awaitable
 from typing import Final
 
 from swarmlet.clock import Clock
@@ -25,7 +25,7 @@ from swarmlet.coordinator.group.leadership import Leadership
 from swarmlet.coordinator.group.opening import found_group, open_group
 from swarmlet.coordinator.group.own import Own, machine_name
 from swarmlet.coordinator.host.listening import Flood, cluster_address, whereabouts
-from swarmlet.coordinator.host.tasks import cancel_all, wait_for_first
+from swarmlet.coordinator.host.tasks import cancel_all, leaves_of, wait_for_first
 from swarmlet.coordinator.service import CoordinatorConfig
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.command import ACTOR
@@ -174,20 +174,13 @@ async def _lead(means: Means, group: Group, left: asyncio.Event) -> bool:
     try:
         await wait_for_first(decide(means._replace(keys=keys), ready), over_before_ready())
     except* SwarmletError as failures:
-        lasting = [failure for failure in _leaves(failures) if failure.code not in _PASSING]
+        catalogued = [failure for failure in leaves_of(failures) if isinstance(failure, SwarmletError)]
+        lasting = [failure for failure in catalogued if failure.code not in _PASSING]
         if lasting:
             raise lasting[0] from None
-        logger.warning("this coordinator stopped deciding", extra={"why": next(_leaves(failures)).what})
+        logger.warning("this coordinator stopped deciding", extra={"why": catalogued[0].what})
         await asyncio.sleep(_PAUSE_S)
     return is_ready
-
-
-def _leaves(failures: BaseException) -> Iterator[SwarmletError]:
-    """Yield the errors of the catalogue in nested groups of exceptions."""
-    if isinstance(failures, SwarmletError):
-        yield failures
-    for failure in getattr(failures, "exceptions", ()):
-        yield from _leaves(failure)
 
 
 async def _tell_when_following(group: Group, parent: Parent) -> None:

@@ -1,9 +1,30 @@
-"""Describes published ports that do not lead to their workload."""
+"""Describes where published ports lead to their workload, and which do not."""
 
 from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+
+from swarmlet.model.address import Address, is_loopback
+from swarmlet.model.spec import Port
 
 
 def unserved_ports(unserved: dict[int, str]) -> str:
     """Return a sentence about the published ports that do not lead to a workload, with the reasons."""
     reasons = ", ".join(f"port {port} of the coordinator is {why}" for port, why in sorted(unserved.items()))
     return f"{reasons}: it does not lead there, and the cluster goes on trying"
+
+
+def reached_at(
+    ports: Iterable[Port],
+    unserved: Collection[int],
+    hosts: Sequence[str],
+    remark: Callable[[Port], str] = lambda _port: "",
+) -> str:
+    """Return the addresses of the published ports that are served by a coordinator with these ``hosts``."""
+    usual = next((host for host in hosts if not is_loopback(host)), hosts[0] if hosts else "127.0.0.1")
+    texts = []
+    for port in ports:
+        if port.publish and port.publish not in unserved:
+            remarks = ", ".join(filter(None, ("UDP" if port.is_udp else "", remark(port))))
+            texts.append(f"{Address(port.address or usual, port.publish)}{remarks and f' ({remarks})'}")
+    return ", ".join(texts)

@@ -376,6 +376,7 @@ class WorkloadView(View, frozen=True, kw_only=True):
     leaving: tuple[int, ...] = ()
     stuck: str = ""
     unserved: dict[int, str] = {}  # published ports that do not lead to the workload now, and the reasons
+    reached: str | UnsetType = UNSET  # the addresses of the other published ports, in words
 
 
 class WorkloadList(View, frozen=True, kw_only=True):

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.coordinator.api.group.forwarding import forwarded_ports, shares_ports
-from swarmlet.coordinator.publishing import PublishedPort
+from swarmlet.coordinator.api.group.forwarding import shares_ports
+from swarmlet.coordinator.publishing import PublishedPort, forwarded_ports
 from swarmlet.model.spec import Port
 from tests.fakes.records import workload
 from tests.integration.harness import World, eventually, free_port
@@ -87,6 +87,9 @@ def test_every_coordinator_answers_at_a_published_port_also_after_the_leader_die
         for host in HOSTS.values():
             eventually(lambda host=host: answer(port, host), f"an answer at {host}", 60)
         leader = group.leader()
+        assert f"{HOSTS[leader]}:{port} (also at the other coordinators)" in group.stratoswarm_ok(
+            "why", "web"
+        )
         group.members[leader].kill()
         for host in set(HOSTS.values()) - {HOSTS[leader]}:
             eventually(lambda host=host: answer(port, host), f"an answer at {host} without the leader", 90)

@@ -364,7 +364,7 @@ def test_silence_is_said_by_each_way(lan: Lan) -> None:
     assert "swarmlet" in lan.run(lan.one, "discover", "--help").stdout
 
 
-#: Announces the names in its arguments, prints those that another machine has, and answers until it is ended.
+#: Announces the names in its arguments, and prints again and again those that another machine has.
 NAMING = """
 import asyncio, json, sys
 from swarmlet.coordinator.discovery import mdns
@@ -374,10 +374,21 @@ from swarmlet.model.announcement import Announcement
 async def main():
     what = Announcement(cluster_id=sys.argv[1] * 32)
     published = await mdns.publish(what, mdns.place("0.0.0.0", interfaces()), 7946)
-    print("taken", json.dumps(await published.name(dict.fromkeys(sys.argv[2:], 80))), flush=True)
-    await asyncio.Event().wait()
+    while True:
+        print("taken", json.dumps(await published.name(dict.fromkeys(sys.argv[2:], 80))), flush=True)
+        await asyncio.sleep(0.2)
 
 asyncio.run(main())
+"""
+#: Takes a host name for an address without asking, as many small devices do.
+TAKING = """
+import sys, threading
+from zeroconf import ServiceInfo, Zeroconf
+
+info = ServiceInfo("_ipp._tcp.local.", "x._ipp._tcp.local.", 631, server=sys.argv[1],
+    parsed_addresses=sys.argv[2:])
+Zeroconf().register_service(info, cooperating_responders=True)
+threading.Event().wait()
 """
 
 
@@ -386,4 +397,6 @@ def test_a_host_name_that_another_machine_has_is_left_to_it(lan: Lan) -> None:
     eventually(lambda: "taken {}" in printer.output, "the printer having its name")
     ours = lan.start([sys.executable, "-c", NAMING, "b", "printer", "shop"], "ours.log", lan.two)
     eventually(lambda: "}" in ours.output, "the names being asked for")
-    assert json.loads(ours.output.partition("taken ")[2]) == {"printer": lan.one.address}
+    assert json.loads(ours.output.split("taken ")[1]) == {"printer": lan.one.address}
+    lan.start([sys.executable, "-c", TAKING, "shop.local.", lan.one.address], "later.log", lan.one)
+    eventually(lambda: f'"shop": "{lan.one.address}"' in ours.output, "the name going to who came later")

@@ -15,11 +15,11 @@ from msgspec.structs import replace
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import SwarmletError
-from swarmlet.model.address import Address, is_loopback, parse_address
+from swarmlet.model.address import parse_address
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Port
-from swarmlet.model.unserved import unserved_ports
+from swarmlet.model.unserved import reached_at, unserved_ports
 from swarmlet.model.views import ClusterView, WorkloadView
 
 #: Seconds that the programs of a deployment get to listen, and between two tries.
@@ -55,16 +55,19 @@ def print_addresses(admin: Admin, item: WorkloadView, render: Renderer) -> None:
     # The answer to the request is from before the coordinator tried its ports.
     item = admin.get(WorkloadView, f"/v1/workloads/{part(item.workload_id)}")
     warn_unserved(item, render)
-    published = [
-        (port.address, port.publish, " (UDP)" if port.is_udp else "")
-        for port in item.spec.ports
-        if port.publish and port.publish not in item.unserved
-    ]
-    if published:
-        hosts = [parse_address(text).host for text in admin.get(ClusterView, "/v1/cluster").endpoints]
-        usual = next((host for host in hosts if not is_loopback(host)), hosts[0] if hosts else "127.0.0.1")
-        addresses = ", ".join(f"{Address(host or usual, port)}{kind}" for host, port, kind in published)
+    # A coordinator of 83b5fb21 does not name the addresses.
+    if addresses := item.reached or reached_at(item.spec.ports, item.unserved, _hosts(admin)):
         render.say(f"{item.name} can be reached at {addresses}{'' if item.running else ' once it runs'}")
+
+
+def print_reached(item: WorkloadView, render: Renderer) -> None:
+    """Print the addresses of a workload that runs, if it has published ports."""
+    if item.reached and item.running:
+        render.out(f"it can be reached at {item.reached}")
+
+
+def _hosts(admin: Admin) -> list[str]:
+    return [parse_address(text).host for text in admin.get(ClusterView, "/v1/cluster").endpoints]
 
 
 # ---- before a deployment

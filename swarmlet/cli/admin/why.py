@@ -6,7 +6,7 @@ import argparse
 from collections import defaultdict
 from collections.abc import Sequence
 
-from swarmlet.cli.admin import legends, tables
+from swarmlet.cli.admin import legends, ports, tables
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.cli.parser import Parser, add_common
@@ -33,6 +33,7 @@ def why(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     """Print why each replica is on its node, and why the others wait."""
     item = admin.get(WorkloadView, f"/v1/workloads/{part(args.workload)}")
     render.out(f"{item.name} is {item.state}" + (f": {item.reason}" if item.reason else ""))
+    ports.print_reached(item, render)
     if item.update is not None and item.update.failed is not None:
         render.out(why_taken_back(item.name, item.update))
     if item.update is not None and item.update.opens_ms:

@@ -67,6 +67,7 @@ def _facts(item: WorkloadView) -> list[tuple[str, str]]:
         ("replicas", _counts(item)),
         *([("update", in_window(item.update))] if item.update and item.update.opens_ms else ()),
         *([("ports", ports.leads(item.spec.ports))] if item.spec.ports else ()),
+        *([("address", item.reached)] if item.reached else ()),
         ("exit", _exit(item)),
         ("asked", f"{instant(item.created_ms)} by {item.created_by}"),
     ]

@@ -89,6 +89,8 @@ class Services:
     troubles: Callable[[], tuple[str, ...]] = tuple
     #: The other coordinators; ``None`` without any. ``take_company`` then prepares this one for others.
     group: Group | None = None
+    #: Returns the hosts at which others reach this coordinator, best first.
+    hosts: Callable[[], tuple[str, ...]] = tuple
     take_company: Callable[[], None] = lambda: None
     #: Returns the addresses for other machines; ``None`` if the API is not open to them.
     reach: Callable[[], Reach | None] = lambda: None

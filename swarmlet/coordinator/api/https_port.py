@@ -31,6 +31,7 @@ from swarmlet.coordinator.api.server import SHUTDOWN_S, application
 from swarmlet.coordinator.api.sockets import Connection, attended
 from swarmlet.coordinator.host.limiter import source_of
 from swarmlet.coordinator.host.listening import Flood
+from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.errors import error
 from swarmlet.link.dialling import notice_silence
 from swarmlet.link.tls import COORDINATORS, NODES, TlsError, Tunnel, asks_for
@@ -200,9 +201,7 @@ async def _join(tunnel: Tunnel, remote: Connection, local: Connection) -> None:
                 remote.writer.write_eof()
             await asyncio.wait({inward}, timeout=_LINGER_S)
     finally:
-        for task in (inward, outward):
-            task.cancel()
-        await asyncio.gather(inward, outward, return_exceptions=True)
+        await cancel_all((inward, outward))
 
 
 async def _inward(tunnel: Tunnel, remote: Connection, local: Connection) -> None:

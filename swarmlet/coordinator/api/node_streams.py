@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import select
 from contextlib import AbstractAsyncContextManager
 from typing import NamedTuple
@@ -12,6 +11,7 @@ from aiohttp import web
 
 from swarmlet.coordinator.api import lookup
 from swarmlet.coordinator.api.call import Call
+from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.members.node_stream import Carrier
 from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.errors import error
@@ -91,9 +91,8 @@ async def upgrade(request: web.Request, answer: Upgrade, stopping: asyncio.Event
         try:
             await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            for task in ends:
-                task.cancel()
-            with contextlib.suppress(asyncio.CancelledError, Exception):
-                await carrying  # the caller sees the end of the bytes
-            transport.abort()
+            try:
+                await cancel_all(ends)
+            finally:
+                transport.abort()  # the caller sees the end of the bytes, and no error
     return response

@@ -1,13 +1,19 @@
-"""Adds to the status of a workload the published ports that do not lead to it."""
+"""Adds to a workload where its published ports are, and which of them do not lead to it."""
 
 from __future__ import annotations
 
+from msgspec import UNSET
+from msgspec.structs import replace
+
 from swarmlet.coordinator.api.call import Services
 from swarmlet.coordinator.api.present_work import current_status
+from swarmlet.coordinator.publishing import forwarded_ports, place_of
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.unserved import unserved_ports
-from swarmlet.model.views import WorkloadState
+from swarmlet.model.spec import Port
+from swarmlet.model.unserved import reached_at, unserved_ports
+from swarmlet.model.views import WorkloadState, WorkloadView
 
 
 def status_of(services: Services, row: WorkloadRecord) -> WorkloadStatus:
@@ -17,3 +23,18 @@ def status_of(services: Services, row: WorkloadRecord) -> WorkloadStatus:
     if not unserved or status.state is not WorkloadState.RUNNING:
         return status
     return status._replace(reason="; ".join(filter(None, (status.reason, unserved_ports(unserved)))))
+
+
+def with_ports(services: Services, row: WorkloadRecord, view: WorkloadView) -> WorkloadView:
+    """Return a view with the addresses of its published ports, and the ports that are not served."""
+    group, hosts, unserved = services.group, services.hosts(), services.publishing.unserved(row)
+
+    def remark(port: Port) -> str:
+        if group is None or not group.others():
+            return ""
+        is_forwarded = place_of(port) in forwarded_ports([row])
+        return "also at the other coordinators" if is_forwarded else f"only while {group.own_name()} leads"
+
+    is_open = hosts and not is_over(services.cluster, row)
+    reached = reached_at(row.spec.ports, unserved, hosts, remark) if is_open else ""
+    return replace(view, unserved=unserved, reached=reached or UNSET)

@@ -9,7 +9,7 @@ from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.images import with_other_tags
 from swarmlet.coordinator.api.present import claims_of, node_view, pairing_view, token_view
 from swarmlet.coordinator.api.present_work import with_left_out, workload_view
-from swarmlet.coordinator.api.reached import status_of
+from swarmlet.coordinator.api.reached import status_of, with_ports
 from swarmlet.coordinator.api.roles import Role
 from swarmlet.coordinator.joining.pairings import Pairing
 from swarmlet.coordinator.scheduling.pending_reasons import Prospect, prospect_of
@@ -103,4 +103,4 @@ def show_workload(call: Call, row: WorkloadRecord) -> WorkloadView:
         view = with_left_out(view, cluster, row)
     if call.role >= Role.ADMIN:
         view = replace(view, spec=cluster.whole_spec(row.workload_id, view.version))
-    return replace(view, unserved=services.publishing.unserved(row)) if row.spec.ports else view
+    return with_ports(services, row, view) if row.spec.ports else view

@@ -91,6 +91,7 @@ def _services(whole: Services, section: Section, scope: str) -> Services:
         collecting=None,
         group=None,
         troubles=tuple,
+        hosts=tuple,
     )
 
 

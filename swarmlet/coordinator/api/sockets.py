@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.store.connection import far_away
 from swarmlet.errors import error
 from swarmlet.model import places
@@ -108,9 +109,7 @@ async def attended(
     try:
         yield take
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_all(tasks)
 
 
 def _remove(socket_file: Path) -> None:

@@ -97,10 +97,13 @@ class Published:
         """
         from zeroconf import ServiceInfo  # noqa: PLC0415 - only while announcing
 
-        for name in [address for address, info in self._named.items() if names.get(address) != info.port]:
-            with contextlib.suppress(Exception):
-                await self._responder.async_unregister_service(self._named.pop(name))
-        taken = await self._taken([name for name in names if name not in self._named])
+        # A machine that comes later may take a name without asking, or bring it from another network.
+        contested = self._holders(self._named, since_ms=0)
+        taken = await self._taken([name for name in names if name not in self._named or name in contested])
+        for name, info in list(self._named.items()):
+            if name in taken or names.get(name) != info.port:
+                with contextlib.suppress(Exception):
+                    await self._responder.async_unregister_service(self._named.pop(name))
         for name, port in names.items():
             if name not in self._named and name not in taken:
                 addresses = [_packed(address) for address in self._where.addresses]
@@ -113,7 +116,6 @@ class Published:
     async def _taken(self, names: Collection[str]) -> dict[str, str]:
         """Ask the network for host names; return those that another machine answers for, with its address."""
         from zeroconf import (  # type: ignore[attr-defined] # noqa: PLC0415 - public, though not in __all__
-            DNSAddress,
             DNSOutgoing,
             DNSQuestion,
             current_time_millis,
@@ -130,15 +132,23 @@ class Published:
                     query.add_question(DNSQuestion(f"{name}.local.", kind, _INTERNET))
             library.async_send(query)
             await asyncio.sleep(_PROBE_S)
+        return self._holders(names, asked_ms)
+
+    def _holders(self, names: Collection[str], since_ms: float) -> dict[str, str]:
+        """Return the host names that another machine has claimed since ``since_ms``, with its address."""
+        from zeroconf import DNSAddress, current_time_millis  # type: ignore[attr-defined] # noqa: PLC0415
+
+        if not names:
+            return {}
         own = {item.address for item in own_addresses()} | {item.link_local for item in interfaces()}
         taken: dict[str, str] = {}
         for name in names:
             answers = {
                 str(ipaddress.ip_address(record.address))
-                for record in library.cache.entries_with_name(f"{name}.local.")
+                for record in self._responder.zeroconf.cache.entries_with_name(f"{name}.local.")
                 if isinstance(record, DNSAddress)
                 and len(record.address) in {4, 16}
-                and record.created >= asked_ms
+                and record.created >= since_ms
                 and not record.is_expired(current_time_millis())
             }
             if others := answers - own:

@@ -23,6 +23,7 @@ from swarmlet.coordinator.downloads.answers import END, answer
 from swarmlet.coordinator.downloads.shares import ALL_BYTES_PER_S, Places, Throttle
 from swarmlet.coordinator.downloads.shelf import Offer, Shelf
 from swarmlet.coordinator.host.limiter import source_of
+from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.link.tls import Context, Tunnel, download_context
 from swarmlet.model.address import Address
 from swarmlet.model.views import SCRIPT_PATH, Installer
@@ -88,10 +89,7 @@ class Downloads:
 
     async def stop(self) -> None:
         """End all connections; their clients go on later where they stopped."""
-        tasks = self._places.connections()
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_all(self._places.connections())
 
     @cached_property
     def _leaf(self) -> PinnedLeaf:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Collection, Coroutine
+from collections.abc import Awaitable, Collection, Coroutine, Iterator
 from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
@@ -16,13 +16,18 @@ logger = logging.getLogger(__name__)
 
 
 async def cancel_all(tasks: Collection[asyncio.Future[Any]]) -> None:
-    """Cancel tasks again and again until all have ended; the collection may grow meanwhile."""
+    """Cancel tasks again and again until all have ended, and drop their errors; the collection may grow."""
+    known = set(tasks)
     while pending := [task for task in tasks if not task.done()]:
+        known.update(pending)
         for task in pending:
             task.cancel()
         _, late = await asyncio.wait(pending, timeout=_AGAIN_S)
         if late:
             logger.info("tasks are slow to end", extra={"tasks": waits_of(late)})
+    for task in known:
+        if task.done() and not task.cancelled():
+            task.exception()  # or the event loop would log it
 
 
 async def wait_for_first(*awaited: Awaitable[object]) -> None:
@@ -32,9 +37,17 @@ async def wait_for_first(*awaited: Awaitable[object]) -> None:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
     finally:
         await cancel_all(tasks)
-        await asyncio.gather(*tasks, return_exceptions=True)
     for task in done:
         task.result()
+
+
+def leaves_of(failure: BaseException) -> Iterator[BaseException]:
+    """Yield the failures in nested groups of exceptions, as task groups raise them."""
+    if isinstance(failure, BaseExceptionGroup):
+        for inner in failure.exceptions:
+            yield from leaves_of(inner)
+    else:
+        yield failure
 
 
 def waits_of(tasks: Collection[asyncio.Future[Any]]) -> str:

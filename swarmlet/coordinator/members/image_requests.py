@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
+from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.members.node_stream import NodeStream
 from swarmlet.errors import SwarmletError, error, retold
 from swarmlet.link.stream_targets import ImageTarget
@@ -131,5 +132,4 @@ async def _last_report(node_stream: NodeStream, progress: Callable[[Fetching], N
             raise await asyncio.wait_for(carrying, _SILENCE_S) or ValueError("no last report")
         finally:
             writer.close()
-            carrying.cancel()
-            await asyncio.wait([carrying])
+            await cancel_all([carrying])

@@ -9,6 +9,7 @@ import socket
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
+from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.errors import SwarmletError, retold
 from swarmlet.link.events import Carried
 from swarmlet.link.streaming import StreamClose, StreamOpened
@@ -145,9 +146,7 @@ async def read_answer(node_stream: NodeStream) -> bytes:
                     remote.shutdown(socket.SHUT_WR)
             return await reading
         finally:
-            for task in (reading, carrying):
-                task.cancel()
-            await asyncio.wait([reading, carrying])
+            await cancel_all((reading, carrying))
 
 
 def _refusal(closed: StreamClose) -> SwarmletError | None:

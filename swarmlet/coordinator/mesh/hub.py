@@ -45,8 +45,8 @@ CREDENTIAL_MS = 7 * _DAY_MS
 _SHOWN_EVENTS = frozenset({"joined", "suspect", "unreachable", "back", "left", "event"})
 _SAID_BY = {
     "itself": "it said so itself",
-    "members": "members do not reach it",
-    "coordinator": "no heartbeat came in time, so its lease lapsed",
+    "members": "other nodes do not reach it",
+    "coordinator": "no heartbeat came in time",
 }
 #: Most keys of user events that are kept, to send each event once.
 _MOST_EVENT_KEYS = 256

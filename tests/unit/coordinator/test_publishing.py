@@ -14,7 +14,8 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
 from swarmlet.model.features import names
 from swarmlet.model.membership import NodeState
-from swarmlet.model.spec import Mode, Port
+from swarmlet.model.spec import Mode, Port, Transport
+from swarmlet.model.unserved import reached_at
 from swarmlet.model.workload import AssignmentState, Kind, RestartPolicy
 from tests.fakes.records import CLUSTER, assignment, node, spec, workload
 
@@ -99,3 +100,12 @@ def test_replicas_with_the_published_number_go_to_other_machines() -> None:
     assert refusal is not None
     assert refusal.reason.startswith("the cluster itself publishes port 8000 there")
     assert refuse(demand, AWAY, facts_of(AWAY, features=names()), Usage()) is None
+
+
+def test_people_are_told_the_address_of_each_port_that_is_served() -> None:
+    ports = (
+        Port(publish=80), Port(publish=81), Port(port=82), Port(publish=53, protocol=Transport.UDP),
+        Port(publish=83, address="127.0.0.1"),
+    )  # fmt: skip
+    told = reached_at(ports, {81}, ["127.0.0.1", "fd00::1"], lambda port: "only here" if port.address else "")
+    assert told == "[fd00::1]:80, [fd00::1]:53 (UDP), 127.0.0.1:83 (only here)"

@@ -17,6 +17,7 @@ import msgspec
 
 from swarmlet._native import KIND_CONTROL
 from swarmlet.coordinator.authority.api_authority import node_of
+from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.link.dialling import notice_silence
 from swarmlet.link.outbox import Outbox
 from swarmlet.link.pieces import Assembly
@@ -195,7 +196,6 @@ class Ballots:
                 if isinstance(word, Ballot) and (message := assembly.add(word)) is not None:
                     self._receive(message)
         finally:
-            saying.cancel()
-            await asyncio.gather(saying, return_exceptions=True)
+            await cancel_all([saying])
             if self._lines.get(number) is line:
                 del self._lines[number]

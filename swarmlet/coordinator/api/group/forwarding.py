@@ -15,16 +15,15 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final, NoReturn
 
 from swarmlet import _native
-from swarmlet.coordinator.fitting.facts import own_ports
 from swarmlet.coordinator.host.published_sockets import MOST_CONNECTIONS, bind_udp, listen_tcp, prepare
-from swarmlet.coordinator.publishing import PublishedPort, published_by
+from swarmlet.coordinator.host.tasks import cancel_all
+from swarmlet.coordinator.publishing import PublishedPort, forwarded_ports
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import SwarmletError
 from swarmlet.link.interfaces import own_addresses
 from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.coordinators import CoordinatorRecord
-from swarmlet.model.records import WorkloadRecord
 
 if TYPE_CHECKING:
     from swarmlet.coordinator.api.group.group import Group
@@ -40,22 +39,6 @@ _RELEASE_MS: Final = 200
 _PIECE: Final = 64 * 1024
 
 logger = logging.getLogger(__name__)
-
-
-def forwarded_ports(workloads: Iterable[WorkloadRecord]) -> frozenset[PublishedPort]:
-    """Return the published ports on which a follower listens.
-
-    A port with an address of its own is not meant for other machines, and a port that replicas need for
-    themselves stays free for those that run beside the follower.
-    """
-    active = [workload for workload in workloads if not workload.stopping]
-    needed = frozenset[int]().union(*(own_ports(workload.spec) for workload in active))
-    return frozenset(
-        port
-        for workload in active
-        for port, wanted in published_by(workload)
-        if not wanted.address and port.number not in needed
-    )
 
 
 def shares_ports(bind: str, other_hosts: Iterable[str], own_hosts: Collection[str]) -> bool:
@@ -162,9 +145,7 @@ class Forwarding:
                         if not pending or any(task.exception() for task in done):
                             return
                 finally:
-                    for task in copies:
-                        task.cancel()
-                    await asyncio.gather(*copies, return_exceptions=True)
+                    await cancel_all(copies)
 
     def _may_lead(self, coordinator: CoordinatorRecord) -> bool:
         return self._group.leadership.role.leader in {0, coordinator.number}

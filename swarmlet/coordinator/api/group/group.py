@@ -184,9 +184,10 @@ class Group:
                 return
 
     async def _keep_in_sync(self) -> None:
-        leader = 0
+        leader: tuple[int, CoordinatorRecord | None] = 0, None
         for second in itertools.count():
-            previous, leader = leader, self.leadership.role.leader
+            # The record changes too when the leader is found at another address.
+            previous, leader = leader, (self.leadership.role.leader, self.leader())
             if leader != previous or second % _LOOK_AGAIN_S == 0:
                 try:
                     if (record := self.leader()) is not None:

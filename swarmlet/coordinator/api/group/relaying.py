@@ -113,7 +113,6 @@ class Relaying:
                 raise error("SWL-722")
         finally:
             await cancel_all((joined, deposed))
-            await asyncio.gather(joined, deposed, return_exceptions=True)
 
     async def _join(
         self, leader: CoordinatorRecord, local: Connection, uid: int, begun: asyncio.Event

@@ -127,7 +127,6 @@ async def on_node(upgrade: Upgrade) -> AsyncIterator[Connection]:
             finally:
                 connection.writer.transport.abort()
                 await cancel_all([carrying])
-                await asyncio.gather(carrying, return_exceptions=True)
 
 
 async def send_or_drop(node: Connection, data: bytes) -> None:
