@@ -11,7 +11,7 @@ from typing import Final
 
 from swarmlet.boot.changes import Changes
 from swarmlet.boot.reading import text_of
-from swarmlet.boot.service import Service, options_in
+from swarmlet.boot.service import Needs, Service, options_in
 from swarmlet.config import service_settings
 from swarmlet.config.load import foreign_variable
 from swarmlet.errors import SwarmletError, error
@@ -51,6 +51,10 @@ class Manager(abc.ABC):
     def is_known(self) -> bool:
         """Whether the service is installed, in a way that Swarmlet knows."""
         return self.options is not None
+
+    def hides(self, needs: Needs) -> str:  # noqa: ARG002 - only systemd hides anything
+        """Return what the service cannot see although it ``needs`` it, in words; else nothing."""
+        return ""
 
     @abc.abstractmethod
     def prepare(self, changes: Changes) -> None:

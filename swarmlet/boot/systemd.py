@@ -13,7 +13,7 @@ from swarmlet.boot import account, units
 from swarmlet.boot.changes import Changes, remove, remove_if_empty
 from swarmlet.boot.manager import Manager, attempt, check_writable, complaint, run
 from swarmlet.boot.reading import text_of
-from swarmlet.boot.service import AGENT, CLUSTER, Service
+from swarmlet.boot.service import AGENT, CLUSTER, Needs, Service
 from swarmlet.errors import error
 
 #: In a user's unit, where Swarmlet turned lingering on.
@@ -79,6 +79,10 @@ class Systemd(Manager):
     @property
     def _unit(self) -> str:
         return f"{self.program}.service"
+
+    def hides(self, needs: Needs) -> str:
+        """Return what the unit hides of what settings name, as after somebody edited their file."""
+        return units.hidden(needs, self._ask("show", "-pPrivateDevices,ProtectHome,PrivateTmp", self._unit))
 
     def prepare(self, changes: Changes) -> None:
         """Check that the unit can be written."""

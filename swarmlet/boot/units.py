@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from swarmlet.boot.service import AGENT, KEPT, Service, heading
+from swarmlet.boot.service import AGENT, KEPT, Needs, Service, heading
 
 #: The token's file on the device, and the virtual environment of the pip form. Neither is in
 #: ``/opt/swarmlet``, which is the data directory of the container form.
@@ -219,6 +219,16 @@ def _exceptions(service: Service) -> Iterator[str]:
         yield f"SupplementaryGroups={' '.join(map(str, needs.groups))}\n"
     if needs.low_port:
         yield "CapabilityBoundingSet=CAP_NET_BIND_SERVICE\nAmbientCapabilities=CAP_NET_BIND_SERVICE\n"
+
+
+def hidden(needs: Needs, properties: str) -> str:
+    """Return in words what a unit with these lines of ``systemctl show`` hides of its ``needs``."""
+    wanted = {
+        "PrivateDevices=yes": needs.devices and "devices",
+        "ProtectHome=yes": _is_below(_HOMES, needs.paths) and "home directories",
+        "PrivateTmp=yes": _is_below(_TEMPORARY, needs.paths) and "temporary directories",
+    }
+    return " and ".join(what for line, what in wanted.items() if what and line in properties.split())
 
 
 def _is_below(places: tuple[str, ...], paths: Iterable[str]) -> bool:

@@ -204,7 +204,7 @@ def judge(files: Iterable[File], sought: str, who: Who) -> Found:
 
 
 def _absent(sought: str, who: Who) -> Found:
-    fix = "plug it in or turn it on; a unit of systemd also needs  PrivateDevices=no"
+    fix = "plug it in or turn it on; for a service then use --at-boot again, or set  PrivateDevices=no"
     if who.contained:
         fix = "start its container with  --device  and the path"
     return Found((), f"there is no {sought}", fix)

@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from swarmlet.boot.service import Needs, at_boot
 from swarmlet.cli.device.agent import complete
 from swarmlet.cli.device.credentials import settle
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.services import other_node, settings_of_agent
+from swarmlet.cli.services import other_node, settings_of_agent, sudo
 from swarmlet.cli.settings import add_settings
 from swarmlet.config import node_settings
 from swarmlet.config.load import NODE, examine
@@ -23,6 +24,7 @@ from swarmlet.errors import Exit
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from swarmlet.boot.manager import Manager
     from swarmlet.doctor.checks import Report
 
 _SETTINGS = frozenset(
@@ -59,6 +61,7 @@ def doctor(args: argparse.Namespace, render: Renderer) -> Exit:
         runs = "runs the agent" if manager.is_running() else "has stopped the agent"
         boot = "starts it at boot" if manager.starts_at_boot() else "does not start it at boot"
         render.say(f"{manager.name} {runs} and {boot}, with the settings in {manager.settings}")
+        _warn_of_hidden(manager, config, render)
     if other:
         render.warn(f"this machine has a node that these checks do not see; next: {other}")
     failed = sum(finding.state == checks.FAILED for finding in report.findings)
@@ -67,6 +70,14 @@ def doctor(args: argparse.Namespace, render: Renderer) -> Exit:
         f"{failed} failed, {warned} to look at, of {len(report.findings)} checks; doctor changed nothing"
     )
     return Exit.DOCTOR if failed else Exit.DONE
+
+
+def _warn_of_hidden(manager: Manager, config: Config, render: Renderer) -> None:
+    """Warn when the service cannot see what the checks have found, which run outside it."""
+    if what := manager.hides(Needs(devices=bool(config.devices), paths=config.readable_dirs)):
+        render.warn(
+            f"its unit hides the {what} that the settings name; next: {sudo()}{at_boot(manager.program)}"
+        )
 
 
 def usable(settings: Resolution) -> Config:

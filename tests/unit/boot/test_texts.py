@@ -115,3 +115,11 @@ def test_a_crontab_gets_one_line_and_keeps_the_others():
     assert scripts.crontab_with(table, AGENT, "/home/100% ana/node.sh") == table
     assert (scripts.is_in_crontab(table, AGENT), scripts.is_in_crontab(others, AGENT)) == (True, False)
     assert scripts.crontab_without(table, AGENT) == others
+
+
+def test_a_unit_is_known_to_hide_what_edited_settings_name():
+    needs = Needs(devices=True, paths=("/home/pi/garden",))
+    closed = "PrivateTmp=yes\nPrivateDevices=yes\nProtectHome=yes"
+    assert units.hidden(needs, closed) == "devices and home directories"
+    assert units.hidden(needs, "PrivateTmp=yes\nPrivateDevices=no\nProtectHome=read-only") == ""
+    assert units.hidden(Needs(), closed) == ""
