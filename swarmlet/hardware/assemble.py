@@ -6,7 +6,7 @@ import msgspec
 
 from swarmlet.hardware import naming, parse_cpu, parse_devices, parse_sensors
 from swarmlet.hardware.facts import DeviceFiles, Host
-from swarmlet.hardware.gpus import described
+from swarmlet.hardware.gpus import described, without_engine
 from swarmlet.hardware.kind import DeviceKind, judge
 from swarmlet.model.classification import classify
 from swarmlet.model.profile import Capabilities, Enforcement, Hardware, Profile, Thermal
@@ -23,6 +23,8 @@ def assemble(facts: DeviceFiles, host: Host, node_name: str | None, enforcement:
         node_name: The name its owner chose, if any.
         enforcement: The limits that the kernel can enforce on workloads.
     """
+    if facts.signs.container and host.engine is None:
+        facts = facts._replace(gpus=tuple(map(without_engine, facts.gpus)))
     kind = judge(facts.signs)
     hardware = judge_hardware(facts, host, kind)
     capabilities = judge_capabilities(facts, kind.name)

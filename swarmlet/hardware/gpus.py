@@ -24,10 +24,14 @@ _MOST: Final = 32
 
 
 class Found(NamedTuple):
-    """An accelerator; ``card`` is missing when workloads cannot use it."""
+    """An accelerator; ``card`` is missing when workloads cannot use it.
+
+    ``missing`` is a file of the card that the agent lacks; an engine can still give it to containers.
+    """
 
     gpu: Gpu
     card: Card | None = None
+    missing: str = ""
 
 
 class Told(NamedTuple):
@@ -58,7 +62,7 @@ def list_accelerators(
         else:
             entries.append(_of_others(reader, device, makers))
     if not entries and (chip := _tegra(reader, compatible)):
-        entries.append(Found(Gpu(f"NVIDIA {chip}"), Card(TEGRA, TEGRA, 0)))
+        entries.append(Found(Gpu(f"NVIDIA {chip}"), Card(TEGRA, TEGRA, 0), _missing(reader, "/dev/nvmap")))
     return tuple(entries)
 
 
@@ -76,6 +80,19 @@ def cards(reader: Reader, pci: tuple[PciDevice, ...] | None, compatible: tuple[s
         for accelerator in list_accelerators(reader, pci, compatible)
         if accelerator.card is not None
     )
+
+
+def without_engine(entry: Found) -> Found:
+    """Return an accelerator as it is for an agent in a container that has no container engine."""
+    if not entry.missing:
+        return entry
+    lacks = f"the agent has no {entry.missing}; its container needs  --gpus all"
+    return Found(Gpu(entry.gpu.model, entry.gpu.memory_mb, lacks))
+
+
+def _missing(reader: Reader, *paths: str) -> str:
+    """Return the first device file that does not exist, where /dev is visible at all."""
+    return next((path for path in paths if not reader.exists(path) and reader.exists("/dev/null")), "")
 
 
 def described(entries: tuple[Found, ...], library_data: tuple[Told, ...]) -> tuple[Gpu, ...]:
@@ -105,10 +122,10 @@ def _of_nvidia(reader: Reader, slot: str, device: PciDevice | None, index: int) 
         minor = str(index)
     uuid = properties.get("GPU UUID", "")
     uuid = uuid if _UUID.match(uuid) else ""
-    return Found(
-        Gpu(_full_name("NVIDIA", properties.get("Model", ""))),
-        Card(slot, NVIDIA, index, (f"/dev/nvidia{minor}",), uuid),
-    )
+    model, node = _full_name("NVIDIA", properties.get("Model", "")), f"/dev/nvidia{minor}"
+    if properties.get("GPU Excluded") == "Yes":
+        return Found(Gpu(model, lacks="NVIDIA's driver excludes it (NVreg_ExcludedGpus)"))
+    return Found(Gpu(model), Card(slot, NVIDIA, index, (node,), uuid), _missing(reader, node))
 
 
 def _of_others(reader: Reader, device: PciDevice, makers: list[str]) -> Found:
@@ -124,8 +141,11 @@ def _of_others(reader: Reader, device: PciDevice, makers: list[str]) -> Found:
     named = _full_name(_MAKERS.get(device.vendor or "", ""), model) if model else _name_by_id(reader, device)
     if not nodes:
         return Found(Gpu(named, memory, "its driver does not run"))
-    if reader.exists("/dev/null") and not all(map(reader.exists, nodes)):  # where /dev is visible at all
-        return Found(Gpu(named, memory, f"the agent has no {nodes[0]}; in a container it needs  --device"))
+    if missing := _missing(reader, *nodes):
+        return Found(Gpu(named, memory, f"the agent has no {missing}; in a container it needs  --device"))
+    if maker == AMD and _missing(reader, "/dev/kfd"):
+        lacks = "there is no /dev/kfd, which the driver amdgpu makes; a container needs  --device  for it"
+        return Found(Gpu(named, memory, lacks))
     unique = reader.text(f"{folder}/unique_id") or ""
     uuid = f"GPU-{unique}" if re.match(r"[0-9a-f]{16}\Z", unique) and unique.strip("0") else ""
     return Found(Gpu(named, memory), Card(device.slot, maker, makers.count(maker), nodes, uuid))

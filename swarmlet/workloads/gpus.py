@@ -65,7 +65,9 @@ class Gpus:
         cards = self._cards
         if not count:
             return Grant(env=_hidden_env(cards) if is_container else _told((), cards))
-        chosen = self._choose(assignment_id, count, cards)
+        # An agent in a container may have the files of only some cards; its engine has them all.
+        offered = cards if is_container else sorted(cards, key=self._lacks_files)
+        chosen = self._choose(assignment_id, count, offered)
         self._held[assignment_id] = tuple(card.name for card in chosen)
         if is_container:
             return await self._grant_container(chosen, cards)
@@ -108,6 +110,9 @@ class Gpus:
                 raise self._refused(str(failure)) from failure
             # The cluster learns of an end before the replica has freed its cards.
             raise NotYetError(self._refused(str(failure))) from failure
+
+    def _lacks_files(self, card: Card) -> bool:
+        return not all(Path(self._root + path).exists() for path in card.nodes)
 
     def _refused(self, detail: str) -> SwarmletError:
         return error("SWL-560", node=self._node, detail=detail)

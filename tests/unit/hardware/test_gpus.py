@@ -52,9 +52,25 @@ def test_a_card_without_a_driver_is_told_and_never_given(tmp_path):
 def test_a_card_whose_device_file_the_agent_lacks_does_not_count(tmp_path):
     tree = trees.load_tree("gpu_mi300x_server")
     tree.files.update({"/dev/null": b"", "/dev/dri/renderD128": b""})
+    assert "no /dev/kfd" in trees.profile_of(tree, tmp_path / "no-kfd").gpus[0].lacks
+    tree.files["/dev/kfd"] = b""
     profile = trees.profile_of(tree, tmp_path)
     assert profile.capabilities.gpu_count == 1
     assert "/dev/dri/renderD136" in profile.gpus[1].lacks
+
+
+def test_in_a_container_without_an_engine_only_cards_count_whose_files_it_has(tmp_path):
+    tree = trees.load_tree("server")
+    tree.files.update({"/dev/null": b"", "/dev/nvidia0": b"", "/run/.containerenv": b""})
+    profile = trees.profile_of(tree, tmp_path)
+    assert profile.capabilities.gpu_count == 1
+    assert "no /dev/nvidia1" in profile.gpus[0].lacks
+
+
+def test_a_card_that_its_driver_excludes_is_never_given(tmp_path):
+    tree = trees.load_tree("server")
+    tree.files["/proc/driver/nvidia/gpus/0000:3b:00.0/information"] += b"\nGPU Excluded:\t Yes\n"
+    assert [card.nodes for card in cards(tree.plant(tmp_path))] == [("/dev/nvidia0",)]
 
 
 def test_a_card_keeps_its_name_when_its_driver_learns_the_uuid(tmp_path):
