@@ -7,6 +7,8 @@ import contextlib
 import os
 from collections.abc import Mapping
 
+import msgspec
+
 from swarmlet.config.devices import as_engine_knows, files_at, find_files
 from swarmlet.errors import error
 from swarmlet.model.devices import Asked, File, Found, Listed, asked, group_of, names, variable
@@ -17,6 +19,8 @@ from swarmlet.workloads.granting import Device, Grant
 _NOT_LENT = Found((), "its owner does not lend it", "add it to SWARM_DEVICES and start the agent again")
 #: Seconds between two checks of the files behind a running replica's devices.
 LOOK_S = 3.0
+#: The label that tells the next agent which files a container got.
+LABEL = "stratoswarm.devices"
 
 #: The files of each device, each with the kernel's number of its device.
 _Files = dict[str, set[tuple[str, int]]]
@@ -29,6 +33,7 @@ class DeviceProvider:
         """Grant the devices in ``listed``."""
         self._listed = listed
         self._node = node
+        self._granted: dict[str, _Files] = {}
 
     async def grant(self, job: Job) -> Grant:
         """Return the current files of all devices that a job asks for.
@@ -39,11 +44,15 @@ class DeviceProvider:
         spec = job.assignment.spec
         if not spec.devices:
             return Grant()
-        return await asyncio.to_thread(self._find, spec.devices, by_engine=spec.kind.needs_engine)
+        files = await asyncio.to_thread(self._files, spec)
+        grant = await asyncio.to_thread(self._find, spec.devices, by_engine=spec.kind.needs_engine)
+        self._granted[job.assignment.assignment_id] = files
+        return grant._replace(labels={LABEL: msgspec.json.encode(files).decode()})
 
-    async def until_replaced(self, spec: WorkloadSpec) -> str:
+    async def until_replaced(self, assignment_id: str, spec: WorkloadSpec) -> str:
         """Return why a replica has to start again, once one of its devices came back as another file."""
-        granted = await asyncio.to_thread(self._files, spec)
+        granted = self._granted.get(assignment_id, {})
+        granted = granted or await asyncio.to_thread(self._files, spec)
         while True:
             await asyncio.sleep(LOOK_S)
             for name, files in (await asyncio.to_thread(self._files, spec)).items():
@@ -94,10 +103,14 @@ class DeviceProvider:
         return device.source, _NOT_LENT
 
     async def recall(self, job: Job, labels: Mapping[str, str]) -> None:
-        """Do nothing: no device is reserved for a job."""
+        """Record the files that a container has from an earlier agent."""
+        with contextlib.suppress(msgspec.DecodeError):  # it has no devices, or 0.1.0 started it
+            files = msgspec.json.decode(labels.get(LABEL, ""), type=_Files)
+            self._granted[job.assignment.assignment_id] = files
 
     async def take_back(self, assignment_id: str) -> None:
-        """Do nothing, as above."""
+        """Forget the files of an assignment."""
+        self._granted.pop(assignment_id, None)
 
 
 def _places(device: Asked, found: Found) -> dict[str, File]:

@@ -301,7 +301,8 @@ class Runner:
         """End a run that cannot reach its device any more, if another run follows it."""
         spec, devices = replica.assignment.spec, self._drivers.devices
         if devices is not None and restarts_after(spec, success=False, failed=replica.failed):
-            self._feed(replica.key, ev.GivenUp(attempt, await devices.until_replaced(spec)))
+            why = await devices.until_replaced(replica.key.assignment_id, spec)
+            self._feed(replica.key, ev.GivenUp(attempt, why))
 
     async def _watch_secrets(self, replica: Replica, attempt: int) -> None:
         """Start a replica again when it has lost its secrets; one that never restarts only gets a remark."""

@@ -56,7 +56,7 @@ def test_a_container_finds_a_device_at_the_path_that_it_asked_for(monkeypatch: p
 
     def granted(*names: str, **fields: str) -> Grant:
         job = Job(assignment(devices=names, **fields), Resources())
-        return asyncio.run(DeviceProvider(listed, Node("c", "n", "pi")).grant(job))
+        return asyncio.run(DeviceProvider(listed, Node("c", "n", "pi")).grant(job))._replace(labels={})
 
     zero = Device("/dev/zero", None, "/dev/ttyACM0")
     assert granted("/dev/zero:/dev/ttyACM0", image="radio") == Grant(
@@ -78,3 +78,19 @@ def test_every_path_to_a_device_is_reported(tmp_path: Path) -> None:
     assert (gone.trouble, gone.paths) == ("there is no /dev/none", ("/dev/none",))
     assert list(files_at(str(link), find_files(listed, "stick"))) == [""]
     assert files_at("/dev/null", find_files(listed, "stick")) == {}
+
+
+def test_a_container_starts_again_whose_device_changed_while_no_agent_ran(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(devices, "find_files", find_files)
+    monkeypatch.setattr(devices, "LOOK_S", 0)
+    job, node = Job(assignment(devices=("stick",), image="img"), Resources()), Node("c", "n", "pi")
+
+    async def run() -> str:
+        grant = await DeviceProvider((Listed("stick", "/dev/zero"),), node).grant(job)
+        later = DeviceProvider((Listed("stick", "/dev/full"),), node)
+        await later.recall(job, grant.labels)
+        return await later.until_replaced(job.assignment.assignment_id, job.assignment.spec)
+
+    assert asyncio.run(run()) == "its device stick was plugged in again, as /dev/full"
