@@ -6,7 +6,7 @@ these networks, a routing rule blocks those addresses, as it does for processes.
 
 Strict containers cannot reach each other. Docker keeps them apart within one network. Podman cannot, so there
 each container has a network to itself, which the next container uses after it. Routing rules keep these
-apart, whatever firewall Podman uses.
+apart, also from other containers, whatever firewall Podman uses.
 """
 
 from __future__ import annotations
@@ -80,14 +80,7 @@ class StrictNetworks:
             await self._make(name, "/libpod/networks/create", {"name": name, "network_interface": bridge})
             if not await containers_in(self._engine, name):
                 break
-        subnets = [
-            (network["network_interface"], subnet["subnet"])
-            for network in await self._engine.ask("/libpod/networks/json")
-            if network["name"].startswith(f"{NETWORK}-")
-            for subnet in network.get("subnets") or ()
-        ]
-        pairs = itertools.permutations(subnets, 2)
-        _bar(bridge, [(source, to) for (source, _), (target, to) in pairs if bridge in {source, target}])
+        _bar(bridge, closed_ways(await self._engine.ask("/libpod/networks/json")))
         return name
 
     async def _make(self, name: str, target: str, body: Mapping[str, Any]) -> None:
@@ -106,6 +99,23 @@ class StrictNetworks:
 
     async def _exists(self, name: str) -> bool:
         return any(network["Name"] == name for network in await self._engine.ask("/networks"))
+
+
+def closed_ways(networks: Iterable[Mapping[str, Any]]) -> list[tuple[str, str]]:
+    """Return each strict bridge of Podman with each subnet of other containers.
+
+    That closes both ways: answers do not pass. A bridge that the owner named may be a real network.
+    """
+    subnets = [
+        (network.get("network_interface", ""), subnet["subnet"], network["name"].startswith(f"{NETWORK}-"))
+        for network in networks
+        for subnet in network.get("subnets") or ()
+    ]
+    return [
+        (source, subnet)
+        for (source, _, is_strict), (target, subnet, _) in itertools.permutations(subnets, 2)
+        if is_strict and source != target and target.startswith(("swl", "podman", "cni-podman"))
+    ]
 
 
 def _bar(bridge: str, ways: Iterable[tuple[str, str]] = ()) -> None:

@@ -7,6 +7,7 @@ from ipaddress import ip_network
 from hypothesis import given
 from hypothesis import strategies as st
 
+from swarmlet.workloads.containers.apart import closed_ways
 from swarmlet.workloads.containers.networks import PREFIX, address_of, free_subnet
 
 
@@ -35,3 +36,22 @@ def test_a_replica_gets_its_address_again_and_never_that_of_another(replica: str
     assert again == own if own not in taken else again not in taken
     usable = {f"172.18.4.{number}" for number in range(2, 7)}
     assert again in usable or usable <= taken
+
+
+def test_with_podman_a_strict_container_reaches_no_other_container_but_the_real_network() -> None:
+    bridges = {
+        "swarmlet-strict-a-0": "swla-0",
+        "swarmlet-strict-a-1": "swla-1",
+        "podman": "podman0",
+        "lan": "br0",
+    }
+    listed = [
+        {"name": name, "network_interface": bridge, "subnets": [{"subnet": f"10.{number}.0.0/16"}]}
+        for number, (name, bridge) in enumerate(bridges.items())
+    ]
+    assert closed_ways(listed) == [
+        ("swla-0", "10.1.0.0/16"),
+        ("swla-0", "10.2.0.0/16"),
+        ("swla-1", "10.0.0.0/16"),
+        ("swla-1", "10.2.0.0/16"),
+    ]
