@@ -125,16 +125,23 @@ def _decode(data: bytes) -> Line:
     return Line(tag.decode(), int(at_ms), LineKind(kind.decode()), text)
 
 
+#: Most milliseconds by which an engine logs a line later than the agent has read it.
+_LATE_MS = 100
+
+
 class Seen:
     """Remembers the newest received lines, so that lines that are sent again after a break can be left out.
 
     The lines of one replica come in the order of their times. So the class stores for each replica the time
-    of its newest line, and the number of lines with that time.
+    of its newest line, and the number of lines with that time. A container's engine repeats them to the next
+    agent with its own times, which may be a little later; there their texts tell.
     """
 
     def __init__(self) -> None:
         self._last: dict[str, tuple[int, int]] = {}
         self._again: dict[str, int] = {}
+        #: The hashes of the lines with the newest time.
+        self._texts: dict[str, list[int]] = {}
         self.newest_ms = 0
 
     def expect_repeats(self, tags: Collection[str] | None = None) -> None:
@@ -146,6 +153,7 @@ class Seen:
         """Return an independent copy."""
         other = Seen()
         other._last, other.newest_ms = dict(self._last), self.newest_ms
+        other._texts = {tag: list(texts) for tag, texts in self._texts.items()}
         return other
 
     def to_lines(self) -> list[Line]:
@@ -174,10 +182,14 @@ class Seen:
         if line.tag in self._again:
             if line.at_ms < last_ms:
                 return False
-            if line.at_ms == last_ms and self._again[line.tag]:
+            is_late = line.at_ms <= last_ms + _LATE_MS and hash(line.text) in self._texts.get(line.tag, ())
+            if (line.at_ms == last_ms or is_late) and self._again[line.tag]:
                 self._again[line.tag] -= 1
                 return False
             del self._again[line.tag]
         self._last[line.tag] = line.at_ms, count + 1 if line.at_ms == last_ms else 1
+        if line.at_ms != last_ms:
+            self._texts[line.tag] = []
+        self._texts.setdefault(line.tag, []).append(hash(line.text))
         self.newest_ms = max(self.newest_ms, line.at_ms)
         return True

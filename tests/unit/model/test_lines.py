@@ -45,6 +45,14 @@ def test_after_a_break_only_what_is_new_counts() -> None:
     assert seen.newest_ms == 8
 
 
+def test_a_line_that_an_engine_repeats_with_its_own_time_is_not_new() -> None:
+    seen = Seen()
+    seen.is_new(Line("0.1", 5, LineKind.OUT, b"a"))
+    seen.expect_repeats()
+    assert seen.copy().is_new(Line("0.1", 6, LineKind.OUT, b"b"))
+    assert [seen.is_new(Line("0.1", at_ms, LineKind.OUT, b"a")) for at_ms in (6, 7)] == [False, True]
+
+
 def test_text_becomes_lines_and_long_lines_parts() -> None:
     pieces, rest = split(b"one\n\n" + b"x" * (LONGEST + 1) + b"\nend")
     assert pieces == [(b"one", True), (b"", True), (b"x" * LONGEST, False), (b"x", True)]
