@@ -47,8 +47,7 @@ def until_placed(admin: Admin, path: str, item: WorkloadView, render: Renderer) 
     if item.state is not WorkloadState.PENDING:
         when = f"; {item.reason}" if item.state is WorkloadState.SCHEDULED and item.reason else ""
         render.say(_placement(item) + when)
-        for reason in {replica.reason for replica in item.assignments if DATA_ELSEWHERE in replica.reason}:
-            render.warn(reason)
+        warn_of_volumes(item, render)
     elif item.waits_for is WaitsFor.ROOM:
         render.say(_waiting(item))
     else:
@@ -143,12 +142,14 @@ def _state_reporter(render: Renderer) -> Callable[[WorkloadView], None]:
 def delay_reporter(render: Renderer) -> Callable[[WorkloadView], WorkloadView]:
     """Return a function that prints once why a workload is still starting, such as a pull that fails."""
     reported: list[str] = []
+    advise = push_adviser(render)
 
     def report(item: WorkloadView) -> WorkloadView:
         if item.state is WorkloadState.STARTING and item.reason and not reported:
             reported.append(item.reason)
             has_run = any(replica.exit_code is not None for replica in item.assignments)
             render.say(f"{item.name} {'has ended' if has_run else 'is starting'}: {item.reason}")
+        advise(item)
         return item
 
     return report
@@ -157,6 +158,32 @@ def delay_reporter(render: Renderer) -> Callable[[WorkloadView], WorkloadView]:
 def _placement(item: WorkloadView) -> str:
     verb = "has" if item.state in {WorkloadState.FAILED, WorkloadState.SUCCEEDED} else "is"
     return f"{item.name} {verb} {item.state}: {places(item.assignments)}"
+
+
+def push_adviser(render: Renderer) -> Callable[[WorkloadView], None]:
+    """Return a function that advises a push once, when nodes try in vain to pull a local image."""
+    asked: set[str] = set()
+
+    def advise(item: WorkloadView) -> None:
+        image = item.spec.image
+        waiting = (replica.reason for replica in item.assignments if replica.state not in TERMINAL)
+        if not image or image in asked or not any(reason.startswith("SWL-502") for reason in waiting):
+            return
+        from swarmlet.cli.admin.local_engine import has_image  # noqa: PLC0415 - rarely needed
+
+        asked.add(image)
+        if has_image(image):
+            render.say(
+                f"this machine has {image}; next: stratoswarm image push {image}, then start {item.name} anew"
+            )
+
+    return advise
+
+
+def warn_of_volumes(item: WorkloadView, render: Renderer) -> None:
+    """Warn if the volume of a workload is not where its image keeps data."""
+    for reason in {replica.reason for replica in item.assignments if DATA_ELSEWHERE in replica.reason}:
+        render.warn(f"{item.name}: {reason}")
 
 
 def _waiting(item: WorkloadView) -> str:

@@ -24,6 +24,7 @@ from swarmlet.model.names import few
 from swarmlet.model.oci import Part, is_image_name, short_name
 from swarmlet.model.requests import ImageRequest
 from swarmlet.model.sizes import amount
+from swarmlet.model.views import WorkloadList
 
 #: Seconds between two parts of an image; an engine with a slow disk collects a layer before it sends it.
 _PATIENCE_S = 600.0
@@ -61,13 +62,19 @@ def push(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     if not is_image_name(name):
         detail = f"{args.image!r} cannot name an image of the cluster"
         raise usage_error(detail, "give it a name first:  docker tag IMAGE web")
-    before = admin.get(ImageList, "/v1/images")  # fails at once if the coordinator does not answer
+    admin.get(ImageList, "/v1/images")  # fails at once if the coordinator does not answer
     view = upload(admin, render, engine_socket(args.engine), [args.image], name)
     render.out(f"{view.name} is in the cluster, for {', '.join(view.platforms)}")
-    earlier = next((image for image in before.items if image.name == view.name), view)
-    if earlier.used_by and earlier.digest != view.digest:
-        runs = "runs" if len(earlier.used_by) == 1 else "run"
-        render.say(f"{few(earlier.used_by, 3)} still {runs} the image that had this name before")
+    behind = sorted(
+        item.name
+        for item in admin.get(WorkloadList, "/v1/workloads").items
+        if item.spec.pushed
+        and item.spec.pushed.digest != view.digest
+        and short_name(item.spec.image or "") == name
+    )
+    if behind:
+        runs = "runs" if len(behind) == 1 else "run"
+        render.say(f"{few(behind, 3)} still {runs} the image that had this name before")
         render.say("next: stratoswarm deploy FILE  exchanges it; what  run  started, stop and run again")
     else:
         render.say(f"next: stratoswarm run {view.name}")

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import http.client
 import os
 import socket
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 import msgspec
 
-from swarmlet.errors import usage_error
+from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model.engines import usual_sockets
 
 
@@ -71,6 +73,16 @@ class EngineConnection(http.client.HTTPConnection):
         self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         self.sock.settimeout(self.timeout)
         self.sock.connect(self._path)
+
+
+def has_image(name: str) -> bool:
+    """Return whether the engine of this machine has an image; false when no engine answers."""
+    try:
+        with contextlib.closing(EngineConnection(engine_socket(), 2.0)) as connection:
+            connection.request("GET", f"/images/{quote(name, safe='/:@')}/json")
+            return connection.getresponse().status == http.client.OK
+    except (OSError, http.client.HTTPException, SwarmletError):
+        return False
 
 
 def message_of(body: bytes) -> str:

@@ -65,16 +65,19 @@ def follow(
     """
     began = time.monotonic()
     pending = [_Followed(change) for change in changes]
+    advise = awaiting.push_adviser(render)
     while pending:
         for followed in list(pending):
             path = f"/v1/workloads/{part(followed.told.workload_id)}"
             item = riding(partial(admin.get, WorkloadView, path), render.say)()
             status, now = followed.poll(item, time.monotonic(), render), time.monotonic()
+            advise(item)
             if limit_s is None and item.update is not None and item.update.obstacle is Obstacle.IMAGE:
                 began = now  # an image may take as long as the line needs
             # The room that an update waits for may come from the others.
             if status is not None and (status.end is not End.WAITS or all(other.waits for other in pending)):
                 pending.remove(followed)
+                awaiting.warn_of_volumes(item, render)
                 yield Ended(followed.told, item, status.said, failure(followed.told, item, status))
                 if pending and status.end is End.HOMELESS and LOST in item.reason:
                     # Those that need it would wait for as long as a person takes to decide.
