@@ -132,9 +132,12 @@ class _Fields(dict[str, str]):
     """Fields for formatting; a missing one shows as ``?`` rather than failing inside a failure.
 
     ``first`` is a step and ``because`` a reason that is known only at times; a missing one takes no place.
+    ``location`` is where a program lies, by default on the ``node``.
     """
 
     def __missing__(self, key: str) -> str:
+        if key == "location":
+            return f"on the node {self['node']}"
         return "" if key in {"first", "because"} else "?"
 
 
@@ -599,7 +602,7 @@ CATALOGUE: dict[str, CatalogueEntry] = {
     ),
     "SWL-501": CatalogueEntry(
         "command-not-found", WorkError, Exit.FAILED,
-        "the command {command} does not exist on the node {node}",
+        "the command {command} does not exist {location}",
         "nothing else was started",
         "check the path of the command, or give the full one; --source brings a program of your machine",
     ),
@@ -647,8 +650,8 @@ CATALOGUE: dict[str, CatalogueEntry] = {
     ),
     "SWL-510": CatalogueEntry(
         "command-forbidden", WorkError, Exit.FAILED,
-        "the command cannot be run on the node {node}: {detail}",
-        "nothing else was started", "correct that on the node, or in the files that you brought, or run another command",
+        "the command cannot be run {location}: {detail}",
+        "nothing else was started", "correct that {location}, or in the files that you brought, or run another command",
     ),
     "SWL-511": CatalogueEntry(
         "wait-over", UnreachableError, Exit.TIMED_OUT,

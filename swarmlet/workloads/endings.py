@@ -82,8 +82,8 @@ def _how(outcome: Exit) -> str:
             return "killed by signal 9 (out of memory?)"
         name = _SIGNALS.get(outcome.signal)
         return f"killed by signal {outcome.signal}" + (f" ({name})" if name else "")
-    hint = f"; {outcome.hint}" if outcome.hint and outcome.code else ""
-    return f"exit code {outcome.code}{_MEANINGS.get(outcome.code, '')}{hint}"
+    why = f"; {outcome.hint}" if outcome.hint and outcome.code else _MEANINGS.get(outcome.code, "")
+    return f"exit code {outcome.code}{why}"
 
 
 def from_shell_code(code: int, *, out_of_memory: bool) -> Exit:

@@ -36,15 +36,19 @@ _NO_PROGRAMS = {
     (b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe"): "was made for macOS",
     (b"PK\x03\x04", b"\x1f\x8b"): "is an archive; unpack it, or name the program that runs it",
 }
-#: What loaders and ``env`` write when the node lacks something, and what that means.
+#: What loaders and ``env`` write when a node or an image lacks something, and what that means.
 _LIBRARY = r"([\w.+-]{1,80}\.so[\d.]{0,20})"
-_INSTALL = "this node lacks the system library {}; install the package that has it there"
+_INSTALL = "{1} lacks the system library {0}; install the package that has it there"
 _LACKS = (
     (rf"{_LIBRARY}: cannot open shared object file: No such", _INSTALL),
     (rf"Error loading shared library {_LIBRARY}: No such", _INSTALL),
-    (r"version `((?:GLIBC|GLIBCXX|CXXABI)_[\d.]{1,12})' not found", "this node's system lacks {}"),
-    (rf"{_LIBRARY}: failed to map segment", "{} lies on a disk mounted noexec, or memory is short"),
-    (r"(?m)^(?:/usr/bin/)?env: (?:can't execute )?\W?([\w.+-]{1,40})\W?: No such", "this node has no {}"),
+    (r"Error: (\w{1,40}) library not found", _INSTALL),
+    (r"Error: [\w ]{1,20} find (lib(?!rar)\w{1,40}|\w{1,40}(?= (?:shared )?library))", _INSTALL),
+    (r"(SemLock)\([^:]*\nPermissionError", "workloads have no /dev/shm on {1}, which multiprocessing needs"),
+    (r"version `((?:GLIBC|GLIBCXX|CXXABI)_[\d.]{1,12})' not found", "{1}'s system lacks {0}"),
+    (r"(?:undefined symbol: |Error relocating \S+: )(\w{1,80})", "no library of {1} has the symbol {0}"),
+    (rf"{_LIBRARY}: failed to map segment", "{0} lies on a disk mounted noexec, or memory is short"),
+    (r"(?m)^(?:/usr/bin/)?env: (?:can't execute )?\W?([\w.+-]{1,40})\W?: No such", "{1} has no {0}"),
 )  # fmt: skip
 
 
@@ -120,11 +124,11 @@ def why_misread(command: Sequence[str], path: str) -> str:
     return ""
 
 
-def what_lacks(output: bytes) -> str:
-    """Return the library or interpreter that a failed process lacked, by the end of its output."""
+def what_lacks(output: bytes, system: str = "this node") -> str:
+    """Return the library or interpreter that a failed program lacked in ``system``, by its last output."""
     text = output.decode("utf-8", "replace")
     found = ((re.search(pattern, text), meaning) for pattern, meaning in _LACKS)
-    return next((meaning.format(_show(match[1])) for match, meaning in found if match), "")
+    return next((meaning.format(_show(match[1]), system) for match, meaning in found if match), "")
 
 
 def _of_windows(file: str) -> str:

@@ -425,7 +425,7 @@ def test_a_program_that_is_not_in_the_image_is_told(
         # The same as of a process, although an init before the program keeps the engine from telling.
         await node.run(probe(bare, command))
         last = await node.until_state(State.FAILED)
-        said = f"SWL-501: the command {command} does not exist on the node node-1"
+        said = f"SWL-501: the command {command} does not exist in the image {bare}"
         assert (last.reason, last.exit_code) == (said, None)
         await node.until(lambda: not listed(engine, uid), "the container that never ran is left")
 
@@ -449,7 +449,7 @@ def test_a_script_that_cannot_be_run_is_told_by_its_cause(
     async def act(node: WorkloadNode) -> None:
         await node.run(probe(made, "run"))
         last = await node.until_state(State.FAILED)
-        assert last.reason == f"SWL-510: the command cannot be run on the node node-1: {why}"
+        assert last.reason == f"SWL-510: the command cannot be run in the image {made}: {why}"
 
     with built_image(tmp_path, "ENTRYPOINT []", files={"/bin/run": script}) as made:
         play(tmp_path, uid, act)

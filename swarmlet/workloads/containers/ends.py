@@ -11,9 +11,11 @@ from swarmlet.model.text import printable
 from swarmlet.workloads.containers.identity import ENDED
 from swarmlet.workloads.endings import Exit, from_shell_code
 from swarmlet.workloads.granting import HostPath
+from swarmlet.workloads.hints import what_lacks
 
 #: The message about a program that the kernel cannot run.
 UNKNOWN_FORM = "it is neither a program for this processor nor a script that begins with #!"
+_DENIED = "permission denied: it is a directory, or lacks  chmod +x"
 #: Exit codes behind which a program may never have run: from inits (126, 127) and from runtimes (1).
 UNSTARTED_CODES = frozenset({1, 126, 127})
 
@@ -23,6 +25,15 @@ _NEVER_RAN = (
     re.compile(r"ERROR \(catatonit:\d+\): failed to exec pid1: (?P<why>.+)"),
     re.compile(r"exec (?P<program>/.+): (?P<why>exec format error|no such file or directory)"),  # runc
     re.compile(r".*exec container process `(?P<program>[^`]+)`: (?P<why>[^\"]+).*"),  # crun
+)
+
+#: Output of the shell to which an init gave a compiled program that the kernel cannot run.
+_NO_SCRIPT = re.compile(rb"\x7fELF|(?i:syntax error)|cannot execute binary file")
+
+#: Messages of engines whose own means fail, whatever the workload is.
+_BROKEN = re.compile(
+    r"rootless netns|slirp4netns|pasta failed|netavark|iptables failed|failed to create endpoint"
+    r"|creating overlay mount|no space left on device|input/output error"
 )
 
 _READ_ONLY = (
@@ -65,6 +76,12 @@ class Program(NamedTuple):
     processor: str = ""
     lacks_root: bool = False
 
+    def fault(self, code: str, **fields: str) -> SwarmletError:
+        """Return an error about the program, which lies in the image and not on the node."""
+        return error(
+            code, command=self.command, node=self.node, location=f"in the image {self.image}", **fields
+        )
+
 
 def has_ended(state: Mapping[str, Any]) -> bool:
     """Return whether a container's ``State`` is a final one."""
@@ -96,12 +113,17 @@ def why_unstarted(words: str, program: Program) -> SwarmletError | None:
     if (missing or unknown) and not may_run(program):
         return other_processor(program)
     if missing:
-        return error("SWL-501", command=program.command, node=program.node)
+        return program.fault("SWL-501")
     if unknown:
-        return error("SWL-510", node=program.node, detail=f"{program.command}: {UNKNOWN_FORM}")
+        return program.fault("SWL-510", detail=f"{program.command}: {UNKNOWN_FORM}")
     if "permission denied" in lower:
-        return error("SWL-510", node=program.node, detail=f"{program.command}: permission denied")
+        return program.fault("SWL-510", detail=f"{program.command}: {_DENIED}")
     return None
+
+
+def why_broken(words: str, node: str) -> SwarmletError | None:
+    """Return the error for an engine that fails by its own network or disk, so that another node may do."""
+    return error("SWL-508", node=node, detail=f"its engine says: {words}") if _BROKEN.search(words) else None
 
 
 def why_unseen(words: str, places: Iterable[HostPath], node: str) -> SwarmletError | None:
@@ -145,6 +167,11 @@ def unstarted(output: bytes, program: Program) -> SwarmletError | None:
     return None
 
 
+def was_taken_for_script(output: bytes) -> bool:
+    """Return whether a shell may have read a compiled program, by the output of a failed container."""
+    return _NO_SCRIPT.search(output) is not None
+
+
 def needs_root(output: bytes) -> bool:
     """Return whether a failed program lacked the rights of root, by its last lines of output."""
     lines = output.decode(errors="replace").splitlines()[-LAST_LINES:]
@@ -152,7 +179,9 @@ def needs_root(output: bytes) -> bool:
 
 
 def hint(output: bytes, program: Program | None = None) -> str:
-    """Return which right a failed program lacked in its container, by its last lines of output."""
+    """Return which right or library a failed program lacked in its container, by its last lines of output."""
+    if lacks := what_lacks(output, "its image"):
+        return lacks
     if program is not None and program.lacks_root and needs_root(output):
         command = f"stratoswarm nodes grant {program.node} --allow root"
         return f"its image expects to begin as root, which this node does not allow: {command}"

@@ -20,6 +20,8 @@ from swarmlet.workloads.containers.image_places import LOOKED_AT, Image, ImageFi
 MOST_BYTES = 64 * 1024 * 1024
 #: The engines' ``PATH`` for an image that has none.
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+#: What Podman names as the program of a container with an init.
+_INITS = ("/run/podman-init", "/dev/init")
 #: Most links that are followed to a program, and bytes that are read of the program.
 _MOST_LINKS, _HEAD = 5, 256
 
@@ -79,7 +81,10 @@ def program_of(
         variable.removeprefix("PATH=") for variable in config.get("Env") or () if variable.startswith("PATH=")
     ]
     path, directory = (paths or [_PATH])[-1], str(config.get("WorkingDir") or "/")
-    return program(partial(fetch, container_id), str(inspected.get("Path") or ""), path, directory)
+    name, arguments = str(inspected.get("Path") or ""), list(inspected.get("Args") or ())
+    if name in _INITS and len(arguments) > 1:
+        name = str(arguments[1])  # after --
+    return program(partial(fetch, container_id), name, path, directory)
 
 
 def read_places(fetch: Fetch, user: str, volumes: Collection[str], directory: str = "") -> Places:

@@ -32,8 +32,12 @@ _FINAL = re.compile(
 )
 #: Messages of registries about too many requests; some put the words of a refusal around them.
 _TOO_OFTEN = re.compile(r"too ?many ?requests|rate limit", re.IGNORECASE)
-#: Messages of engines that take a layer packed with zstd for a plain archive, or refuse its type.
-_UNPACKING = re.compile(r"invalid tar header|(unsupported|unknown|unrecognized).*\+zstd", re.IGNORECASE)
+#: Messages of engines that take a layer packed with zstd for a plain archive, or refuse its type. A small
+#: layer ends within its first header.
+_UNPACKING = re.compile(
+    r"invalid tar header|processing tar file.*unexpected EOF|(unsupported|unknown|unrecognized).*\+zstd",
+    re.IGNORECASE,
+)
 #: The status before an engine's message, which adds nothing to the message.
 _STATUS = re.compile(r"\A[45]\d\d ")
 #: Addresses and names of images, which may contain any word.

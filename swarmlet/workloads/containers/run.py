@@ -34,6 +34,7 @@ LAST_BYTES = 4096
 NEW_S = 60.0
 #: Seconds between two tries to resume a container while its engine is away.
 _RESUME_S = 1.0
+_UNMOUNT_S = 0.5
 
 
 class ContainerRun:
@@ -86,6 +87,8 @@ class ContainerRun:
         if outcome.success:
             return outcome
         output = self._last_output()
+        if self._is_new() and ends.was_taken_for_script(output) and (foreign := await self._foreign()):
+            return outcome._replace(unstarted=str(foreign))
         if self.lacked_root is not None and self._is_new() and ends.needs_root(output):
             await self.lacked_root()
         return outcome._replace(hint=ends.hint(output, self._program))
@@ -141,12 +144,25 @@ class ContainerRun:
         missing = failure.code == "SWL-501"
         if not missing and ends.UNKNOWN_FORM not in str(failure):
             return failure
-        try:
-            program, head = await self._engine.program(self.container_id)
-        except SwarmletError:
-            return failure
+        program, head = await self._program_file()
         why = program and why_unfit(program, head, missing=missing)
-        return error("SWL-510", node=self._program.node, detail=why) if why else failure
+        return self._program.fault("SWL-510", detail=why) if why else failure
+
+    async def _foreign(self) -> SwarmletError | None:
+        """Return the error of a program that was compiled for another processor or system."""
+        program, head = await self._program_file()
+        why = b"\0" in head and why_unfit(program, head, missing=False)
+        return self._program.fault("SWL-510", detail=why) if why else None
+
+    async def _program_file(self) -> tuple[str, bytes]:
+        try:
+            found = await self._engine.program(self.container_id)
+            if not found[0] and self._engine.podman:  # it shows no files while it unmounts a container
+                await asyncio.sleep(_UNMOUNT_S)
+                found = await self._engine.program(self.container_id)
+        except SwarmletError:
+            return "", b""
+        return found
 
     async def pause(self) -> None:
         """Freeze the container."""

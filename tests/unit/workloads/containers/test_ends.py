@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from swarmlet.model.ailments import NODE_FAULTS
 from swarmlet.workloads.containers import ends
 from swarmlet.workloads.endings import Exit, describe
 from swarmlet.workloads.granting import HostPath
@@ -64,8 +65,8 @@ def test_a_missing_program_is_told_from_other_refusals() -> None:
     assert code("mount: permission denied") == ""
 
 
-NO_NOPE = "SWL-501: the command nope does not exist on the node pi"
-NOT_A_PROGRAM = "SWL-510: the command cannot be run on the node pi: {}: it is neither a program for this"
+NO_NOPE = "SWL-501: the command nope does not exist in the image img"
+NOT_A_PROGRAM = "SWL-510: the command cannot be run in the image img: {}: it is neither a program for this"
 
 
 @pytest.mark.parametrize(
@@ -74,7 +75,7 @@ NOT_A_PROGRAM = "SWL-510: the command cannot be run on the node pi: {}: it is ne
         (b"[FATAL tini (7)] exec nope failed: No such file or directory\n", NO_NOPE),
         (
             b"[FATAL tini (7)] exec /etc failed: Permission denied\n",
-            "SWL-510: the command cannot be run on the node pi: /etc: permission denied",
+            "SWL-510: the command cannot be run in the image img: /etc: permission denied",
         ),
         (b"ERROR (catatonit:6): failed to exec pid1: No such file or directory\n", NO_NOPE),
         (b"exec /script: exec format error\n", NOT_A_PROGRAM.format("/script")),
@@ -103,6 +104,28 @@ def test_an_image_for_another_processor_is_named_as_the_cause(why: str) -> None:
 def test_a_program_that_may_well_run_here_is_only_missing(made_for: str, processor: str) -> None:
     program = PROGRAM._replace(made_for=made_for, processor=processor)
     assert str(ends.unstarted(b"exec /app: no such file or directory\n", program)).startswith("SWL-501")
+
+
+def test_an_engine_whose_own_means_fail_is_a_fault_of_the_node() -> None:
+    broken = ends.why_broken("failed to mount runtime directory for rootless netns: no such file", "pi")
+    assert broken is not None
+    assert broken.code in NODE_FAULTS
+    assert ends.why_broken("unable to find user nosuch", "pi") is None
+
+
+@pytest.mark.parametrize(
+    ("output", "said"),
+    [
+        (b"a: libfoo.so.3: cannot open shared object file: No such", "lacks the system library libfoo.so.3;"),
+        (b"env: can't execute 'python3': No such file or directory", "has no python3"),
+        (b"OSError: PortAudio library not found", "lacks the system library PortAudio;"),
+        (b"ImportError: Unable to find zbar shared library", "lacks the system library zbar;"),
+        (b"ImportError: failed to find libmagic.  Check", "lacks the system library libmagic;"),
+    ],
+)
+def test_what_a_program_misses_is_missing_in_its_image(output: bytes, said: str) -> None:
+    outcome = Exit(code=127, hint=ends.hint(output, PROGRAM))
+    assert describe(outcome).startswith(f"exit code 127; its image {said}")
 
 
 ONLY = (
