@@ -991,6 +991,9 @@ def sweep(cgroup: str) -> int:
         How many processes there were.
     """
 
+def leave_processors(cores: float | None) -> None:
+    """Limit all processes of :func:`spawn` together to the ``cores`` that containers leave them; ``None``: to all lent."""
+
 def remove_tree(directory: str) -> bool:
     """Remove a directory and all in it, following no links; false when something of it is left."""
 

@@ -239,6 +239,11 @@ fn sweep(py: Python<'_>, cgroup: PathBuf) -> usize {
 }
 
 #[pyfunction]
+fn leave_processors(py: Python<'_>, cores: Option<f64>) {
+    py.detach(|| swarmlet_host::leave_processors(cores));
+}
+
+#[pyfunction]
 fn remove_tree(py: Python<'_>, directory: PathBuf) -> bool {
     match py.detach(|| std::fs::remove_dir_all(directory)) {
         Err(cause) => cause.kind() == std::io::ErrorKind::NotFound,
@@ -292,6 +297,7 @@ pub fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(is_workload, module)?)?;
     module.add_function(wrap_pyfunction!(reap_orphans, module)?)?;
     module.add_function(wrap_pyfunction!(sweep, module)?)?;
+    module.add_function(wrap_pyfunction!(leave_processors, module)?)?;
     module.add_function(wrap_pyfunction!(remove_tree, module)?)?;
     module.add_function(wrap_pyfunction!(harden, module)?)?;
     module.add_function(wrap_pyfunction!(clock_is_synchronised, module)?)?;

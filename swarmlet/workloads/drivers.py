@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -43,6 +43,14 @@ def _no_fetcher() -> Fetcher:
 
 def _no_transfers(_runs: Runs) -> Transfers:
     raise error("SWL-576", detail="this node keeps no volumes")
+
+
+def _unnamed(processes: ProcessDriver, work: WorkDirs) -> dict[str, int]:
+    """Return the bytes on disk of the deleted files that each process holds open. Blocks."""
+    from swarmlet.workloads.memory_use import unnamed_bytes  # noqa: PLC0415 - only with a limit
+
+    leaders = {job.assignment.assignment_id: pid for pid, job in processes.running.copy().items()}
+    return unnamed_bytes(leaders, work.path("").stat().st_dev) if leaders else {}
 
 
 class Drivers:
@@ -132,12 +140,16 @@ class Drivers:
             driver.host_ports, driver.login = settings.host_ports, secrets.login
             driver.allows_root, driver.volumes = settings.allows_root, volumes
             drivers.layers, work.layers = driver.layers, driver.layers.usage
+            if settings.limits.cpu_cores is not None:
+                driver.sharing.processes = lambda: tuple(processes.running.values())
+                processes.changed = driver.share_with_processes
             return driver
 
         readable = Readable(settings.data_dir, settings.readable, settings.hidden, clock.boot)
         processes = ProcessDriver(
             work, readable, node, settings.limits, contents, guard=guard, providers=providers
         )
+        work.unnamed = partial(_unnamed, processes, work)
         drivers = Drivers({Kind.PROCESS: processes, Kind.PYTHON: processes}, containers, guard, volumes)
         drivers.fetcher, drivers.transfers = fetcher, transfers
         drivers.devices, drivers.secrets = devices, secrets

@@ -80,7 +80,7 @@ class StorageWatch:
                 await self._volumes.count_engine()
                 if (layers := self._layers()) is not None:
                     await layers.count()
-                usage = await asyncio.to_thread(self._work.usage)
+                usage = await asyncio.to_thread(self._work.usage, whole=self._limits.storage_gb is not None)
                 left = await self._judge(usage, before)
                 before = usage
                 last = StorageLook(left, free, clock(), clock() - started)

@@ -74,3 +74,16 @@ def test_pages_that_forked_processes_share_count_once(
         assert family.stdout.read(3) == b"..."
         assert memory_use.megabytes({"w": family.pid})["w"] > 180
         assert 59 < memory_use.megabytes({"w": family.pid}, exact=True)["w"] < 100
+
+
+def test_files_without_a_name_count_as_memory_or_as_disk(tmp_path: Path) -> None:
+    files = f"a, b = open(os.memfd_create('a'), 'wb'), tempfile.TemporaryFile(dir='{tmp_path}')"
+    fill = "[file.write(bytes(10**6)) for file in [a] * 60 + [b] * 5]"
+    code = f"import os, tempfile; {files}; {fill}; os.write(1, b'.'); os.read(0, 1)"
+    with subprocess.Popen(
+        [sys.executable, "-c", code], stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True
+    ) as holder:
+        assert holder.stdout is not None
+        assert holder.stdout.read(1) == b"."
+        assert 60 < memory_use.megabytes({"w": holder.pid}, exact=True)["w"] < 100
+        assert 4e6 < memory_use.unnamed_bytes({"w": holder.pid}, tmp_path.stat().st_dev)["w"] < 6e6

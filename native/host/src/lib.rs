@@ -62,6 +62,7 @@ pub use error::{HostError, Kind};
 pub use guard::Guard;
 pub use identity::{Identity, IdentityStore};
 pub use keys::{KeyPair, SigningKey};
+pub use pacing::leave_processors;
 pub use peers::is_workload;
 pub use process::{Applied, Ending, Process};
 pub use quorum::{Members, Place, Quorum, Role, Status};

@@ -1,7 +1,9 @@
 //! Limits processor time where no control group can: a workload that used up its share is stopped until it has earned
 //! more. For other programs on the machine this has the same effect as a group; the workload runs in short turns.
 //!
-//! One thread does this for all workloads, and runs only while there are any.
+//! Workloads in control groups are stopped too while containers have a part of what is lent: no group holds both.
+//!
+//! One thread does this for all workloads, and runs only while any of them needs it.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -48,16 +50,21 @@ impl Budget {
 struct Paced {
     leader: i32,
     mark: Option<Mark>,
-    budget: Budget,
+    /// `None` where a control group limits it.
+    budget: Option<Budget>,
     /// Processor time of all its processes at the last check.
     used_s: f64,
     seen: Instant,
     is_overdrawn: bool,
     rests: bool,
+    /// Whether the agent has stopped it; then only the agent continues it.
+    is_paused: bool,
 }
 
 static PACED: Mutex<Pacer> = Mutex::new(Pacer {
     thread_of: 0,
+    lent: None,
+    left: None,
     shared: None,
     workloads: Vec::new(),
 });
@@ -65,6 +72,9 @@ static PACED: Mutex<Pacer> = Mutex::new(Pacer {
 struct Pacer {
     /// The process whose thread checks the workloads; 0 for none. A copy made by fork has no such thread.
     thread_of: u32,
+    /// The cores that the node lends, and those that its containers leave.
+    lent: Option<f64>,
+    left: Option<f64>,
     /// The share of all workloads together, and the time of its last check.
     shared: Option<(Budget, Instant)>,
     workloads: Vec<Paced>,
@@ -74,24 +84,51 @@ fn pacer() -> MutexGuard<'static, Pacer> {
     PACED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Limits a workload to `cores` from now on, and all workloads together to `lent`. The leader must not be reaped before
-/// [`forget`].
-pub(crate) fn hold(leader: i32, mark: Option<Mark>, cores: f64, lent: Option<f64>) {
+/// Limits a workload to `cores` from now on, unless a control group does, and all workloads together to `lent`. The
+/// leader must not be reaped before [`forget`].
+pub(crate) fn hold(leader: i32, mark: Option<Mark>, cores: Option<f64>, lent: Option<f64>) {
     let mut pacer = pacer();
     if pacer.workloads.is_empty() {
-        pacer.shared = lent.map(|lent| (Budget::new(lent), Instant::now()));
+        pacer.lent = lent;
+        pacer.share();
     }
     pacer.workloads.push(Paced {
         leader,
         mark,
-        budget: Budget::new(cores),
+        budget: cores.map(Budget::new),
         used_s: 0.0,
         seen: Instant::now(),
         is_overdrawn: false,
         rests: false,
+        is_paused: false,
     });
+    begin(&mut pacer);
+}
+
+/// Limits all workloads together to the `cores` that containers leave them; with `None` they have all that is lent.
+pub fn leave_processors(cores: Option<f64>) {
+    let mut pacer = pacer();
+    pacer.left = cores;
+    pacer.share();
+    begin(&mut pacer);
+}
+
+impl Pacer {
+    fn share(&mut self) {
+        let cores = self.left.or(self.lent);
+        self.shared = cores.map(|cores| (Budget::new(cores), Instant::now()));
+    }
+
+    fn is_needed(&self) -> bool {
+        let needs = |one: &Paced| self.left.is_some() || one.budget.is_some() || one.rests;
+        self.workloads.iter().any(needs)
+    }
+}
+
+/// Starts the thread if it is needed and does not run.
+fn begin(pacer: &mut Pacer) {
     let here = std::process::id();
-    if pacer.thread_of != here {
+    if pacer.thread_of != here && pacer.is_needed() {
         let thread = thread::Builder::new()
             .name("swarmlet-pacer".to_owned())
             .stack_size(128 * 1024);
@@ -110,21 +147,25 @@ pub(crate) fn forget(leader: i32) {
     pacer().workloads.retain(|one| one.leader != leader);
 }
 
-/// Ends a rest, so that the workload can handle a signal; its limit applies again afterwards.
-pub(crate) fn wake(leader: i32) {
+/// Ends a rest, so that the workload can handle `signal`; its limit applies again afterwards. Call it before sending.
+pub(crate) fn wake(leader: i32, signal: i32) {
     let mut pacer = pacer();
-    for one in &mut pacer.workloads {
-        if one.leader == leader && one.rests {
-            one.budget = Budget::new(one.budget.cores);
-            one.rest(false);
-        }
+    let Some(one) = pacer.workloads.iter_mut().find(|one| one.leader == leader) else {
+        return;
+    };
+    if matches!(signal, libc::SIGSTOP | libc::SIGCONT) {
+        one.is_paused = signal == libc::SIGSTOP;
+    }
+    if one.rests {
+        one.budget = one.budget.as_ref().map(|old| Budget::new(old.cores));
+        one.rest(false);
     }
 }
 
-/// Checks all workloads once, and returns the pause until the next check; `None` when no workload is left.
+/// Checks all workloads once, and returns the pause until the next check; `None` when no workload needs it.
 fn look() -> Option<Duration> {
     let mut pacer = pacer();
-    if pacer.workloads.is_empty() {
+    if !pacer.is_needed() {
         pacer.thread_of = 0;
         return None;
     }
@@ -170,7 +211,8 @@ impl Paced {
         // The time of a process that ended is lost if no parent waited for it.
         let spent_s = (used_s - self.used_s).max(0.0);
         (self.seen, self.used_s) = (now, used_s);
-        self.is_overdrawn = self.budget.settle(passed_s, spent_s);
+        let budget = self.budget.as_mut();
+        self.is_overdrawn = budget.is_some_and(|budget| budget.settle(passed_s, spent_s));
         spent_s
     }
 
@@ -181,7 +223,9 @@ impl Paced {
             mark: self.mark,
             is_guest: false,
         };
-        whole.signal(if rests { libc::SIGSTOP } else { libc::SIGCONT });
+        if !self.is_paused {
+            whole.signal(if rests { libc::SIGSTOP } else { libc::SIGCONT });
+        }
         self.rests = rests;
     }
 }

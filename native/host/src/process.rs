@@ -193,8 +193,8 @@ impl Process {
         if number == libc::SIGKILL {
             whole.kill();
         } else {
+            pacing::wake(self.pid, number);
             whole.signal(number);
-            pacing::wake(self.pid);
         }
         true
     }

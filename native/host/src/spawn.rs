@@ -165,8 +165,8 @@ fn attempt(request: &Request, group: Option<Group>) -> Result<Process, Attempt> 
     )?;
     match launch(plan) {
         Ok(pid) => {
-            if let Some(cores) = protection.paced {
-                pacing::hold(pid, mark, cores, request.lent.1);
+            if protection.paced.or(request.lent.1).is_some() {
+                pacing::hold(pid, mark, protection.paced, request.lent.1);
             }
             let applied = protection.applied;
             Process::new(pid, Some(output), applied, own_places, group, mark)

@@ -32,5 +32,7 @@ def answered(answer: Any) -> dict[str, Any]:
         raise GoneError(words(answer.text))
     if answer.status_code >= 400:
         raise error("SWL-507", detail=words(answer.text))
+    if answer.status_code == 201:  # Podman's answer to an update is the bare id
+        return {}
     decoded: dict[str, Any] = answer.json()
     return decoded

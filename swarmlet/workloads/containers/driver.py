@@ -69,7 +69,8 @@ class ContainerDriver:
         self._clock = clock
         self._link = Link()
         self._ends = EndWatcher(engine, node, spawn, self._link, self._connected, self._record_trouble)
-        self._sharing = Sharing(engine)
+        #: Divides what the node lends.
+        self.sharing = Sharing(engine)
         self._networks = ApplicationNetworks(engine, node)
         self._strict = StrictNetworks(engine, node)
         self._scratch = SharedScratch(engine, node)
@@ -156,7 +157,7 @@ class ContainerDriver:
             await self._engine.remove(container.container_id)
         places, grant = await self._places(job, image, facts)
         program = self._program(assignment, image, facts, lacks_root=places.wants_root)
-        async with self._sharing.room(job) as bounds:
+        async with self.sharing.room(job) as bounds:
             engine = facts._replace(init=facts.init and image.wants_init)
             body = request.create_body(job._replace(bounds=bounds), self._node, engine, places, grant)
             if assignment.spec.files:
@@ -166,7 +167,7 @@ class ContainerDriver:
             except SwarmletError as failure:
                 unseen = ends.why_unseen(str(failure.fields.get("detail")), grant.places, self._node.name)
                 raise unseen or _explained(failure, program) from failure
-            self._sharing.add(container_id, job, bounds)
+            self.sharing.add(container_id, job, bounds)
         self._measure(container_id, assignment)
         own = [] if job.step else [volume.path for volume in assignment.spec.volumes]
         if missed := features.missed_volumes(image.volumes, own, [place.target for place in grant.places]):
@@ -338,7 +339,9 @@ class ContainerDriver:
             lacks_root = container.labels.get(identity.LABEL_LACKS) == "root"
             program = self._program(assignment, image, facts, lacks_root=lacks_root)
             self._cover(assignment)
-            self._sharing.add(container.container_id, job)
+            self.sharing.add(container.container_id, job)
+            if self.sharing.processes():
+                self.share_with_processes()
             self._measure(container.container_id, assignment)
             self._scratch.watch(job)
             await self._providers.recall(job, container.labels)
@@ -449,8 +452,13 @@ class ContainerDriver:
             if other.network_of == run.container_id:
                 self._spawn(other.end())
         self.layers.leave(run.container_id)
-        if self._sharing.leave(run.container_id):
-            self._spawn(self._sharing.spread())
+        if self.sharing.leave(run.container_id):
+            self._spawn(self.sharing.spread())
+
+    def share_with_processes(self) -> None:
+        """Divide again what the node lends, if the processes that run now have another share."""
+        if self.sharing.is_outdated():
+            self._spawn(self.sharing.spread())
 
     # ---- output
 
@@ -468,4 +476,5 @@ def _explained(failure: SwarmletError, program: ends.Program) -> SwarmletError:
     detail = str(failure.fields.get("detail", ""))
     if failure.code != "SWL-507" or features.lacks_init(detail):
         return failure
-    return why_refused(detail, program.node) or ends.why_unstarted(detail, program) or failure
+    cause = why_refused(detail, program.node) or ends.why_broken(detail, program.node)
+    return cause or ends.why_unstarted(detail, program) or failure

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager
 from functools import partial
@@ -33,6 +33,7 @@ from swarmlet.workloads.containers.image_places import Image, Places, read_image
 from swarmlet.workloads.containers.package import CALL_S, fetch, mapped, open_client, pull_request
 from swarmlet.workloads.containers.pulling import watch_pull
 from swarmlet.workloads.containers.request import (
+    as_oci,
     has_network_of_device,
     limits,
     memory_used,
@@ -295,9 +296,12 @@ class Engine:
         """
         new = limits(bounds, await self.connect())
         target = f"/containers/{container_id}/update"
+        body: Mapping[str, object] = new
+        if self.podman:  # it has Docker's route only since 5.1
+            target, body = f"/libpod{target}", as_oci(new)
         if new:
             await self._maybe(
-                lambda client: answered(client.post(self._url(client, target), json=new, timeout=CALL_S))
+                lambda client: answered(client.post(self._url(client, target), json=body, timeout=CALL_S))
             )
 
     def _url(self, client: _Client, target: str) -> str:

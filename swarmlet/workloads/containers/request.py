@@ -290,6 +290,17 @@ def limits(bounds: Resources, facts: EngineFeatures) -> dict[str, int]:
     return config
 
 
+def as_oci(config: Mapping[str, int]) -> dict[str, dict[str, int]]:
+    """Return the result of :func:`limits` as the resources of the OCI runtime specification."""
+    resources = {}
+    if "Memory" in config:
+        swap = {"swap": config["MemorySwap"]} if "MemorySwap" in config else {}
+        resources["memory"] = {"limit": config["Memory"], **swap}
+    if "NanoCpus" in config:
+        resources["cpu"] = {"quota": config["NanoCpus"] // 10_000, "period": 100_000}  # in microseconds
+    return resources
+
+
 def memory_used(stats: Mapping[str, Any]) -> float:
     """Return the megabytes that a container uses, without cached files that the kernel may drop."""
     memory = stats.get("memory_stats") or {}

@@ -2,16 +2,17 @@
 
 A single container may use all of it. An engine limits each container separately. So whenever a container
 starts or ends, the rest that containers with limits leave is divided again among the others. Processes have
-one control group for that.
+one control group for that. Beside containers, those without a limit get one share of the processors together.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Protocol
 
+from swarmlet import _native
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.shares import PARTS
 from swarmlet.model.workload import LEAST_CONTAINER_MB, Resources
@@ -61,6 +62,24 @@ def divide(
     return bounds if left > -_SLACK or not sharers else None
 
 
+def divide_cores(
+    containers: Sequence[Job], processes: Sequence[Job]
+) -> tuple[list[float | None] | None, float | None]:
+    """Return the cores of each container, as :func:`divide`, and those that they leave to all processes.
+
+    The latter is ``None`` when each process keeps to its own limit, or there is no container.
+    """
+    asked = [job for job in processes if job.assignment.spec.resources.cpu is not None]
+    others = [job for job in processes if job.assignment.spec.resources.cpu is None]
+    jobs = [*containers, *asked, *others[:1]]
+    requested = [job.assignment.spec.resources.cpu for job in jobs]
+    cores = divide([job.bounds.cpu for job in jobs], requested, [0.0] * len(jobs))
+    if cores is None:
+        return None, None
+    left = sum(filter(None, cores[len(containers) :])) if containers and others else None
+    return cores[: len(containers)], left or None
+
+
 class Sharing:
     """The running containers with their limits."""
 
@@ -69,6 +88,11 @@ class Sharing:
         self._engine = engine
         self._members: dict[str, tuple[Job, Resources | None]] = {}
         self._turn = asyncio.Lock()
+        #: The last result of :func:`divide_cores`.
+        self._cores: list[float | None] | None = []
+        self._left: float | None = None
+        #: Returns the jobs of the running processes, if the node limits processor time.
+        self.processes: Callable[[], Sequence[Job]] = tuple
 
     @asynccontextmanager
     async def room(self, job: Job) -> AsyncIterator[Resources]:
@@ -82,11 +106,11 @@ class Sharing:
             return
         async with self._turn:
             try:
-                bounds = await self._settle(job) if self._members else [job.bounds]
+                bounds = await self._settle(job) if self._members or self.processes() else [job.bounds]
             except SwarmletError as failure:
                 if failure.code != "SWL-507":
                     raise
-                bounds = []  # a container uses more by now, or the engine (Podman 4.3) cannot change limits
+                bounds = []  # a container uses more by now, or the engine cannot change limits
             if not bounds:
                 memory, cores = job.bounds.memory_mb, job.bounds.cpu
                 limit, key = (f"{cores:g} cores", CPU_KEY) if memory is None else (f"{memory} MB", MEMORY_KEY)
@@ -99,7 +123,12 @@ class Sharing:
 
     def leave(self, container_id: str) -> bool:
         """Remove a container; return whether :meth:`spread` can give its share to others."""
-        return self._members.pop(container_id, None) is not None and bool(self._members)
+        return self._members.pop(container_id, None) is not None and bool(self._members or self._left)
+
+    def is_outdated(self) -> bool:
+        """Return whether the processors may be divided for other processes than those that run."""
+        jobs = [job for job, _ in self._members.values()]
+        return self._turn.locked() or divide_cores(jobs, self.processes()) != (self._cores, self._left)
 
     async def spread(self) -> None:
         """Divide all that is lent among the running containers."""
@@ -119,11 +148,12 @@ class Sharing:
         memory = divide(
             [job.bounds.memory_mb for job in jobs], [resources.memory_mb for resources in requested], needs
         )
-        cpu = divide(
-            [job.bounds.cpu for job in jobs], [resources.cpu for resources in requested], [0.0] * len(jobs)
-        )
+        cpu, left = divide_cores(jobs, self.processes())
         if memory is None or cpu is None:
             return []
+        if left != self._left:
+            _native.leave_processors(left)
+        self._cores, self._left = cpu, left
         bounds = [
             Resources(
                 None if cores is None else round(cores, 3), None if megabytes is None else int(megabytes)

@@ -87,6 +87,10 @@ class ProcessDriver:
         self._uids: dict[str, int | None] = {}
         self._ports = Ports()
         self._user_names = UserNames()
+        #: The job of each running replica, by its first process.
+        self.running: dict[int, Job] = {}
+        #: Called after a replica started or ended.
+        self.changed: Callable[[], object] = lambda: None
 
     async def begin(self) -> None:
         """End processes that remained when an earlier agent was killed."""
@@ -163,8 +167,15 @@ class ProcessDriver:
         limited = job.bounds.memory_mb is not None
         beside = partial(self._beside, spawn_beside)
         run = ProcessRun(process, buffer, note, limited=limited, hint=hint, port=port, beside=beside)
-        run.ended.add_done_callback(lambda _: self._ports.leave(name))
+        self.running[process.pid] = job
+        self.changed()
+        run.ended.add_done_callback(lambda _: self._ended(name, process.pid))
         return run
+
+    def _ended(self, name: str, pid: int) -> None:
+        self._ports.leave(name)
+        self.running.pop(pid, None)
+        self.changed()
 
     async def _furnish(self, name: str, directory: str, grant: Grant) -> None:
         """Link the granted places into the directory of a replica."""

@@ -48,6 +48,8 @@ class WorkDirs:
         self.volumes: Callable[[], Mapping[str, int]] = dict
         #: Returns what containers wrote to their root file systems (``containers/layers.py``).
         self.layers: Callable[[], Mapping[str, int]] = dict
+        #: Returns what processes hold open of deleted files.
+        self.unnamed: Callable[[], Mapping[str, int]] = dict
 
     def path(self, assignment_id: str) -> Path:
         """Return the path of an assignment's directory, which may not exist."""
@@ -157,10 +159,14 @@ class WorkDirs:
         """Return the assignments that have a directory, even an incomplete one."""
         return {name.removesuffix(_UNFINISHED) for name in self.names()}
 
-    def usage(self) -> dict[str, int]:
-        """Return the bytes on disk of each assignment, and those of unused volumes."""
+    def usage(self, *, whole: bool = False) -> dict[str, int]:
+        """Return the bytes on disk of each assignment, and those of unused volumes.
+
+        ``whole`` adds deleted files that are still open, which takes a look at every process.
+        """
+        unnamed = self.unnamed() if whole else {}
         sizes = {name: used_below(self.path(name)) for name in self.names()}
-        for name, size in (*self.volumes().items(), *self.layers().items()):
+        for name, size in (*self.volumes().items(), *self.layers().items(), *unnamed.items()):
             sizes[name] = sizes.get(name, 0) + size
         return sizes
 

@@ -8,8 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from swarmlet import _native
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.workload import Resources
+from swarmlet.workloads.containers.request import as_oci
 from swarmlet.workloads.containers.sharing import Sharing, divide
 from swarmlet.workloads.driver_protocol import Job
 from swarmlet.workloads.limits import Limits, effective
@@ -115,3 +117,35 @@ def test_the_sum_never_goes_beyond_what_is_lent(containers: list[tuple[int | Non
     if bounds is not None and None in asked:
         assert sum(one or 0 for one in bounds) <= 256.001
         assert all(bounds[n] >= needs[n] for n, one in enumerate(asked) if one is None)  # type: ignore[operator]
+
+
+def test_containers_and_processes_share_the_processors(monkeypatch: pytest.MonkeyPatch) -> None:
+    left: list[float | None] = []
+    monkeypatch.setattr(_native, "leave_processors", left.append, raising=False)
+
+    async def run() -> None:
+        engine, processes = FakeEngine(), [job(), job(), job(Resources(cpu=0.2))]
+        sharing = Sharing(engine)
+        sharing.processes = lambda: processes
+        await come(sharing, engine, "a")
+        assert (engine.bounds["a"].cpu, left) == (0.4, [pytest.approx(0.6)])
+        del processes[0]
+        assert not sharing.is_outdated()
+        del processes[0]
+        assert sharing.is_outdated()
+        await sharing.spread()
+        assert (engine.bounds["a"].cpu, left[-1]) == (0.8, None)
+        processes.append(job())
+        await sharing.spread()
+        assert sharing.leave("a")
+        await sharing.spread()
+        assert left[-2:] == [pytest.approx(0.6), None]
+
+    asyncio.run(run())
+
+
+def test_podman_gets_new_limits_as_its_runtime_names_them() -> None:
+    assert as_oci({"Memory": 5, "MemorySwap": 5, "NanoCpus": 250_000_000}) == {
+        "memory": {"limit": 5, "swap": 5},
+        "cpu": {"quota": 25_000, "period": 100_000},
+    }
