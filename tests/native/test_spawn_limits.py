@@ -232,6 +232,22 @@ def test_processor_time_is_kept_by_pauses_where_no_group_is_asked_for(tmp_path: 
     assert float(ended.out) < 1.5
 
 
+def test_processes_keep_to_what_containers_leave_and_one_that_the_agent_paused_stays_so(
+    tmp_path: Path,
+) -> None:
+    paused = shell("echo up; sleep 1000", tmp_path, cpu_cores=1.0, lent=(None, 1.0))
+    assert line(paused) == "up"
+    paused.signal(signal.SIGSTOP)
+    _native.leave_processors(0.1)
+    try:
+        ended = python(_SPIN.replace("0.6", "1.5"), tmp_path, cpu_cores=1.0, lent=(None, 1.0))
+        assert float(ended.out) < 0.9
+        assert "\tT (stopped)" in Path(f"/proc/{paused.pid}/status").read_text()
+    finally:
+        _native.leave_processors(None)
+        close(paused)
+
+
 def test_what_is_not_limited_is_said(tmp_path: Path) -> None:
     applied = run(["true"], tmp_path, cpu_cores=0.5, memory_bytes=256 * MIB).applied
     assert (applied["cpu"], applied["pids"]) == ("pauses", "unenforced")
