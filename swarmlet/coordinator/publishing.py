@@ -11,20 +11,27 @@ import errno
 import logging
 import os
 import socket
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 from itertools import chain
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from swarmlet import _native
 from swarmlet.config.holders import holder_of
 from swarmlet.coordinator.fitting.facts import NO_PORTS, demand_of, own_ports
 from swarmlet.coordinator.fitting.filters import barred
-from swarmlet.coordinator.host.published_sockets import MOST_CONNECTIONS, bind_udp, listen_tcp, prepare
+from swarmlet.coordinator.host.published_sockets import (
+    MOST_CONNECTIONS,
+    bind_udp,
+    listen_tcp,
+    prepare,
+    watched,
+)
 from swarmlet.coordinator.host.staggering import stagger
 from swarmlet.coordinator.members.node_stream import NodeStream
+from swarmlet.coordinator.members.relay import MOST_TO_PORTS
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.replicas import is_well
@@ -42,6 +49,8 @@ logger = logging.getLogger(__name__)
 
 #: Open connections that cause a warning, which is repeated only after half of them have closed.
 _WARN_AT = 900
+#: Connections through one node from which people are warned.
+_WARN_OF_NODE_AT = 200
 #: Most replicas that are tried for one connection in one round.
 _TRIES = 5
 #: Seconds of silence after which the next replica is tried too: a node may have lost power, or be far away.
@@ -110,6 +119,8 @@ class Publishing:
         self._next_replica: dict[PublishedPort, int] = {}
         #: The tasks of open connections, by port.
         self._connections: defaultdict[PublishedPort, set[asyncio.Task[None]]] = defaultdict(set)
+        #: The number of connections that each node carries.
+        self._carried: Counter[str] = Counter()
         #: The reasons why ports are not served now.
         self.troubles: dict[PublishedPort, str] = {}
         #: Whether no port is opened: a trial of a backup must not take those of the living cluster.
@@ -141,6 +152,15 @@ class Publishing:
             for entry in ports
             if entry.mdns and entry.publish and place_of(entry) in self._wanted
         }
+
+    def notes(self) -> list[str]:
+        """Return a warning for each node that can hardly take further connections."""
+        return [
+            f"{self._cluster.called(node_uid)} carries {count} connections to published ports, and takes"
+            f" at most {MOST_TO_PORTS}; restart a workload that hangs, or run replicas on more nodes"
+            for node_uid, count in self._carried.items()
+            if count >= _WARN_OF_NODE_AT
+        ]
 
     def refuse_taken(self, specs: Iterable[WorkloadSpec]) -> None:
         """Refuse workloads that need a port of another workload, unless that one is submitted too.
@@ -280,7 +300,9 @@ class Publishing:
 
     async def _forward(self, client: socket.socket, port: PublishedPort) -> None:
         """Forward one connection to the next replica that accepts it; a new replica may need a moment."""
-        with client, contextlib.suppress(asyncio.CancelledError):
+        task = cast("asyncio.Task[None]", asyncio.current_task())
+        # A client that gave up on a program that hangs would keep its place for ever.
+        with client, contextlib.suppress(asyncio.CancelledError), watched(client, task.cancel):
             prepare(client)
             for _ in range(int(_REPLICA_TIMEOUT_S / _PAUSE_S)):
                 if await self._try_replicas(client, port):
@@ -310,10 +332,23 @@ class Publishing:
         try:
             async with self._open_stream(record.node_uid, target) as node_stream:
                 accepted()
-                await node_stream.carry(client.fileno(), client.fileno())
+                with self._counted(record.node_uid):
+                    await node_stream.carry(client.fileno(), client.fileno())
         except SwarmletError as failure:
             extra = {"port": port.number, "replica": record.replica, "why": str(failure)}
             logger.debug("a replica did not take a connection", extra=extra)
+
+    @contextlib.contextmanager
+    def _counted(self, node_uid: str) -> Iterator[None]:
+        """Count a connection through a node for the length of a ``with`` block."""
+        self._carried[node_uid] += 1
+        if self._carried[node_uid] == _WARN_OF_NODE_AT:
+            extra = {"node": self._cluster.called(node_uid), "open": _WARN_OF_NODE_AT, "most": MOST_TO_PORTS}
+            logger.warning("a node carries nearly as many connections as it can", extra=extra)
+        try:
+            yield
+        finally:
+            self._carried[node_uid] -= 1
 
     async def _pass_datagrams(self, port: PublishedPort) -> None:
         """Pass the datagrams of a port to one replica, from the first datagram on, while that is well."""

@@ -461,7 +461,7 @@ class Coordinator:
         network = () if self._is_trial else self._listening.troubles
         notes_of_parts = (self._leaf.notes, self._announcing.notes, self._hub.notes, self._transfers.notes())
         troubles = [*clock, *network, *(note for notes in notes_of_parts for note in notes)]
-        troubles += self._node_updates.notes()
+        troubles += (*self._node_updates.notes(), *self._publishing.notes())
         troubles += () if self._group is None else self._group.notes()
         if self._store.short_of_room:
             path = self._config.directory

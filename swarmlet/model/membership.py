@@ -15,6 +15,11 @@ class NodeState(enum.StrEnum):
     LEFT = "left"  # the node left the cluster by itself
     REVOKED = "revoked"  # removed by an administrator; its certificates are refused
 
+    @property
+    def in_words(self) -> str:
+        """Return the state for a sentence such as "the node is ..."."""
+        return "not answering" if self is NodeState.SUSPECT else self.value
+
 
 #: Final states: a node that left or was removed joins again as a new node.
 PAST = frozenset({NodeState.LEFT, NodeState.REVOKED})

@@ -70,7 +70,9 @@ def running(call: Call, row: WorkloadRecord, number: int | None) -> AssignmentRe
             continue
         if node.state in HEARD_OF:
             return record
-        unreachable = unreachable or f"replica {record.replica} is on {node.name}, which is {node.state}"
+        unreachable = (
+            unreachable or f"replica {record.replica} is on {node.name}, which is {node.state.in_words}"
+        )
     numbers = f"{row.numbers[0]} to {row.numbers[-1]}" if len(row.numbers) > 1 else "0"
     unknown = f"there is no replica {number}, only {numbers}"
     not_running = "no replica of it runs" if number is None else f"replica {number} does not run"

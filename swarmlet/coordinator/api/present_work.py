@@ -212,4 +212,4 @@ def _assignment_view(cluster: ClusterState, record: AssignmentRecord) -> Assignm
 def _assignment_reason(record: AssignmentRecord, node: NodeRecord | None) -> str:
     if not is_live(record) or node is None or node.state in (NodeState.READY, NodeState.SUSPECT):
         return record.reason
-    return f"last heard of before the node was {node.state}"
+    return f"last heard of before the node was {node.state.in_words}"

@@ -76,7 +76,7 @@ _MEMORY = _Resource(
 def _state(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - every filter has one shape
     if facts.state is NodeState.READY:
         return None
-    return f"it is {facts.state}: {facts.state_reason}"
+    return f"it is {facts.state.in_words}: {facts.state_reason}"
 
 
 def _availability(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - as above

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import socket
+from collections.abc import Callable, Iterator
 from typing import Final
 
 #: Most open connections of one port; further ones wait in the kernel.
@@ -14,6 +17,8 @@ _BACKLOG: Final = 1024
 _IDLE_S: Final = 60
 _PROBE_INTERVAL_S: Final = 20
 _PROBES: Final = 3
+#: Seconds between two looks whether a connection has failed.
+_LOOK_S: Final = 5.0
 
 
 def prepare(connection: socket.socket) -> None:
@@ -23,6 +28,31 @@ def prepare(connection: socket.socket) -> None:
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, _IDLE_S)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, _PROBE_INTERVAL_S)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, _PROBES)
+
+
+def is_broken(connection: socket.socket) -> bool:
+    """Return whether a connection has failed; nobody else notices that after its peer's last byte."""
+    return bool(connection.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))
+
+
+@contextlib.contextmanager
+def watched(connection: socket.socket, on_broken: Callable[[], object]) -> Iterator[None]:
+    """Call ``on_broken`` if a connection fails during a ``with`` block."""
+    loop = asyncio.get_running_loop()
+    timer: asyncio.TimerHandle
+
+    def look() -> None:
+        nonlocal timer
+        if is_broken(connection):
+            on_broken()
+        else:
+            timer = loop.call_later(_LOOK_S, look)
+
+    timer = loop.call_later(_LOOK_S, look)
+    try:
+        yield
+    finally:
+        timer.cancel()
 
 
 def bind_udp(address: str, port: int) -> socket.socket:

@@ -21,7 +21,7 @@ from swarmlet.coordinator.members.node_stream import QUIET_S, SILENT, NodeStream
 from swarmlet.errors import CATALOGUE, SwarmletError
 from swarmlet.link.engine import WINDOW
 from swarmlet.link.events import Carried
-from swarmlet.link.stream_targets import AnyTarget, ContentTarget
+from swarmlet.link.stream_targets import AnyTarget, ContentTarget, PortTarget
 from swarmlet.link.streaming import LogsOpen, StreamClose, StreamOpen, StreamOpened
 
 if TYPE_CHECKING:
@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 
 #: Streams of one connection at a time; their numbers are 16 bits wide.
 MOST_STREAMS = 256
+#: Most of them that lead to ports: a program that hangs must leave room for its output, commands and files.
+MOST_TO_PORTS = 240
 _LAST_NUMBER = 65_535
 _CREDIT = struct.Struct(">I")
 #: Seconds that a node has to answer a trivial request.
@@ -172,7 +174,7 @@ class Relay:
             SwarmletError: The node cannot open the target, or cannot be reached.
         """
         try:
-            number = self._number()
+            number = self._number(MOST_TO_PORTS if isinstance(end, PortTarget) else MOST_STREAMS)
         except BrokenStreamError as busy:
             raise broken(str(busy)) from None
         node_stream = self._node_streams[number] = NodeStream(number, self._peer, broken)
@@ -242,9 +244,9 @@ class Relay:
             return False
         return True
 
-    def _number(self) -> int:
-        if len(self._streams) + len(self._node_streams) >= MOST_STREAMS:
-            raise BrokenStreamError(f"{MOST_STREAMS} readers already read from it")
+    def _number(self, most: int = MOST_STREAMS) -> int:
+        if len(self._streams) + len(self._node_streams) >= most:
+            raise BrokenStreamError(f"{most} readers already read from it")
         # Numbers are reused last, so that late frames of a closed stream do not reach a new one.
         self._last = self._last % _LAST_NUMBER + 1
         while self._last in self._streams or self._last in self._node_streams:

@@ -81,7 +81,7 @@ def why_not(workload: WorkloadRecord, home: NodeRecord, refusal: NodeRefusal | N
     subject = subject if names else "its data is"
     detail = "" if refusal is None else f": {refusal.reason}"
     if home.state is not NodeState.READY:
-        detail = f", which is {home.state}"
+        detail = f", which is {home.state.in_words}"
     return NodeRefusal("volumes", f"{subject} on {home.name}{detail}")
 
 

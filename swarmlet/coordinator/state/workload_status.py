@@ -189,11 +189,10 @@ def _on_nodes_away(current: Iterable[AssignmentRecord], nodes: Mapping[str, Node
     if not away:
         return ""
     _, replica, node = min(away, key=lambda entry: entry[:2])
+    state = node.state.in_words
     if len(away) == 1:
-        return f"replica {replica} is on {node.name}, which is {node.state}: {node.state_reason}"
-    return (
-        f"{len(away)} replicas are on nodes that are away: {node.name} is {node.state}, {node.state_reason}"
-    )
+        return f"replica {replica} is on {node.name}, which is {state}: {node.state_reason}"
+    return f"{len(away)} replicas are on nodes that are away: {node.name} is {state}, {node.state_reason}"
 
 
 def _exit_code(state: WorkloadState, current: list[AssignmentRecord]) -> int | None:

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import socket
+import struct
+from types import SimpleNamespace
 
 import pytest
 
 from swarmlet.coordinator.fitting.facts import Usage, demand_of, facts_of
 from swarmlet.coordinator.fitting.filters import refuse
+from swarmlet.coordinator.host import published_sockets
 from swarmlet.coordinator.publishing import Publishing
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
@@ -109,3 +113,33 @@ def test_people_are_told_the_address_of_each_port_that_is_served() -> None:
     )  # fmt: skip
     told = reached_at(ports, {81}, ["127.0.0.1", "fd00::1"], lambda port: "only here" if port.address else "")
     assert told == "[fd00::1]:80, [fd00::1]:53 (UDP), 127.0.0.1:83 (only here)"
+
+
+async def test_a_client_that_is_gone_gives_up_its_place_at_a_program_that_hangs(monkeypatch) -> None:
+    monkeypatch.setattr(published_sockets, "_LOOK_S", 0.01)
+    monkeypatch.setattr("swarmlet.coordinator.publishing._WARN_OF_NODE_AT", 1)
+    carried, left = asyncio.Event(), asyncio.Event()
+
+    @contextlib.asynccontextmanager
+    async def hanging(*_):
+        try:
+            carried.set()
+            yield SimpleNamespace(carry=lambda *_: asyncio.Event().wait())
+        finally:
+            left.set()
+
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        number = free.getsockname()[1]
+    cluster, web = ClusterState(CLUSTER), workload("web", ports=(Port(publish=number),))
+    cluster.load([HERE], [web], [assignment("web", node_uid=HERE.node_uid, state=AssignmentState.RUNNING)])
+    async with asyncio.timeout(10), asyncio.TaskGroup() as tasks:
+        ports = Publishing(cluster, hanging, "127.0.0.1", tasks)
+        ports.begin()
+        await asyncio.sleep(0)
+        with socket.create_connection(("127.0.0.1", number)) as client:
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            await carried.wait()
+            assert "here carries 1 connections" in ports.notes()[0]
+        await left.wait()
+        assert ports.notes() == []
+        ports.stop()

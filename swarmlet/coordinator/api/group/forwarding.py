@@ -15,7 +15,13 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final, NoReturn
 
 from swarmlet import _native
-from swarmlet.coordinator.host.published_sockets import MOST_CONNECTIONS, bind_udp, listen_tcp, prepare
+from swarmlet.coordinator.host.published_sockets import (
+    MOST_CONNECTIONS,
+    bind_udp,
+    is_broken,
+    listen_tcp,
+    prepare,
+)
 from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.publishing import PublishedPort, forwarded_ports
 from swarmlet.coordinator.store import queries
@@ -138,7 +144,7 @@ class Forwarding:
             with remote:
                 copies = [asyncio.create_task(_copy(*ends)) for ends in ((client, remote), (remote, client))]
                 try:
-                    while self._may_lead(leader) and not any(map(_is_broken, (client, remote))):
+                    while self._may_lead(leader) and not any(map(is_broken, (client, remote))):
                         done, pending = await asyncio.wait(
                             copies, timeout=_LOOK_S, return_when=asyncio.FIRST_EXCEPTION
                         )
@@ -204,8 +210,3 @@ async def _copy(source: socket.socket, sink: socket.socket) -> None:
         await loop.sock_sendall(sink, data)
         await asyncio.sleep(0)  # neither call yields while both sides keep up
     sink.shutdown(socket.SHUT_WR)
-
-
-def _is_broken(connection: socket.socket) -> bool:
-    """Return whether a connection has failed; nobody else notices that after its peer's last byte."""
-    return bool(connection.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))

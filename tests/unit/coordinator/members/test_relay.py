@@ -8,7 +8,7 @@ import struct
 import pytest
 
 from swarmlet import _native
-from swarmlet.coordinator.members.relay import MOST_STREAMS, WINDOW, BrokenStreamError, Relay
+from swarmlet.coordinator.members.relay import MOST_STREAMS, MOST_TO_PORTS, WINDOW, BrokenStreamError, Relay
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_targets import PortTarget
@@ -169,6 +169,19 @@ async def test_streams_of_one_connection_are_bounded() -> None:
             stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
         with pytest.raises(BrokenStreamError, match="readers already"):
             stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
+
+
+async def test_connections_to_ports_leave_room_for_output() -> None:
+    relay = Relay(Channel())
+    with contextlib.ExitStack() as stack:
+        for _ in range(MOST_TO_PORTS):
+            stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
+        with pytest.raises(SwarmletError, match="readers already"):
+            async with relay.open_stream(
+                PortTarget("a", 80), lambda why: error("SWL-518", node="n", detail=why)
+            ):
+                pass
+        stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
 
 
 @pytest.mark.parametrize("order", list(itertools.permutations(["engine", "node", "connection"])))

@@ -198,6 +198,7 @@ const WORDS = {
   deployment: ["Deployment", "Stand"],
   versionMeans: ["The cluster counts each deployment of a workload as a version; that number is not the tag of its image.",
     "Der Cluster zählt jeden neuen Stand einer Aufgabe als Version; diese Zahl ist nicht der Tag ihres Images."],
+  failedOne: ["Deployment {n} failed", "Stand {n} schlug fehl"],
   settled: ["done", "fertig"],
   canary: ["tried on a few replicas first", "erst an wenigen Replikaten erprobt"],
   rolling: ["replicas are exchanged", "Replikate werden ausgetauscht"],

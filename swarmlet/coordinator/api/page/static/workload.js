@@ -39,9 +39,9 @@ function Update({ of: { workload_id: id, update }, isOperator }) {
   const [change, failure] = useChange();
   const button = (action) => html`<button type="button"
     onClick=${() => change("POST", `/v1/workloads/${id}/update`, { action })}>${say(action)}</button>`;
-  return html`<div class="panel"><label>${say("deployment")} ${update.version}: ${PHASES.includes(update.phase) ? say(update.phase) : update.phase}
+  return html`<div class="panel"><label>${say("deployment")} ${update.version}: ${PHASES.includes(update.phase) ? say(update.phase) : update.phase}${" "}
       <progress max=${update.wanted} value=${update.updated}></progress> ${update.updated}/${update.wanted}</label>
-    ${update.reason && html`<p>${say("deployment")} ${update.failed ?? update.version}: ${update.reason}</p>`}
+    ${update.reason && html`<p>${update.failed ? say("failedOne", { n: update.failed }) : `${say("deployment")} ${update.version}`}: ${update.reason}</p>`}
     ${isOperator && update.phase !== "settled" && html`<div class="tools">
       ${button(update.phase === "paused" ? "resume" : "pause")} ${button("revert")}</div>`}
     <p class="quiet">${say("versionMeans")}</p>
