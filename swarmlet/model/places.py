@@ -7,6 +7,8 @@ MAX_SOCKET_PATH = 107
 
 DATABASE = "cluster.db"
 RESERVE = "cluster.reserve"
+#: The token that a new coordinator got for its invitation, until it has the cluster's data.
+JOIN_TOKEN = "join.token"  # noqa: S105 - a file name
 TOKEN_KEY = "token.key"  # noqa: S105 - a file name
 DATA_KEYS = "secrets/data.key"
 IDENTITY = "identity"

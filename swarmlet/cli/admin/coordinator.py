@@ -24,7 +24,7 @@ from swarmlet.clock import SystemClock
 from swarmlet.config import cluster_settings
 from swarmlet.config.load import CLUSTER
 from swarmlet.config.show import taken_flags
-from swarmlet.errors import Exit, SwarmletError, error
+from swarmlet.errors import Exit, SwarmletError, error, usage_error
 from swarmlet.model import places
 from swarmlet.model.membership import NodeState
 from swarmlet.model.requests import MintRequest
@@ -79,6 +79,14 @@ def _found(args: argparse.Namespace, render: Renderer) -> str:
 
     directory = load_cluster_settings(args).config.data_dir
     _check_database(directory)
+    if (token := Path(directory, places.JOIN_TOKEN)).exists() and not Path(
+        directory, places.DATABASE
+    ).exists():
+        hint = (
+            "stratoswarm up --join INVITATION,  with the same one as before;"
+            f"  for a new cluster, remove {token}"
+        )
+        raise usage_error("this machine began to join a cluster as a coordinator, and did not finish", hint)
     record = init_cluster(Path(directory), args.name, SystemClock())
     # No record can show that the clock is wrong, but a reader of this line can notice it.
     when = f"at {instant(record.created_ms)} by this machine's clock"

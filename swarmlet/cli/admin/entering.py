@@ -19,8 +19,6 @@ from swarmlet.model.coordinators import API_PORT, EnteredView, EnterRequest
 
 #: The cluster's data while they are fetched.
 _COPY: Final = "join.part"
-#: The token that the invitation was exchanged for; removed at the end.
-_TOKEN: Final = "join.token"  # noqa: S105 - a file name
 
 
 def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
@@ -47,7 +45,7 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
         raise error("SWL-731", path=str(directory))
     directories.make(str(directory))
     directories.check_writable(str(directory))  # before the invitation is used up
-    token_file, copy = directory / _TOKEN, directory / _COPY
+    token_file, copy = directory / places.JOIN_TOKEN, directory / _COPY
     admin, endpoint = admitted(text, render.say, token_file)
     request = _request(config, _own_host(endpoint), machine_name())
     entered = admin.change(EnteredView, "POST", "/v1/coordinators", request)

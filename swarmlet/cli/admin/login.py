@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import hashlib
 import os
 from collections.abc import Callable
@@ -16,6 +17,7 @@ from swarmlet.cli.admin.token_options import WHOLE_COMMAND, server_of, token_of
 from swarmlet.cli.admin.ways import There
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
+from swarmlet.config.saving import save, sync
 from swarmlet.errors import Exit, SwarmletError, error, usage_error
 from swarmlet.model.names import is_node_name, to_node_name, with_number
 from swarmlet.model.people import Granted, LoginRequest, LoginView, MeView
@@ -116,9 +118,10 @@ def admitted(text: str, say: Callable[[str], None], kept: Path) -> tuple[Admin, 
     secret = stored[len(mark) :] if stored.startswith(mark) else b""
     if not secret:
         secret = os.urandom(32)
-        kept.unlink(missing_ok=True)
-        with open(os.open(kept, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600), "wb") as file:  # noqa: PTH123
-            file.write(mark + secret)
+        save(kept, mark + secret)
+        for directory in kept.parents[:2]:  # a power cut must not take what the invitation is spent for
+            with contextlib.suppress(PermissionError):
+                sync(directory)
     request = LoginRequest(code=invitation.code, digest=digest_of(secret))
     try:
         Admin(There(invitation.endpoints, context), say=say).change(LoginView, "POST", "/v1/login", request)

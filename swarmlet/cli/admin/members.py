@@ -40,6 +40,8 @@ _ROBOT: Final = "coordinators"
 #: Seconds for a coordinator to restart as one of several.
 _PATIENCE_S: Final = 30.0
 _ACTIONS: Final = ("ls", "add", "remove", "replace", "handover")
+#: Actions as other commands call them.
+_SHORT: Final = {"rm": "remove", "list": "ls"}
 #: The fewest and most names of each action, and its usage.
 _NAMES: Final = {
     "ls": (0, 0, ""),
@@ -56,6 +58,7 @@ def add_members(parser: Parser) -> None:
     parser.add_argument(
         "action",
         nargs="?",
+        type=lambda word: _SHORT.get(word, word),
         choices=_ACTIONS,
         default="ls",
         metavar="ACTION",
