@@ -34,7 +34,8 @@ LAST_BYTES = 4096
 NEW_S = 60.0
 #: Seconds between two tries to resume a container while its engine is away.
 _RESUME_S = 1.0
-_UNMOUNT_S = 0.5
+#: Seconds before a second look for a program: Podman misses files of a container that has just ended.
+_AGAIN_S = 0.5
 
 
 class ContainerRun:
@@ -157,8 +158,8 @@ class ContainerRun:
     async def _program_file(self) -> tuple[str, bytes]:
         try:
             found = await self._engine.program(self.container_id)
-            if not found[0] and self._engine.podman:  # it shows no files while it unmounts a container
-                await asyncio.sleep(_UNMOUNT_S)
+            if not found[0] and self._engine.podman:
+                await asyncio.sleep(_AGAIN_S)
                 found = await self._engine.program(self.container_id)
         except SwarmletError:
             return "", b""
