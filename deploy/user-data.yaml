@@ -90,7 +90,7 @@ runcmd:
     fi
   - |
     set -e
-    rm -rf /usr/local/lib/swarmlet # pip takes what a power cut has left for whole
+    rm -rf /usr/local/lib/swarmlet # a power cut may have left half an installation
     # Until a device without a clock has the time, apt and pip refuse what they fetch.
     until python3 -m venv /usr/local/lib/swarmlet &&
       /usr/local/lib/swarmlet/bin/pip install --quiet swarmlet &&

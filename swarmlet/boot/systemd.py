@@ -109,9 +109,8 @@ class Systemd(Manager):
                 changes.write(Path(units.DROP_IN_FILE), units.CONTAINERS_UNIT)
             elif text_of(Path(units.DROP_IN_FILE)) == units.CONTAINERS_UNIT:
                 changes.delete(Path(units.DROP_IN_FILE))
-        if self.program == AGENT and "User=root" not in text_of(self.file) + text_of(
-            Path(units.DROP_IN_FILE)
-        ):
+        written = text_of(self.file) + text_of(Path(units.DROP_IN_FILE))
+        if self.program == AGENT and "User=root" not in written:
             account.add(changes)
 
     def uninstall(self) -> None:

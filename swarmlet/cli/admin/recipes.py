@@ -184,7 +184,7 @@ def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
     start = "[ -e /run/swarmlet-restart ] || systemctl start --no-block swarmlet.service"
     commands = [
         "set -e",
-        f"rm -rf {VENV} # pip takes what a power cut has left for whole",
+        f"rm -rf {VENV} # a power cut may have left half an installation",
         "# Until a device without a clock has the time, apt and pip refuse what they fetch.",
         "until " + " &&\n  ".join(_install()) + "; do",
         "  sleep 20",
