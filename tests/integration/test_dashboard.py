@@ -268,7 +268,7 @@ REFUSED_SOCKET = (
 MUTE_SOCKET = "window.WebSocket = class { send() {} close() {} }"
 
 
-@pytest.mark.parametrize("socket", [REFUSED_SOCKET, MUTE_SOCKET], ids=["refused", "mute"])
+@pytest.mark.parametrize("socket", ["delete window.WebSocket", MUTE_SOCKET], ids=["none", "mute"])
 def test_without_a_websocket_the_page_gets_its_news_by_a_request(
     dashboard: Dashboard, tab: Tab, socket: str
 ) -> None:

@@ -13,7 +13,12 @@ const REQUEST_MS = 15000;
 const SILENCE_MS = 45000;
 
 export function bySocket(url, session, wanted, hear) {
-  const socket = new WebSocket(url.replace(/^http/, "ws"));
+  let socket;
+  try {
+    socket = new WebSocket(url.replace(/^http/, "ws"));
+  } catch { // the page's content policy, as Safari before 15.4 reads it
+    return { tell() {}, close() {}, ended: "unheard" };
+  }
   const tell = (what) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(what));
   const ended = new Promise((end) => {
     let isHeard = false;
