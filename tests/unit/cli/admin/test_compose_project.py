@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.cli.admin.deploy import add_deploy, read_request
+from swarmlet.cli.admin.deploy import add_deploy
+from swarmlet.cli.admin.deploy_reading import read_request
 from swarmlet.cli.parser import Parser
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import SwarmletError

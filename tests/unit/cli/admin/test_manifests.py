@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from swarmlet.cli.admin.compose_project import read_bytes
-from swarmlet.cli.admin.deploy import add_deploy, read_manifests
+from swarmlet.cli.admin.deploy import add_deploy
+from swarmlet.cli.admin.deploy_reading import read_manifests
 from swarmlet.cli.admin.manifests import Manifests
 from swarmlet.cli.parser import Parser
 from swarmlet.cli.render import Renderer
