@@ -25,6 +25,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from swarmlet.model.ailments import NODE_FAULTS
 from swarmlet.model.steps import steps_of, title_of
 from swarmlet.model.workload import Assignment, AssignmentState, RestartPolicy
 from swarmlet.workloads import events as ev
@@ -312,8 +313,7 @@ def _overdue(replica: Replica, event: ev.Overdue, now: Now) -> Step:
     return _given_up(replica, ev.GivenUp(event.attempt, f"took longer than {longest}"), now)
 
 
-#: Faults of this node's disk and kernel. A task waits a minute with them, in which another node takes it.
-_ELSEWHERE_BETTER = ("SWL-301", "SWL-508", "SWL-548")
+#: A task waits a minute with a fault of this node, in which another node takes it.
 _TRIES_UNTIL_MOVED = 6
 
 
@@ -324,7 +324,7 @@ def _failed(replica: Replica, event: ev.Failed, now: Now) -> Step:
         return transitions.wait(replica, now, LAPSED)
     # A replica that ran here before is not given up because an engine starts late after a boot.
     patient = replica.recovered or replica.assignment.spec.restart is not RestartPolicy.NEVER
-    patient |= event.reason.startswith(_ELSEWHERE_BETTER) and replica.failures < _TRIES_UNTIL_MOVED
+    patient |= event.reason.startswith(NODE_FAULTS) and replica.failures < _TRIES_UNTIL_MOVED
     reason = _with_step(replica, event.reason)
     more = replica.failed < replica.assignment.spec.retries
     if event.waits or (event.passing and (patient or more)):

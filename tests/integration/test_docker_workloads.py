@@ -466,7 +466,7 @@ def test_what_the_engine_refuses_is_told_in_its_words(tmp_path: Path, uid: str, 
 
 
 @pytest.mark.parametrize("kind", ["absent", "dead", "off", "not-an-engine"])
-def test_without_an_engine_containers_fail_and_say_why(
+def test_without_an_engine_containers_wait_and_say_why(
     tmp_path: Path, uid: str, image: str, kind: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = tmp_path / "engine.sock"
@@ -485,8 +485,9 @@ def test_without_an_engine_containers_fail_and_say_why(
 
     async def act(node: WorkloadNode) -> None:
         await node.run(probe(image, "out", "x"))
-        last = await node.until_state(State.FAILED)
-        assert last.reason.startswith("SWL-503: no container engine answers on this node: ")
+        await node.until(lambda: "SWL-503" in getattr(node.seen("w.0.1"), "reason", ""), "nothing said why")
+        assert node.seen("w.0.1").reason.startswith("SWL-503: no container engine answers on this node: ")
+        assert node.seen("w.0.1").state is State.PREPARING, "it waits until another node takes it"
 
     play(tmp_path, uid, act, engine="off" if kind == "off" else str(path))
     with contextlib.suppress(OSError):

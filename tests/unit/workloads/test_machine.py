@@ -194,8 +194,9 @@ def test_a_failure_that_may_pass_is_tried_again_only_when_restarts_are_wanted(
     assert one.phase is (Phase.BACKING_OFF if again else Phase.ENDED)
 
 
-def test_a_task_waits_with_a_fault_of_its_node_until_another_could_have_taken_it() -> None:
-    fault = ev.Failed(-1, "SWL-301: not a directory", passing=True)
+@pytest.mark.parametrize("code", ["SWL-301", "SWL-503", "SWL-508"])
+def test_a_task_waits_with_a_fault_of_its_node_until_another_could_have_taken_it(code: str) -> None:
+    fault = ev.Failed(-1, f"{code}: it does not work", passing=True)
     one, _ = drive(replica(restart=RestartPolicy.NEVER), ev.Begin(), fault)
     for _ in range(6):
         assert one.phase is Phase.BACKING_OFF
