@@ -927,6 +927,7 @@ def spawn(
     gid: int | None = None,
     groups: Sequence[int] = (),
     temporary: str | None = None,
+    covers: Sequence[tuple[str, str]] = (),
     writable: Sequence[str] = (),
     readable: Sequence[str] = (),
     cgroup: str | None = None,
@@ -959,6 +960,7 @@ def spawn(
         groups: Further groups of ``uid``; it has no others.
         temporary: Its own directory for temporary files. With a ``uid`` of its own it finds this as ``/tmp`` and has
             shared memory and terminals of its own, where the agent may make mounts (:attr:`Process.places`).
+        covers: Files that it finds in place of others there, each with the path that it covers.
         writable: Files and directories, devices too, that it may write beside its own.
         readable: Files and directories that it may read and run: the system's, and what ``argv`` needs itself.
         cgroup: Name of a control group to make, below the agent's own or, in a unit of systemd, beside it; its first

@@ -37,6 +37,7 @@ from swarmlet.model.devices import names
 from swarmlet.model.mounts import mount_of, parse_mounts
 from swarmlet.report.status import StatusView
 
+_CAP_SYS_ADMIN = 1 << 21
 _CLOCK = SystemClock()
 #: Engines give this device only to containers that have all of /dev.
 _OF_MACHINES = "/dev/kmsg"
@@ -86,8 +87,11 @@ def _are_nameless(reader: Reader, pid: int) -> bool:
     """Return whether an agent's processes have users that a system with systemd cannot look up."""
     if not systemd.is_running() or account.knows_systemds_users():
         return False
-    uid = (reader.text(f"/proc/{pid}/status") or "").partition("\nUid:\t")[2].partition("\t")[0]
-    return uid == "0" or (uid != "" and f":x:{uid}:" not in (reader.text("/etc/passwd") or ""))
+    status = reader.text(f"/proc/{pid}/status") or ""
+    uid = status.partition("\nUid:\t")[2].partition("\t")[0]
+    if uid == "0":  # with the right to mount it gives each process an /etc/passwd of its own
+        return not int(status.partition("\nCapEff:\t")[2][:16] or "0", 16) & _CAP_SYS_ADMIN
+    return uid != "" and f":x:{uid}:" not in (reader.text("/etc/passwd") or "")
 
 
 def _gossip(agent: StatusView | None) -> str | None:

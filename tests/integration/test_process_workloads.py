@@ -446,13 +446,13 @@ def test_a_task_is_tried_again_and_one_that_takes_too_long_has_failed(tmp_path: 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root gives processes users of their own")
 def test_its_user_has_a_name_and_a_home(tmp_path: Path) -> None:
     async def act(node: WorkloadNode) -> None:
-        script = 'id -u; echo "$USER $LOGNAME"; getent passwd "$(id -u)" | cut -d: -f1,6'
+        script = 'id -u; echo "$USER $LOGNAME"; grep -h "^$USER:" /etc/passwd /etc/group | cut -d: -f1,6'
         await node.run(assignment(command=("sh", "-c", script), workload="named", name="named.0.1"))
         await node.until_state(State.SUCCEEDED, "named.0.1")
         uid, variables, *entry = (await node.output("named.0.1")).splitlines()
         assert variables == f"swarmlet-{uid} swarmlet-{uid}"
-        if any(Path("/usr/lib").glob("*/libnss_systemd.so.2")):
-            assert entry == [f"swarmlet-{uid}:{tmp_path}/data/work/named.0.1"]
+        assert entry == [f"swarmlet-{uid}:{tmp_path}/data/work/named.0.1", f"swarmlet-{uid}"]
+        assert f"swarmlet-{uid}" not in Path("/etc/passwd").read_text()
         record = Path(f"/run/userdb/swarmlet-{uid}.user")
         await node.until(lambda: not record.exists(), "its record was not removed")
 

@@ -50,6 +50,8 @@ struct Mount {
     kind: CString,
     flags: libc::c_ulong,
     options: CString,
+    /// Whether the workload also starts without it.
+    is_optional: bool,
 }
 
 /// A path that stays visible, although a mount covers what is around it.
@@ -102,7 +104,21 @@ impl Places {
         if ours != 0 && !named.all(|path| sys::is_reached(path)) {
             return None;
         }
-        Self::new(&directory, temporary, uid, request.memory_bytes, &kept)
+        let mut places = Self::new(&directory, temporary, uid, request.memory_bytes, &kept)?;
+        for (file, covered) in &request.covers {
+            places.bind(file, covered).ok()?;
+            // First of all, since other mounts may hide the file.
+            let mount = places.mounts.pop()?;
+            let is_optional = true;
+            places.mounts.insert(
+                0,
+                Mount {
+                    is_optional,
+                    ..mount
+                },
+            );
+        }
+        Some(places)
     }
 
     /// Plans the places for a workload of user `uid` in `directory`, a path without links; returns `None` where mounts
@@ -257,6 +273,7 @@ impl Places {
             kind: CString::new(kind)?,
             flags,
             options: CString::new(options)?,
+            is_optional: false,
         });
         Ok(())
     }
@@ -318,11 +335,8 @@ impl Places {
                 return -1;
             }
         }
-        self.mounts
-            .iter()
-            .map(Mount::make)
-            .find(|made| *made < 0)
-            .unwrap_or(0)
+        let fails = |mount: &Mount| mount.make() < 0 && !mount.is_optional;
+        -libc::c_int::from(self.mounts.iter().any(fails))
     }
 }
 

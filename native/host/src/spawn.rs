@@ -60,6 +60,8 @@ pub struct Request {
     pub groups: Vec<u32>,
     /// A directory of its own for temporary files, mounted as `/tmp` where mounts are possible.
     pub temporary: Option<PathBuf>,
+    /// Files that the command finds in place of others, where mounts are possible: each with the path that it covers.
+    pub covers: Vec<(PathBuf, PathBuf)>,
     /// Other paths that the command may write.
     pub writable: Vec<PathBuf>,
     /// Other paths that the command may read and run.

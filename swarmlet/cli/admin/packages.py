@@ -69,7 +69,10 @@ def packages(  # noqa: PLR0913 - one value for each thing that it depends on
         detail = (
             "packages are chosen for the Python of nodes, and there is no node yet that this could run on"
         )
-        hint = "join one first, or change the constraints;  stratoswarm nodes ls  shows the nodes"
+        hint = (
+            "join one first, or change the constraints;  stratoswarm nodes ls  shows the nodes, and"
+            "  swarmlet doctor  on one of them whether workloads may use its Python"
+        )
         raise error("SWL-406", detail=detail, hint=hint)
     names = ", ".join(in_words(Interpreter(interpreter.abi, interpreter.platform)) for interpreter in nodes)
     say(f"choosing packages for {names}")

@@ -33,7 +33,7 @@ from swarmlet.workloads.processes.ports import Ports
 from swarmlet.workloads.processes.python_packages import Packages, command_of, variables_of
 from swarmlet.workloads.processes.readable import Readable
 from swarmlet.workloads.processes.run import MOST_PROCESSES, Hint, ProcessRun
-from swarmlet.workloads.processes.user_names import RECORDS, UserNames, own_name
+from swarmlet.workloads.processes.user_names import RECORDS, UserNames, account_files, own_name
 from swarmlet.workloads.processes.workdirs import FIRST_UID, TEMPORARY, UIDS, WorkDirs
 
 logger = logging.getLogger(__name__)
@@ -249,7 +249,8 @@ class ProcessDriver:
             return _native.spawn(words, program_env, directory, readable=may_read, **bounds, **options)
 
         try:
-            process = start(command)
+            with account_files(bounds["uid"], directory) as covers:
+                process = start(command, covers=covers)
         except _native.NativeError as failure:
             missing = failure.args[0] == "command-not-found"
             words = placed(command, directory)

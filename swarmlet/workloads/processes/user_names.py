@@ -1,8 +1,8 @@
 """Gives the users of processes names, which ssh, git and ``whoami`` ask for. Blocks on a disk in memory.
 
-The agent leaves ``/etc/passwd`` alone. It writes user records for systemd's source of accounts
-(nss-systemd(8)), which a boot removes. Nobody can log in as such a user. On other systems only ``USER`` and
-``LOGNAME`` have the name.
+The agent leaves ``/etc/passwd`` alone. A process gets a copy with its user in place of that file, where the
+agent may make mounts. The agent also writes user records for systemd's source of accounts (nss-systemd(8)),
+which a boot removes. Nobody can log in as such a user.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
@@ -19,6 +20,7 @@ from swarmlet.config.load import foreign_variable
 
 RECORDS: Final = Path("/run/userdb")
 PREFIX: Final = "swarmlet-"
+_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - files there get random names
 #: Exists where systemd runs, or at least is installed.
 _SYSTEMD: Final = Path("/usr/lib/systemd")
 
@@ -32,6 +34,27 @@ def own_name() -> str:
         return pwd.getpwuid(os.geteuid()).pw_name
     except KeyError:  # a static program does not ask systemd, which names a unit's user in the environment
         return foreign_variable("USER") or f"{PREFIX}{os.geteuid()}"
+
+
+@contextlib.contextmanager
+def account_files(uid: int | None, home: str) -> Iterator[list[tuple[str, str]]]:
+    """Yield copies of the files of accounts with a process's own user, each with the path that it covers.
+
+    The copies are removed afterwards: a mount keeps its file.
+    """
+    name, covers = f"{PREFIX}{uid}", list[tuple[str, str]]()
+    home = "/" if {*home} & {*":\n"} else home
+    lines = {"/etc/passwd": f"{name}:x:{uid}:{uid}::{home}:/bin/sh", "/etc/group": f"{name}:x:{uid}:"}
+    with contextlib.ExitStack() as removals:
+        for path, line in lines.items() if uid is not None else ():
+            copy = _MEMORY / f"{name}-{os.urandom(8).hex()}"
+            with contextlib.suppress(OSError):
+                with copy.open("xb") as file:
+                    removals.callback(copy.unlink, missing_ok=True)
+                    os.fchmod(file.fileno(), 0o644)
+                    file.write(b"\n".join((*Path(path).read_bytes().splitlines(), os.fsencode(line), b"")))
+                covers.append((str(copy), path))
+        yield covers
 
 
 class UserNames:
