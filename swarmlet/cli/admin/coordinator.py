@@ -79,9 +79,8 @@ def _found(args: argparse.Namespace, render: Renderer) -> str:
 
     directory = load_cluster_settings(args).config.data_dir
     _check_database(directory)
-    if (token := Path(directory, places.JOIN_TOKEN)).exists() and not Path(
-        directory, places.DATABASE
-    ).exists():
+    token, database = Path(directory, places.JOIN_TOKEN), Path(directory, places.DATABASE)
+    if token.exists() and not database.exists():
         hint = (
             "stratoswarm up --join INVITATION,  with the same one as before;"
             f"  for a new cluster, remove {token}"
