@@ -45,7 +45,7 @@ CLUSTER: Final = {
     "rename": f"{_STARTED_ANEW}  with another --name",
     "rm": "stratoswarm stop NAME  for work,  stratoswarm nodes rm NODE  for a node",
     "service": "stratoswarm ps",
-    "start": "stratoswarm up,  or  stratoswarm cluster start  in the foreground",
+    "start": "stratoswarm up  for the cluster; for work that was stopped, its  run  or  deploy  once more",
     "stats": "stratoswarm nodes ls --watch",
     "submit": "stratoswarm run -- COMMAND...",
     "version": "stratoswarm --version",
@@ -97,6 +97,7 @@ _ELSEWHERE = "--constraint name==NODE"
 _SEVERAL = "--replicas N"
 _WITHIN = "leave it out, with  sh -c 'cd DIRECTORY && ...'  as the command"
 
+_IN_A_FILE = "in a deploy file:  container: {{{}}}"
 _PROJECT = "COMPOSE_PROJECT_NAME=NAME stratoswarm deploy"
 
 #: Options of ``deploy``.
@@ -131,9 +132,9 @@ EXEC: Final = {
 
 #: Options of ``run``.
 RUN: Final = {
+    "--add-host": _IN_A_FILE.format("hosts: {NAME: ADDRESS}"),
     "--cpus": "--cpu CORES",
     "--cron": "--schedule '30 4 * * *'",
-    "--entrypoint": "stratoswarm run IMAGE -- COMMAND...",
     "--hostname": "--name NAME",
     "--image": "stratoswarm run IMAGE",
     "--instances": _SEVERAL,
@@ -145,6 +146,8 @@ RUN: Final = {
     "--on": _ELSEWHERE,
     "--privileged": "leave it out: workloads get no privileges",
     "--pull": f"leave it out:  {_IMAGE}",
+    "--read-only": _IN_A_FILE.format("read_only: true"),
+    "--shm-size": _IN_A_FILE.format("shm: 1g"),
     "--rm": "leave it out: nodes remove finished work themselves",
     "--scale": _SEVERAL,
     "--now": "stratoswarm trigger NAME  once it is there: it runs a scheduled workload at once",

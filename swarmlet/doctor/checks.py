@@ -89,7 +89,7 @@ def starts(facts: Facts) -> Iterator[Finding]:
         why = f"{facts.disk.path} is mounted noexec: programs that work brings cannot run"
         yield _finding("programs", WARNING, why, MEANINGS[Ailment.NOEXEC].help)
     if fault := facts.device.start_fault:
-        fix = "mend that; the node counts as well again when work has started, or after 10 minutes"
+        fix = "remove that cause; the node gets work again when work has started, or after 10 minutes"
         yield _finding("work", WARNING, f"it did not start: {fault}", fix)
     if facts.device.nameless:
         why = "the users of processes have no names, which ssh and git need"

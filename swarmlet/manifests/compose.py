@@ -5,6 +5,7 @@ Each value keeps its line and its path, so that whatever is wrong with it later 
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
@@ -146,7 +147,7 @@ def grouped(notices: Iterable[Fault]) -> Iterator[Fault]:
         groups[_key(notice).split(".", 2)[-1], notice.text].append(notice)
     for (key, text), group in groups.items():
         first, services = group[0], {notice.path.split(".")[1] for notice in group if "." in notice.path}
-        entries = f"{len(group)} entries" if first.path.endswith("]") else ""
+        entries = f"{len(group)} entries" if "[" in first.path else ""
         if len(group) == 1:
             yield first
         elif len(services) == 1:
@@ -167,8 +168,8 @@ def _application(
 
 
 def _key(notice: Fault) -> str:
-    """Return the path of a notice without the position in a list."""
-    return notice.path.partition("[")[0]
+    """Return the path of a notice without positions in lists."""
+    return re.sub(r"\[\d+\]", "", notice.path)
 
 
 def _running(

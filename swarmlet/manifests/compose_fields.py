@@ -11,13 +11,10 @@ from swarmlet.config.parse import in_units
 from swarmlet.manifests.compose_values import items_of, parts_of, text_of
 from swarmlet.manifests.compose_variables import Missing, fill
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.short_forms import DOCKER_BYTES
 
 _DURATION: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?)(us|ms|s|m|h|d)")
 _SECONDS: Final = {"us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
-#: Units of a size in bytes; Docker's are powers of 1024, with or without an ``i``.
-_BYTES: Final = {"": 1, "b": 1} | {
-    letter + end: 1024**power for power, letter in enumerate("kmgt", 1) for end in ("", "b", "i", "ib")
-}
 
 
 class Around(NamedTuple):
@@ -103,7 +100,7 @@ class Fields:
         return value._replace(content=f"{seconds:.3f}".rstrip("0").rstrip("."), quoted=True)
 
     def _megabytes(self, value: Value) -> Value | None:
-        size = in_units(text_of(value), _BYTES)
+        size = in_units(text_of(value), DOCKER_BYTES)
         if size is None:
             self._refuse(value, f"{text_of(value)[:40]!r} is not a size such as 256m")
             return None

@@ -16,6 +16,9 @@ _ALL_GPUS: Final = "nodes have different numbers of GPUs: say how many each repl
 _SILENT_DEPLOY: Final = frozenset({
     "delay", "endpoint_mode", "labels", "max_failure_ratio", "preferences", "rollback_config", "window",
 })  # fmt: skip
+#: A delay between two starts up to which the growing pauses here do the same.
+_SHORT_DELAY_S: Final = 10
+_ENDLESS: Final = "a service starts again however often it fails"
 _RESTARTS: Final = {
     "no": "never",
     "false": "never",
@@ -51,6 +54,8 @@ class Placement(Fields):
             self._refuse(
                 value, f"{policy[:40]!r} is not known: it may be no, always, on-failure, unless-stopped"
             )
+        elif times:
+            self._lost.append(value.fault(f"sets no limit here: {_ENDLESS}"))
 
     def _on_stop_grace_period(self, value: Value) -> None:
         self._fields["stop_grace_s"] = self._time(value)
@@ -131,9 +136,14 @@ class Placement(Fields):
     def _deploy_restart_policy(self, value: Value) -> None:
         parts = dict(parts_of(value))
         condition, times = parts.pop("condition", None), parts.pop("max_attempts", None)
-        if condition is not None:
-            retries = f":{text_of(times)}" if times is not None and text_of(condition) == "on-failure" else ""
-            self._on_restart(condition._replace(content=text_of(condition) + retries))
+        if times is not None and text_of(condition) == "on-failure":
+            self._on_restart(times._replace(content=f"on-failure:{text_of(times)}"))
+        elif condition is not None:
+            self._on_restart(condition)
+        if times is not None and text_of(condition) in {"", "any"}:
+            self._lose(times, _ENDLESS)
+        if (delay := parts.pop("delay", None)) and float(text_of(self._time(delay))) > _SHORT_DELAY_S:
+            self._lose(delay, "the pauses between two starts begin at a second, and grow")
         for name, entry in parts.items():
             self._lose_deploy(name, entry)
 

@@ -21,6 +21,8 @@ from swarmlet.manifests.compose_ports import at_address, distinct
 from swarmlet.manifests.compose_secrets import secrets_of
 from swarmlet.manifests.compose_values import items_of, pairs_of, parts_of, text_of
 from swarmlet.manifests.document import Value
+from swarmlet.manifests.short_forms import OPEN_SCRATCH, scratch_of
+from swarmlet.model.names import few
 from swarmlet.model.pulls import PULL
 from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES, Ulimit
 
@@ -40,9 +42,9 @@ _REFUSED: Final[Mapping[str, str]] = {
 #: Keys that change nothing here, or are kept anyway.
 _SILENT: Final = frozenset({
     "annotations", "attach", "cap_drop", "develop", "extends", "labels",
-    "logging", "profiles", "stdin_open", "tty", "version",
+    "profiles", "stdin_open", "tty", "version",
     # Shares, priorities and reserves beside the limits, and notes for engines:
-    "blkio_config", "cgroup_parent", "cpu_shares", "cpuset", "isolation", "label_file", "mem_reservation",
+    "blkio_config", "cgroup_parent", "cpu_shares", "isolation", "label_file", "mem_reservation",
     "mem_swappiness", "memswap_limit", "oom_kill_disable", "oom_score_adj", "storage_opt",
 })  # fmt: skip
 _CONDITIONS: Final = {
@@ -202,10 +204,14 @@ class Service(Placement):
         self._fields["before"] = value._replace(content=steps)
 
     def _on_tmpfs(self, value: Value) -> None:
-        paths = [entry._replace(content=text_of(entry).partition(":")[0]) for entry in items_of(value)]
+        paths = []
         for entry in items_of(value):
-            if size := re.search(r"[:,]size=([1-9]\w*)(?:,|\Z)", text_of(entry)):
-                self._add_scratch_size(entry._replace(content=size[1]))
+            path, size, unkept = scratch_of(text_of(entry))
+            paths.append(entry._replace(content=path))
+            if size:
+                self._add_scratch_size(entry._replace(content=size))
+            if unkept:
+                self._lost.append(entry.fault(f"is without {few(unkept, 4)}: {OPEN_SCRATCH}"))
         scratch = self._fields.get("scratch", value._replace(content=[]))
         self._fields["scratch"] = scratch._replace(content=[*items_of(scratch), *paths])
 
@@ -242,6 +248,11 @@ class Service(Placement):
             file = self._file(entry, name)
             if text_of(parts.get("mode")).endswith(("5", "7", "1")):
                 file["executable"] = entry._replace(content="true")
+            is_private = text_of(parts.get("mode")).endswith("0")
+            for key in parts.keys() & {"uid", "gid", *["mode"] * is_private}:
+                self._lose(
+                    parts[key], "the file belongs to root, and every user of the container can read it"
+                )
             files[text_of(parts.get("target")) or name] = entry._replace(content=file)
         self._fields["files"] = value._replace(content=files)
 
@@ -459,12 +470,19 @@ class Service(Placement):
             self._lose(value)
 
     def _on_pid(self, value: Value) -> None:
-        if text_of(value) == "host" or text_of(value).startswith(("service:", "container:")):
+        if text_of(value) == "host":
             self._refuse(value, _NO_HOST)
+        elif text_of(value).startswith(("service:", "container:")):
+            self._refuse(value, "services share only networks and volumes: most programs run without it")
         else:
             self._lose(value)
 
     _on_ipc = _on_userns_mode = _on_uts = _on_cgroup = _on_pid
+
+    def _on_logging(self, value: Value) -> None:
+        driver = parts_of(value).get("driver")
+        if driver is not None and text_of(driver) not in {"json-file", "local", "journald"}:
+            self._lose(driver, "its output is in  stratoswarm logs,  and only there")
 
     def _on_group_add(self, value: Value) -> None:
         """Warn, unless the service has devices: it gets their groups anyway."""

@@ -126,8 +126,8 @@ class Value(NamedTuple):
     tag: str = ""
 
     def fault(self, text: str) -> Fault:
-        """Return a fault of this value; it names a look-alike in the value's name, or in its one word."""
-        word = self.content if isinstance(self.content, str) and " " not in self.content else ""
+        """Return a fault of this value; it names a look-alike in the value's name, or in its first word."""
+        word = self.content.partition(" ")[0] if isinstance(self.content, str) else ""
         character = pasted.look_alike_in(self.path.rpartition(".")[2] + word)
         if character and character not in text:
             text += f"; it has {character}: type it anew"

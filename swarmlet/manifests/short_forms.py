@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
@@ -15,6 +15,15 @@ _PORTS = r"(?i)(?:([0-9]{1,5}):)?([0-9]{1,5})?(?:/(tcp|udp|sctp))?\Z"
 _WITH_ADDRESS = r"(?:\[(.+)\]|([^:]+)):([^:]*:[^:]*)\Z"
 #: Restart policies by the words of Docker and Kubernetes.
 RESTARTS: Final[Mapping[str, str]] = {"no": "never", "unless-stopped": "always", "onfailure": "on-failure"}
+#: Units of a size in bytes; Docker's are powers of 1024, with or without an ``i``.
+DOCKER_BYTES: Final = {"": 1, "b": 1} | {
+    letter + end: 1024**power for power, letter in enumerate("kmgt", 1) for end in ("", "b", "i", "ib")
+}
+#: Options of a volume; all but the first change nothing here.
+_OF_VOLUMES: Final = frozenset({"ro", "rw", "z", "Z", "cached", "consistent", "delegated"})
+#: Options that each directory in memory has.
+_OF_SCRATCH: Final = frozenset({"", "rw", "exec", "nosuid", "nodev", "mode=1777", "noatime", "relatime"})
+OPEN_SCRATCH: Final = "every user of the container may write and run programs there"
 _HINT = "write 8080:80: port 8080 of the coordinator leads to port 80 of the workload"
 
 
@@ -52,6 +61,23 @@ def published(text: str) -> Port:
     )
 
 
+class Scratch(NamedTuple):
+    """A directory in memory, the size that is asked for as it was written, and options that are not kept."""
+
+    path: str
+    size: str
+    unkept: tuple[str, ...]
+
+
+def scratch_of(text: str) -> Scratch:
+    """Return what ``PATH[:OPTIONS]`` of a tmpfs asks for."""
+    path, _, rest = text.partition(":")
+    options = [option for option in rest.split(",") if option not in _OF_SCRATCH]
+    sizes = {option: option[5:] for option in options if re.fullmatch(r"size=[1-9]\w*", option)}
+    unkept = tuple(option for option in options if option not in sizes)
+    return Scratch(path, next(reversed(sizes.values()), ""), unkept)
+
+
 def folder_of(text: str) -> Folder:
     """Return the folder that ``NAME:PATH`` or ``NAME:PATH:ro`` stands for.
 
@@ -69,8 +95,9 @@ def volume_of(text: str) -> Volume:
         ValueError: It stands for none.
     """
     name, colon, path = text.partition(":")
-    read_only = path.endswith(":ro")
-    path = path.removesuffix(":ro").removesuffix(":rw")
+    inner, _, last = path.rpartition(":")
+    options = set(last.split(",")) if inner else set()
+    path, read_only = (inner, "ro" in options) if options and options <= _OF_VOLUMES else (path, False)
     if not colon or not path or name.startswith(("/", ".", "~")):
         raise ValueError(f"{text[:80]!r} names no volume and path, such as data:/var/lib/app")
     if ":" in path:

@@ -187,7 +187,8 @@ class Remote:
             why += f" in {self.name}"
             hint = f"stratoswarm exec {self.name} -- mkdir -p -- {shlex.quote(folder)}"
         elif self._into and re.search("(?i)permission denied|read-only", why):
-            hint = f"choose a place that it may write, such as its own:  stratoswarm cp FILE {self.name}:"
+            place = f"{self.name}:{'/tmp' if self.path == '.' else ''}"  # noqa: S108 - inside the replica
+            hint = f"choose a place that it may write, such as a volume, or  stratoswarm cp FILE {place}"
         else:
             place = posixpath.dirname(self.path.rstrip("/")) or ("/" if self.path == "/" else ".")
             hint = f"stratoswarm exec {self.name} -- ls -la {shlex.quote(place)}  shows what it has there"

@@ -6,9 +6,11 @@ An option that sets a field of the request has the path of that field as ``dest`
 from __future__ import annotations
 
 import argparse
+import math
 import os
 import re
 import shlex
+from collections.abc import Callable
 from typing import Any, Final
 
 import msgspec
@@ -22,10 +24,18 @@ from swarmlet.config.parse import SIZES, in_units
 from swarmlet.config.variables import NAME
 from swarmlet.config.written import is_bent, trimmed, unbent
 from swarmlet.errors import usage_error
-from swarmlet.manifests.short_forms import RESTARTS, folder_of, published, volume_of
+from swarmlet.manifests.short_forms import (
+    DOCKER_BYTES,
+    OPEN_SCRATCH,
+    RESTARTS,
+    folder_of,
+    published,
+    scratch_of,
+    volume_of,
+)
 from swarmlet.model.cron import read
 from swarmlet.model.devices import name_of
-from swarmlet.model.spec import Folder, Isolation, Mode, Network, Overlap, Port, Volume
+from swarmlet.model.spec import TMP_BYTES, Folder, Isolation, Mode, Network, Overlap, Port, Volume
 from swarmlet.model.workload import Kind, OnPartition, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest
 from swarmlet.tokens.durations import length_of_time
@@ -92,7 +102,7 @@ def add_options(parser: Parser) -> None:
     )
     add(
         "--restart",
-        type=lambda text: RESTARTS.get(text.lower(), text.lower()),
+        type=_restart,
         choices=[str(policy) for policy in RestartPolicy],
         help="whether to start it again when it ends (never)",
     )
@@ -130,12 +140,19 @@ def add_options(parser: Parser) -> None:
         help="pass a port of the coordinator on to this port of the replicas that are well (repeat for more);"
         " a port of the node itself is  host:  in a deploy file",
     )
+    add(
+        "--entrypoint",
+        dest="container.entrypoint",
+        type=_entrypoint,
+        metavar="PROGRAM",
+        help="the program that a container runs in place of its image's entrypoint and command",
+    )
     add("--user", "-u", metavar="UID[:GID]", help="the user of a container; root needs a node that allows it")
     add(
         "--tmpfs",
         dest="scratch",
         **_MANY,
-        metavar="DIR",
+        metavar="DIR[:size=SIZE]",
         help="a directory in memory to which a container may write (repeat for more)",
     )
     add(
@@ -325,7 +342,9 @@ def _add_health(parser: Parser) -> None:
 # ---- the request
 
 
-def build_request(args: argparse.Namespace, command: tuple[str, ...]) -> SubmitRequest:
+def build_request(
+    args: argparse.Namespace, command: tuple[str, ...], warn: Callable[[str], None] = lambda _text: None
+) -> SubmitRequest:
     """Return the request that the arguments describe; the coordinator checks its limits.
 
     Raises:
@@ -336,8 +355,9 @@ def build_request(args: argparse.Namespace, command: tuple[str, ...]) -> SubmitR
     fields = _fields(args) | {
         "kind": kind if args.python is None else Kind.PYTHON,
         "command": command,
-        "env": _environment(args),
+        "env": _environment(args, warn),
     }
+    _add_scratch(fields, args.scratch, warn)
     fields |= _secrets(args)
     fields |= _steps(args.before, kind)
     if args.count is not None:
@@ -394,17 +414,34 @@ def _fields(args: argparse.Namespace) -> dict[str, Any]:
     return fields
 
 
-def _environment(args: argparse.Namespace) -> dict[str, str]:
+def _environment(args: argparse.Namespace, warn: Callable[[str], None]) -> dict[str, str]:
     """Return the variables of all files, where later files win, and over them the typed ones."""
     variables: dict[str, str] = {}
     for path in args.env_file:
-        variables |= read_env_file(path)
+        variables |= read_env_file(path, warn)
     for word in args.env:
         if not re.fullmatch(NAME, word):
             variables.update([_pair(word)])
         elif word in os.environ:
             variables[word] = os.environ[word]
     return variables
+
+
+def _add_scratch(fields: dict[str, Any], typed: list[str], warn: Callable[[str], None]) -> None:
+    """Set the directories of ``--tmpfs`` without Docker's options, and a size above the usual one."""
+    places = [scratch_of(text) for text in typed]
+    fields["scratch"] = [place.path for place in places]
+    for place in places:
+        size = in_units(place.size or "0", DOCKER_BYTES)
+        if size is None:
+            raise usage_error(
+                f"--tmpfs: {place.size[:40]!r} is not a size", f"--tmpfs {place.path}:size=256m"
+            )
+        if size > TMP_BYTES:
+            options = fields.setdefault("container", {})
+            options["scratch_mb"] = options.get("scratch_mb", 0) + math.ceil(size / 1e6)
+        if place.unkept:
+            warn(f"--tmpfs {place.path} is without {', '.join(place.unkept)}: {OPEN_SCRATCH}")
 
 
 def _secrets(args: argparse.Namespace) -> dict[str, Any]:
@@ -473,6 +510,21 @@ def _schedule(text: str) -> str:
     return text
 
 
+def _entrypoint(program: str) -> list[str]:
+    if not program:
+        raise usage_error("--entrypoint is empty", "--entrypoint PROGRAM IMAGE -- ARGUMENTS...")
+    return [program]
+
+
+def _restart(text: str) -> str:
+    policy, colon, times = text.lower().partition(":")
+    if colon and policy == "on-failure":
+        raise usage_error(
+            "--restart takes no number of tries", f"--retries {times[:10] or 'N'}  in its place"
+        )
+    return RESTARTS.get(text.lower(), text.lower())
+
+
 def _pasted(text: str) -> str:
     """Return a name without the blanks and typographic marks that came with it from a web page."""
     return unbent(trimmed(text))
@@ -507,4 +559,7 @@ def _volume(text: str) -> Volume:
     try:
         return volume_of(text)
     except ValueError as fault:
-        raise usage_error(f"--volume {fault}", "--file PATH  brings files of here") from None
+        hint = (
+            "--file PATH  brings files of here" if text.startswith(("/", ".", "~")) else "--volume data:/data"
+        )
+        raise usage_error(f"--volume {fault}", hint) from None

@@ -51,7 +51,9 @@ def add_run(parser: Parser) -> None:
 def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
     """Submit a workload and follow its placement."""
     _refuse_contradictions(args)
-    request = programs.with_files(admin, run_options.build_request(args, args.rest), args, render.say)
+    request = programs.with_files(
+        admin, run_options.build_request(args, args.rest, render.warn), args, render.say
+    )
     if literal := unreplaced(request.command, request.env):
         render.warn(literal)
     request = replace(request, logs=request.logs or _WHILE_ATTACHED) if args.attach else request

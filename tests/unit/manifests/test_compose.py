@@ -178,8 +178,8 @@ services:
     ("text", "restart"),
     [
         ("restart: on-failure", RestartPolicy.ON_FAILURE),
-        ("restart: on-failure:5", RestartPolicy.ON_FAILURE),
-        ("deploy: {restart_policy: {condition: on-failure, max_attempts: 3}}", RestartPolicy.ON_FAILURE),
+        ("restart: on-failure", RestartPolicy.ON_FAILURE),
+        ("deploy: {restart_policy: {condition: on-failure, delay: 5s}}", RestartPolicy.ON_FAILURE),
         ("tty: true", RestartPolicy.ON_FAILURE),
         ("restart: always", None),
         ("deploy: {restart_policy: {condition: any}}", None),
@@ -719,6 +719,16 @@ def test_ports_are_published_only_where_docker_would() -> None:
         ("networks: {lan: {ipv4_address: 10.2.0.2}}", "lan: {}", "services.web.networks.lan.ipv4_address"),
         ("networks: [lan]", "lan: {driver: macvlan}", "networks.lan.driver"),
         ("networks: [proxy]", "proxy: {external: true}", "networks.proxy.external"),
+        ('restart: "on-failure:2"', "", "services.web.restart"),
+        (
+            "deploy: {restart_policy: {max_attempts: 1}}",
+            "",
+            "services.web.deploy.restart_policy.max_attempts",
+        ),
+        ("deploy: {restart_policy: {delay: 60s}}", "", "services.web.deploy.restart_policy.delay"),
+        ("logging: {driver: none}", "", "services.web.logging.driver"),
+        ('cpuset: "0"', "", "services.web.cpuset"),
+        ('tmpfs: "/t:noexec,mode=700"', "", "services.web.tmpfs"),
         ("cap_drop: [ALL], cap_add: [CHOWN]", "", "services.web.cap_drop"),
         ('devices: ["/dev/sda:/dev/sda:r"]', "", "services.web.devices[0]"),
         ("devices: [{source: /dev/sda, permissions: rm}]", "", "services.web.devices[0]"),
@@ -743,3 +753,9 @@ def test_a_part_of_a_volume_is_refused_and_not_mounted_whole() -> None:
 def test_directories_in_memory_get_the_size_that_the_file_names() -> None:
     web = one('tmpfs: ["/a:rw,size=100m"], volumes: [{type: tmpfs, target: /b, tmpfs: {size: 1000000000}}]')
     assert (web.scratch, web.container.scratch_mb) == (("/a", "/b"), 1105)
+
+
+def test_notices_about_keys_in_a_list_name_those_keys() -> None:
+    paths = ["services.a.secrets[0].uid", "services.a.secrets[1].uid", "services.a.secrets[0].mode"]
+    notices = grouped(Fault(number, path, "is not kept") for number, path in enumerate(paths))
+    assert [notice.path for notice in notices] == ["services.a.secrets.uid (2 entries)", paths[2]]

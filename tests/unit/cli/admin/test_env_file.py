@@ -64,3 +64,24 @@ def test_options_that_were_pasted_mean_what_they_show() -> None:
     request = build_request(*parse(build(), words))
     assert request.env == {"A": "b", "B": "c", "C": "'d'"}
     assert (request.constraints, request.image) == (("name==a",), "web")
+
+
+def test_values_that_docker_would_read_otherwise_are_named(tmp_path: Path) -> None:
+    (tmp_path / ".env").write_text("A=a #secret\nB='secret'\nC=c#d \nexport D=d\n")
+    warnings: list[str] = []
+    read_env_file(f"{tmp_path}/.env", warnings.append)
+    (warning,) = warnings
+    assert ("sets A, B without" in warning, "secret" in warning) == (True, False)
+
+
+def test_options_of_docker_mean_the_same_or_are_named() -> None:
+    warnings: list[str] = []
+    words = "run --tmpfs /a:size=10m --tmpfs /b:rw,size=1g,noexec -v d:/d:ro,z --entrypoint sh web"
+    request = build_request(*parse(build(), words.split()), warnings.append)
+    assert (request.scratch, request.container.scratch_mb) == (("/a", "/b"), 1074)
+    assert (request.container.entrypoint, request.volumes[0].read_only) == (("sh",), True)
+    assert [warning.partition(":")[0] for warning in warnings] == ["--tmpfs /b is without noexec"]
+    assert not build_request(*parse(build(), ["run", "--tmpfs", "/a:size=10m", "web"])).container
+    with pytest.raises(UsageError) as caught:
+        parse(build(), ["run", "--restart", "on-failure:3", "web"])
+    assert "--retries 3" in caught.value.next
