@@ -42,7 +42,7 @@ _REFUSED: Final[Mapping[str, str]] = {
 #: Keys that change nothing here, or are kept anyway.
 _SILENT: Final = frozenset({
     "annotations", "attach", "cap_drop", "develop", "extends", "labels",
-    "profiles", "stdin_open", "tty", "version",
+    "profiles", "version",
     # Shares, priorities and reserves beside the limits, and notes for engines:
     "blkio_config", "cgroup_parent", "cpu_shares", "isolation", "label_file", "mem_reservation",
     "mem_swappiness", "memswap_limit", "oom_kill_disable", "oom_score_adj", "storage_opt",
@@ -386,6 +386,13 @@ class Service(Placement):
 
     def _on_init(self, value: Value) -> None:
         self._part("container", value, init=value)
+
+    def _on_stdin_open(self, value: Value) -> None:
+        if text_of(value).lower() not in {"false", "no", "n", "off"}:
+            self._part("container", value, stdin=value)
+
+    def _on_tty(self, value: Value) -> None:
+        self._on_stdin_open(value)  # a terminal keeps a shell from ending, and so does an open input
 
     def _on_working_dir(self, value: Value) -> None:
         self._part("container", value, directory=value)

@@ -112,11 +112,12 @@ def needs_network_apart(spec: WorkloadSpec) -> bool:
 def _starts_otherwise(spec: WorkloadSpec) -> bool:
     """Return whether a container needs more than an agent without this feature does.
 
-    Such an agent always adds an init, which few programs mind, and its root file systems are read-only.
+    Such an agent always adds an init, which few programs mind, its root file systems are read-only, and it
+    closes the standard input.
     """
     if spec.container is UNSET:
         return False
-    return replace(spec.container, init=None, read_only=False, pids=None) != ContainerOptions()
+    return replace(spec.container, init=None, read_only=False, pids=None, stdin=False) != ContainerOptions()
 
 
 def network_rights(spec: WorkloadSpec) -> tuple[str, ...]:

@@ -383,6 +383,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         ulimits: Limits of each process, such as that of open files; -1 stands for none.
         pids: The most processes and threads, if a fixed number does not suit it.
         scratch_mb: The most megabytes in each scratch directory in memory; in all, if steps put them on disk.
+        stdin: Whether its standard input stays open, so that a shell or a console waits instead of ending.
     """
 
     entrypoint: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
@@ -422,6 +423,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     scratch_mb: Annotated[
         int | None, limits(ge=1, le=64_000_000, takes="1 to 64000000 megabytes (1m to 64000g)")
     ] = None
+    stdin: bool = False
 
 
 class Step(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -25,6 +25,9 @@ def set_container(draft: Draft) -> None:
         _set_security(draft)
         if directory := container.at("workingDir"):
             draft.put("container.directory", directory.text(), directory)
+        is_open = container.at("stdin").flag() or container.at("tty").flag()
+        if is_open and not container.at("stdinOnce").flag():  # no client attaches that would close it
+            draft.put("container.stdin", value=True, origin=container)
     for port in container.at("ports").items()[:1]:
         draft.put("port", port.at("containerPort").required().whole(1), port)
     set_program(draft)

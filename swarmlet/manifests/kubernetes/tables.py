@@ -188,6 +188,9 @@ CONTAINER: Final[Mapping[str, Row]] = {
     "command": _kept("`container.entrypoint`; `$(NAME)` is replaced"),
     "args": _kept("`command`; `$(NAME)` is replaced"),
     "workingDir": _kept("`container.directory`"),
+    "stdin": _kept("`container.stdin`"),
+    "tty": _kept("`container.stdin`, without a terminal"),
+    "stdinOnce": _kept("the input is closed from the start"),
     "env": _kept("`env`: values, keys of ConfigMaps and Secrets, limits, and the pod's names and labels"),
     "envFrom": _kept("`env` or `secret_env`: a variable for each key of a ConfigMap or a Secret"),
     "ports": _kept("the first is `port`; a `hostPort` is `ports: [{host}]`"),
@@ -200,8 +203,7 @@ CONTAINER: Final[Mapping[str, Row]] = {
     "lifecycle": _warned("no command runs after a start or before an end"),
     "volumeDevices": _refused("ask for  devices  in a deploy file"),
     **_silent(
-        "name imagePullPolicy resizePolicy restartPolicy stdin stdinOnce terminationMessagePath"
-        " terminationMessagePolicy tty"
+        "name imagePullPolicy resizePolicy restartPolicy terminationMessagePath terminationMessagePolicy"
     ),
 }
 

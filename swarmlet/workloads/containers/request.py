@@ -106,7 +106,7 @@ def create_body(
             **({LABEL_LACKS: "root"} if places.wants_root else {}),
         },
         "Tty": False,
-        "OpenStdin": False,
+        "OpenStdin": options.stdin,
         "AttachStdin": False,
         "AttachStdout": False,
         "AttachStderr": False,

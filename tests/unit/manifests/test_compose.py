@@ -565,6 +565,12 @@ def test_a_service_starts_as_compose_starts_it() -> None:
     assert one("read_only: true").container == ContainerOptions(init=False, read_only=True)
 
 
+def test_a_service_that_asks_for_input_or_a_terminal_gets_an_open_input() -> None:
+    for keys in ("stdin_open: true", "tty: true", "stdin_open: true, tty: false"):
+        assert one(keys).container == ContainerOptions(init=False, stdin=True)
+    assert one("stdin_open: false").container == ContainerOptions(init=False)
+
+
 def test_services_find_each_other_by_all_names_that_compose_knows() -> None:
     text = """
 services:
