@@ -193,7 +193,11 @@ def recover(replica: Replica, now: Now) -> Step:
     if replica.assignment.spec.kind.outlives_agent and not _is_between_runs(ready):
         adopting = replace(ready, phase=Phase.ADOPTING)
         return adopting, (ev.Adopt(adopting.attempt),)
-    return _after_lost_run(replace(ready, started=0.0), now)
+    after, actions = _after_lost_run(replace(ready, started=0.0), now)
+    if after.state in {AssignmentState.RUNNING, AssignmentState.STOPPING}:
+        # The first report has the restart, and only with that does the cluster let a state go back.
+        after = replace(after, state=AssignmentState.PREPARING, since_ms=now.ms, reason="", healthy_ms=None)
+    return after, actions
 
 
 def _is_between_runs(replica: Replica) -> bool:

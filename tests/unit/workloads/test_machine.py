@@ -269,6 +269,11 @@ def test_recovery_looks_for_a_container_and_starts_a_process_again() -> None:
     assert gone.phase is Phase.WAITING
 
 
+def test_a_process_that_ended_with_its_agent_is_not_reported_as_running() -> None:
+    first = recover(running(), LATER)[0].observation()
+    assert (first.state, first.restarts, first.since_ms) == (State.PREPARING, 1, LATER.ms)
+
+
 def test_recovery_of_what_was_to_stop_does_not_start_it_again() -> None:
     process, _ = drive(running(), ev.StopAsked("stopped as asked"))
     process, actions = recover(process, NOW)
