@@ -34,6 +34,8 @@ from swarmlet.workloads.persistence.volume_notes import About, Notes, directory_
 
 _DATA: Final = "data"
 _EARLIER: Final = "earlier"
+#: The extended attribute of a directory that replicas have used.
+_MARK: Final = "user.swarmlet.volume"
 #: The label of a container with the names of the volumes that it has because its image declares them.
 LABEL: Final = "stratoswarm.image-volumes"
 #: Prefix of the name under which the bytes of an unused volume count.
@@ -48,7 +50,7 @@ class EngineVolumes(Protocol):
         ...
 
     async def has(self, name: str) -> bool:
-        """Return whether a volume exists."""
+        """Return whether a volume exists, and is not an empty one that somebody else made under its name."""
         ...
 
     async def inherit(self, keys: Collection[Key], node_uids: Collection[str]) -> Mapping[Key, str]:
@@ -231,6 +233,8 @@ class Volumes:
         # The cluster finds the newest copy by this time, which a wrong clock must not turn back.
         used_ms = max(self._clock.wall_ms(), before.used_ms + 1)
         about = replace(before, used_ms=used_ms, engine=engine or before.engine, **begun)
+        if not engine:
+            about = replace(about, marked=_mark(data))
         try:
             self._notes.write(key, about, sync=bool(begun))
         except OSError as failure:
@@ -310,7 +314,9 @@ class Volumes:
         return [key for key in used if not self._has_directory(key)]
 
     def _has_directory(self, key: Key) -> bool:
-        return os.path.isdir(self._place(key) / _DATA)  # noqa: PTH112 - never raises
+        data, about = self._place(key) / _DATA, self._known.get(key, _NEW)
+        is_there = os.path.isdir(data)  # noqa: PTH112 - never raises
+        return is_there and not (about.marked and _is_made_anew(data, about.used_ms))
 
     async def _is_lost(self, key: Key) -> bool:
         """Return whether a volume that replicas have used is not there now, and record that."""
@@ -444,6 +450,24 @@ class Volumes:
             for key, limit in volumes.items():
                 if limit is not None:
                     yield name, key, limit
+
+
+def _mark(directory: Path) -> bool:
+    """Mark the directory of a volume; return whether its file system can keep the mark."""
+    try:
+        os.setxattr(directory, _MARK, b"1")
+    except OSError:
+        return False
+    return True
+
+
+def _is_made_anew(directory: Path, used_ms: int) -> bool:
+    """Return whether an empty directory has replaced a marked one; a copy may lack the mark too."""
+    try:
+        is_other = _MARK not in os.listxattr(directory) and directory.stat().st_mtime * 1000 > used_ms
+        return is_other and not any(directory.iterdir())
+    except OSError:
+        return False
 
 
 def amount(size: int) -> str:

@@ -58,8 +58,18 @@ class EngineVolumes:
         return f"swarmlet-{label}-{unique}"
 
     async def has(self, name: str) -> bool:
-        """Return whether a volume exists."""
-        return await ask_engine(self._engine, "GET", f"/volumes/{quote(name)}") is not None
+        """Return whether a volume exists, and is not an empty one that somebody else made under its name."""
+        found = await ask_engine(self._engine, "GET", f"/volumes/{quote(name)}")
+        if found is None:
+            return False
+        # The data of a volume with a driver or options is elsewhere, and cannot be measured.
+        is_elsewhere = found.get("Options") or found.get("Driver", "local") != "local"
+        if LABEL_VOLUME in (found.get("Labels") or {}) or is_elsewhere:
+            return True
+        try:
+            return bool(await asyncio.to_thread(os.listdir, found.get("Mountpoint") or ""))
+        except OSError:
+            return (await self.sizes([name])).get(name) != 0
 
     async def inherit(self, keys: Collection[Key], node_uids: Collection[str]) -> Mapping[Key, str]:
         """Return the names of volumes that removed nodes left in the engine; end their containers."""

@@ -25,7 +25,7 @@ class About(msgspec.Struct, frozen=True, omit_defaults=True):
 
     It is held while it belongs to a container that did not begin as root, as all did before ``held`` came.
     While it is ``empty``, no replica could write to it, and its first content may be there in part; once that
-    is whole, replicas can ``read`` it.
+    is whole, replicas can ``read`` it. A ``marked`` directory has an attribute that one made anew lacks.
     """
 
     used_ms: int = 0
@@ -34,6 +34,7 @@ class About(msgspec.Struct, frozen=True, omit_defaults=True):
     empty: bool = False
     read: bool = False
     backed_up_ms: int = 0
+    marked: bool = False
 
     @property
     def has_data(self) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from pathlib import Path
 
@@ -256,6 +257,28 @@ async def test_a_deleted_volume_is_not_made_anew_until_it_is_removed(tmp_path, d
     await here.remove(("w", 0, "data"))
     assert not Volumes(root, SystemClock()).kept()
     assert (await here.grant(job())).places
+
+
+@pytest.mark.parametrize(
+    ("files", "age_s", "is_lost"),
+    [((), -9, True), (("back",), -9, False), ((), 9, False)],
+    ids=["anew", "filled", "copy"],
+)
+async def test_an_empty_directory_in_place_of_a_volume_is_a_loss(tmp_path, files, age_s, is_lost) -> None:
+    root = tmp_path / "volumes" / "cluster"
+    here = Volumes(root, SystemClock())
+    data = Path((await here.grant(job())).places[0].source)
+    if "user.swarmlet.volume" not in os.listxattr(data):
+        pytest.skip("this file system has no extended attributes")
+    changed_s = here.kept()[0].used_ms / 1000 - age_s
+    os.utime(data, (changed_s, changed_s))
+    assert not Volumes(root, SystemClock()).kept()[0].lost, "its program may empty it"
+    data.rmdir()
+    data.mkdir()
+    for name in files:
+        (data / name).touch()
+    os.utime(data, (changed_s, changed_s))
+    assert Volumes(root, SystemClock()).kept()[0].lost == is_lost
 
 
 async def test_volumes_on_a_disk_that_is_mounted_late_are_there_again(tmp_path) -> None:
