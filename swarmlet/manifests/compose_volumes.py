@@ -39,6 +39,7 @@ _ARE_COPIED: Final = (
     "begins with what is in {paths} now. To bring later changes:  {first}",
     "and others begin with what is in {paths} now. To bring later changes of the first:  {first}",
 )
+_IS_COPIED: Final = "nocopy  is not kept: a new volume begins with what the image has in that folder"
 
 
 class PathKind(enum.Enum):
@@ -107,6 +108,10 @@ class Paths(Protocol):
         """Return whether a volume of an application has its data otherwise than from its folder here."""
         ...
 
+    def volumes_of_others(self, app: str) -> set[str]:
+        """Return the names of the volumes of all other applications."""
+        ...
+
 
 class _NoPaths:
     def kind(self, path: str) -> PathKind:  # noqa: ARG002 - as above
@@ -123,6 +128,9 @@ class _NoPaths:
 
     def has_data(self, app: str, volume: str) -> bool:  # noqa: ARG002 - as above
         return False
+
+    def volumes_of_others(self, app: str) -> set[str]:  # noqa: ARG002 - as above
+        return set()
 
 
 #: A machine where nothing is there.
@@ -150,6 +158,10 @@ class Mount(NamedTuple):
     def is_beside(self) -> bool:
         """Whether the source is a path from the folder of the Compose file."""
         return self.is_path and not self.source.startswith(("/", "~"))
+
+    def option(self, kind: str, name: str) -> str:
+        """Return an option of the long form in lower case, such as ``nocopy`` of ``volume``."""
+        return text_of(parts_of(parts_of(self.where).get(kind)).get(name)).lower()
 
 
 class Placed(NamedTuple):
@@ -202,7 +214,10 @@ def placed(
     placing = _Placing(mounts, volumes, paths, app)
     changed = {name: placing.workload(name, fields) for name, fields in workloads.items()}
     empty = [value for name, value in volumes.items() if not _is_adopted(value, name, paths, app)]
-    lost = [*placing.lost, *placing.notices(), *_begun_empty(empty)]
+    lost = [*placing.lost, *placing.notices(), *placing.nested(), *_begun_empty(empty)]
+    lost += _unshared(
+        [value for name, value in volumes.items() if name_of(name) in placing.named], paths, app
+    )
     return Placed(changed, lost, placing.faults, tuple(sorted(placing.named)))
 
 
@@ -216,6 +231,15 @@ class _Told(NamedTuple):
     where: Value
     path: str
     advice: str = ""
+
+
+class _Folder(NamedTuple):
+    """A folder that a service mounts, with its path without ``~``."""
+
+    service: str
+    mount: Mount
+    path: str
+    is_lent: bool
 
 
 class _Placing:
@@ -236,6 +260,7 @@ class _Placing:
         #: Volumes of which one notice tells, each with its path and what the notice has about it.
         self._missing, self._unlent, self._copied = list[_Told](), list[_Told](), list[_Told]()
         self._has_zone = False
+        self._folders: list[_Folder] = []
         #: The first service that names a volume has it, and the others use that one.
         self._owners = {
             mount.source: name
@@ -254,10 +279,13 @@ class _Placing:
         folders: list[Value] = []
         for mount in self._mounts[name]:
             lent = self._lent(mount)
+            becomes = "" if lent else self._becomes(mount)
             if lent is not None:
                 folders.append(self._folder(mount, lent))
-                continue
-            match self._becomes(mount):
+            if mount.is_path and (lent or (becomes and self._paths.kind(mount.source) is not PathKind.FILE)):
+                path = mount.source if mount.is_beside else self._paths.whole(mount.source)
+                self._folders.append(_Folder(name, mount, path, lent is not None))
+            match becomes:
                 case "volume":
                     volumes.append(self._volume(mount, name))
                 case "file":
@@ -286,6 +314,8 @@ class _Placing:
     def _becomes(self, mount: Mount) -> str:
         """Return ``volume`` or ``file``; nothing when it is left out, or refused."""
         if not mount.is_path:
+            if _is_not_copied(mount):
+                self.lost.append(mount.where.fault(_IS_COPIED))
             return "volume"
         if _reason(mount.source, _NEEDLESS):
             return ""
@@ -294,6 +324,9 @@ class _Placing:
                 self.lost.append(mount.where.fault(why))
         elif why := _reason(mount.source, _CLOSED):
             self.faults.append(mount.where.fault(why))
+        elif self._is_missed(mount):
+            notice = f"there is no {mount.source} here, and  create_host_path  is false: bring it first"
+            self.faults.append(mount.where.fault(notice))
         elif mount.is_beside:
             return self._beside(mount)
         elif self._paths.kind(mount.source) is PathKind.FILE:
@@ -301,6 +334,11 @@ class _Placing:
         else:
             return self._elsewhere(mount)
         return ""
+
+    def _is_missed(self, mount: Mount) -> bool:
+        """Return whether a path is not there although the file says that it has to be."""
+        is_needed = mount.option("bind", "create_host_path") == "false"
+        return is_needed and self._paths.kind(mount.source) is PathKind.MISSING and not self._has_data(mount)
 
     def _has_data(self, mount: Mount) -> bool:
         """Return whether a folder that a service writes to is a volume already, whatever is in it here."""
@@ -358,6 +396,38 @@ class _Placing:
                 notice = text.format(paths=few(paths, _NAMED), every=every, first=told[0].advice)
                 yield told[0].where.fault(notice)
 
+    def nested(self) -> Iterator[Fault]:
+        """Yield a notice for each folder that does not share its files with mounted folders inside it."""
+        told: set[str] = set()
+        for outer in self._folders:
+            inside = [inner for inner in self._folders if self._is_apart(inner, outer)]
+            if inside and outer.path not in told:
+                told.add(outer.path)
+                yield inside[0].mount.where.fault(self._apart_notice(inside, outer))
+
+    def _apart_notice(self, inside: Sequence[_Folder], outer: _Folder) -> str:
+        first, source = inside[0], outer.mount.source
+        own = next(
+            (one for one in self._folders if (one.service, one.path) == (first.service, outer.path)), None
+        )
+        entry = f"{source}:{outer.mount.target}{':ro' if first.mount.read_only else ''}"
+        change = "leave this entry out" if own else f"write  {entry}  here"
+        sources = few([*dict.fromkeys(inner.mount.source for inner in inside)], _NAMED)
+        return (
+            f"does not share its files: {source} of {outer.service} is kept apart from {sources}. "
+            f"To share them, {change}, and let {first.service} use {_place_of(first, own or outer)}"
+        )
+
+    def _is_apart(self, inner: _Folder, outer: _Folder) -> bool:
+        """Return whether one of two mounts misses what is written to the other, as it would not in Docker."""
+        is_inside = inner.path.startswith(f"{outer.path}/") and not inner.path.endswith("/..")
+        is_written = not self._written.isdisjoint((inner.mount.source, outer.mount.source))
+        if not is_inside or not is_written or (inner.is_lent and outer.is_lent):
+            return False
+        # A service may mount the inner folder where the outer one would have it.
+        beside = ((mount.source, posixpath.normpath(mount.target)) for mount in self._mounts[outer.service])
+        return (inner.mount.source, _place_of(inner, outer)) not in beside
+
     def _volume(self, mount: Mount, workload: str) -> Value:
         # One without a name is called after its place, so that the next version finds it.
         fields = {"name": self._names.get(mount.source) or name_of(mount.target), "path": mount.target}
@@ -380,6 +450,46 @@ class _Placing:
         if mount.read_only:
             fields["read_only"] = "true"
         return _map(mount.where, **fields)
+
+
+def _place_of(inner: _Folder, outer: _Folder) -> str:
+    """Return the path at which the service of a folder would find one inside it."""
+    return posixpath.join(outer.mount.target, inner.path.removeprefix(f"{outer.path}/"))
+
+
+def _is_not_copied(mount: Mount) -> bool:
+    """Return whether an entry, in either form, asks for a volume without the files of the image."""
+    options = ",".join(text_of(mount.where).split(":")[2:]).split(",")
+    return "nocopy" in options or mount.option("volume", "nocopy") == "true"
+
+
+def _unshared(volumes: Iterable[Value], paths: Paths, app: str) -> Iterator[Fault]:
+    """Yield one notice for the volumes whose fixed ``name`` another application may have too.
+
+    The cluster does not know such names. One with the project's name in it is seldom meant for others.
+    """
+    own = (parts_of(volume) for volume in volumes if not _is_external(volume))
+    names = [parts["name"] for parts in own if "name" in parts]
+    taken = paths.volumes_of_others(app) if names else set()
+    meant = [
+        name
+        for name in names
+        if (ours := name_of(text_of(name))) in taken or (taken and _words(app) not in _words(ours))
+    ]
+    if meant:
+        yield meant[0].fault(
+            f"does not share {few([*map(text_of, meant)], _NAMED)} with other applications: each has volumes "
+            "of its own. To share files, bring the services into one file with  include"
+        )
+
+
+def _words(name: str) -> str:
+    return re.sub(r"[._-]+", " ", f"-{name}-")
+
+
+def _is_external(volume: Value) -> bool:
+    parts = parts_of(volume)
+    return "external" in parts and text_of(parts["external"]) != "false"
 
 
 def _reason(path: str, table: Mapping[str, str]) -> str:
@@ -413,7 +523,7 @@ def _begun_empty(volumes: Iterable[Value]) -> Iterator[Fault]:
     """Yield what is lost of the volumes at the top of a file."""
     for volume in volumes:
         parts = parts_of(volume)
-        if "external" in parts and text_of(parts["external"]) != "false":
+        if _is_external(volume):
             yield volume.fault(
                 "begins empty:  deploy --adopt  takes its data along, and  stratoswarm cp  brings some later"
             )

@@ -91,6 +91,11 @@ class KnownPaths:
         }
         return bool(owners) and any(kept.name == volume and kept.workload in owners for kept in self._volumes)
 
+    def volumes_of_others(self, app: str) -> set[str]:
+        """Return the names of the volumes of all other applications."""
+        others = (spec for spec in self._specs if spec.app and spec.app != app)
+        return {volume.name for spec in others for volume in spec.volumes}
+
     @functools.cached_property
     def _specs(self) -> list[WorkloadSpec]:
         return [item.spec for item in self._admin.get(WorkloadList, "/v1/workloads", all="true").items]

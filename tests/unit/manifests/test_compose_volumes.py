@@ -27,6 +27,9 @@ class Machine:
     def has_data(self, app: str, volume: str) -> bool:
         return False
 
+    def volumes_of_others(self, app: str) -> set[str]:
+        return {"shop_old"}
+
     def trouble(self, path: str) -> str:
         return "it is too large" if path == "./large" else ""
 
@@ -219,3 +222,55 @@ def test_paths_of_the_device_itself_are_left_out_or_refused_with_what_takes_thei
         _, lost, (told,) = one(entry)
         assert instead in told
         assert not lost
+
+
+def apart(writer: str, reader: str) -> list[str]:
+    """Return the notices about folders inside others, for two services with these volumes."""
+    text = f"services:\n  w: {{image: w, volumes: [{writer}]}}\n  r: {{image: r, volumes: [{reader}]}}\n"
+    _, lost, refused = read_all(text)
+    assert not refused
+    return [notice for notice in lost if "does not share" in notice]
+
+
+def test_a_folder_inside_another_is_said_to_be_apart_with_a_way_to_share() -> None:
+    (notice,) = apart("./data:/data", "./data/media:/m:ro")
+    assert notice == (
+        "services.r.volumes[0] does not share its files: ./data of w is kept apart from ./data/media. "
+        "To share them, write  ./data:/data:ro  here, and let r use /data/media"
+    )
+    assert "leave this entry out, and let w use /d/x" in apart("/srv/d:/d, /srv/d/x:/x", "")[0]
+    assert apart("/home/ana/papers:/p", "~/papers/new:/n")
+    assert apart("./data:/data, ./data/x:/data/x", "./data:/data")
+
+
+def test_folders_that_miss_nothing_of_each_other_get_no_notice() -> None:
+    assert not apart("./data:/data", "./database:/d, ./data:/m")
+    assert not apart("./data:/data, ./data/x:/data/x/", "./data/x:/x")
+    assert not apart("./conf:/c:ro", "./conf/x:/x:ro")
+    assert not apart("/srv/app:/app", "/srv/app/app.conf:/app.conf")
+
+
+def test_a_fixed_name_that_another_application_may_mean_is_said_not_to_be_shared() -> None:
+    def said(volume: str) -> str:
+        return "".join(
+            read_all(f"services:\n  w: {{image: w, volumes: [v:/v]}}\nvolumes:\n  v: {volume}\n")[1]
+        )
+
+    assert "volumes.v.name does not share media with other applications" in said("{name: media}")
+    assert said("{name: shop_old}")
+    assert said("{name: workshop}")
+    assert not said("{name: shop_data}")
+    assert "does not share" not in said("{name: media, external: true}")
+
+
+def test_a_folder_that_has_to_be_there_is_refused_when_it_is_not() -> None:
+    entry = "{type: bind, source: %s, target: /d, bind: {create_host_path: false}}"
+    for source in ("./data", "/srv/data"):
+        assert f"there is no {source} here" in one(entry % source)[2][0]
+    for source in ("./conf", "./empty", "/home/ana/papers"):
+        assert not one(entry % source)[2]
+
+
+def test_nocopy_is_said_not_to_be_kept() -> None:
+    for entry in ("v:/v:ro,nocopy", "{type: volume, source: v, target: /v, volume: {nocopy: true}}"):
+        assert "nocopy  is not kept" in one(entry)[1][0]
