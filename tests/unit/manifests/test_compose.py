@@ -178,7 +178,6 @@ services:
     ("text", "restart"),
     [
         ("restart: on-failure", RestartPolicy.ON_FAILURE),
-        ("restart: on-failure", RestartPolicy.ON_FAILURE),
         ("deploy: {restart_policy: {condition: on-failure, delay: 5s}}", RestartPolicy.ON_FAILURE),
         ("tty: true", RestartPolicy.ON_FAILURE),
         ("restart: always", None),
