@@ -8,7 +8,7 @@ replica 0, epoch 1), ``TIME`` Unix milliseconds (0: unknown), ``KIND`` one chara
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from enum import StrEnum
 from typing import Final, NamedTuple
 
@@ -17,6 +17,7 @@ LONGEST: Final = 16 * 1024
 #: The most bytes of the head of a line.
 _HEAD: Final = 64
 _LINE: Final = re.compile(rb"([0-9]{1,9}\.[0-9]{1,18}|-) ([0-9]{1,15}) ([oeOEnsa]) (.*)\Z", re.DOTALL)
+_PART: Final = re.compile(rb"\n[^ ]+ [0-9]+ [OE] ")
 
 
 class Range(NamedTuple):
@@ -52,6 +53,11 @@ class LineKind(StrEnum):
 
 #: Kinds of lines whose end is missing.
 PARTS: Final = frozenset({LineKind.OUT_PART, LineKind.ERR_PART})
+_PART_OF: Final = {
+    LineKind.OUT: LineKind.OUT_PART,
+    LineKind.ERR: LineKind.ERR_PART,
+    **{kind: kind for kind in PARTS},
+}
 #: The tag of lines without a replica.
 NOBODY: Final = "-"
 #: The id that requests the agent's own lines in place of a workload's; no workload has it.
@@ -92,6 +98,48 @@ def split(text: bytes) -> tuple[list[tuple[bytes, bool]], bytes]:
         pieces += [(line[at : at + LONGEST], False) for at in range(0, len(line) or 1, LONGEST)]
         pieces[-1] = pieces[-1][0], True
     return pieces[:-1], pieces[-1][0]
+
+
+def has_parts(data: bytes) -> bool:
+    """Return whether encoded lines have a part among them, without decoding them."""
+    return _PART.search(b"\n" + data) is not None
+
+
+class Joiner:
+    """Joins the parts of lines that were sent before their ends, for readers that show whole lines."""
+
+    def __init__(self) -> None:
+        #: The unfinished lines by replica and kind.
+        self._unfinished: dict[tuple[str, LineKind], Line] = {}
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether no line waits for its end."""
+        return not self._unfinished
+
+    def feed(self, lines: Iterable[Line]) -> Iterator[Line]:
+        """Yield the lines that are whole now, too long to wait, or cut off by a remark."""
+        for line in lines:
+            if line.kind not in _PART_OF:
+                if line.kind is LineKind.NOTE:
+                    yield from self.rest(line.tag)
+                yield line
+                continue
+            key = line.tag, _PART_OF[line.kind]
+            head = self._unfinished.pop(key, None)
+            text = line.text if head is None else head.text + line.text
+            if len(text) > LONGEST:
+                yield Line(line.tag, line.at_ms, key[1], text[:LONGEST])
+                text = text[LONGEST:]
+            joined = line if head is None else line._replace(text=text)
+            if line.kind in PARTS:
+                self._unfinished[key] = joined
+            else:
+                yield joined
+
+    def rest(self, tag: str | None = None) -> list[Line]:
+        """Return and forget the unfinished lines of one replica, or of all."""
+        return [self._unfinished.pop(key) for key in list(self._unfinished) if tag in {None, key[0]}]
 
 
 class UnreadableError(ValueError):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from heapq import merge
 from itertools import chain
 from operator import attrgetter
@@ -13,6 +14,9 @@ from swarmlet.workloads.output import CHUNK_BYTES, KILLED, REMARK, STDERR, Chang
 
 #: Seconds in which new lines gather before they are sent together.
 _GATHER_S = 0.02
+#: Unfinished lines are sent as parts at each multiple of these milliseconds. The times of the output alone
+#: decide that, so a reader that comes again after a break gets the same parts, and can leave them out.
+_CUT_MS = 250
 #: The stream of a remark on dropped output, which does not end the line before it.
 _DROPPED = -1
 _BY_TIME = attrgetter("at_ms")
@@ -30,9 +34,8 @@ class LineReader:
         self._tag = tag
         self._buffer = buffer
         self._since_ms = wanted.since_ms or 0
-        self._offset = max(
-            buffer.tail(wanted.tail), 0 if wanted.since_ms is None else buffer.since(wanted.since_ms)
-        )
+        cut_ms = self._since_ms - self._since_ms % _CUT_MS
+        self._offset = max(buffer.tail(wanted.tail), 0 if wanted.since_ms is None else buffer.since(cut_ms))
         self._next_note = 0
         #: The unfinished line of each stream.
         self._unfinished: dict[int, bytes] = {}
@@ -40,17 +43,27 @@ class LineReader:
         #: Whether :meth:`text` ended within a line.
         self._is_within_line = False
 
+    @property
+    def holds_part(self) -> bool:
+        """Whether an unfinished line waits to be sent."""
+        return bool(self._unfinished)
+
     def lines(self, *, over: bool) -> Iterator[Line]:
-        """Yield the lines since the last call, with ``over`` also unfinished lines, as no output follows."""
+        """Yield the lines since the last call, and unfinished ones that are due; with ``over`` all are."""
         for part in self._new_parts():
+            if self._is_due(part.at_ms):
+                yield from self._rest()
             if part.stream > REMARK:
                 yield from self._split(part)
                 continue
             if part.stream == REMARK:
                 yield from self._rest()
             yield Line(self._tag, part.at_ms, LineKind.NOTE, part.data)
-        if over:
+        if over or (self._offset == self._buffer.end and self._is_due(self._buffer.now_ms())):
             yield from self._rest()
+
+    def _is_due(self, at_ms: int) -> bool:
+        return self.holds_part and at_ms // _CUT_MS != self._at_ms // _CUT_MS
 
     def text(self) -> Iterator[bytes]:
         """Yield the output since the last call unchanged, with a line of its own where some is missing."""
@@ -152,7 +165,10 @@ async def read_lines(
             yield chunk
         if over:
             return
-        await changes.wait(count)
+        holds_part = any(reader.holds_part for reader in readers.values())
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_CUT_MS / 1000 if holds_part else None):
+                await changes.wait(count)
         await asyncio.sleep(_GATHER_S)
 
 

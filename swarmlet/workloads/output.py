@@ -145,7 +145,7 @@ class LogBuffer:
             now_ms: Returns the time that is stored with output.
             all_changes: Counts the changes of several buffers.
         """
-        self._now_ms = now_ms
+        self.now_ms = now_ms
         self.changes = Changes()
         self._all_changes = all_changes
         self._latest_ms = 0
@@ -182,7 +182,7 @@ class LogBuffer:
 
         ``at_ms`` is its time, by default now; no output gets an earlier time than the output before it.
         """
-        self._latest_ms = max(self._latest_ms, self._now_ms() if at_ms is None else at_ms)
+        self._latest_ms = max(self._latest_ms, self.now_ms() if at_ms is None else at_ms)
         view = memoryview(data)
         if self.copier is not None:
             self.copier.add(self.end, stream, self._latest_ms, view)
@@ -202,7 +202,7 @@ class LogBuffer:
 
     def note(self, text: str, at_ms: int | None = None) -> None:
         """Add a remark between the output so far and the output that follows."""
-        self._latest_ms = max(self._latest_ms, self._now_ms() if at_ms is None else at_ms)
+        self._latest_ms = max(self._latest_ms, self.now_ms() if at_ms is None else at_ms)
         number = self._notes[-1][0] + 1 if self._notes else 0
         note = OutputPart(self.end, REMARK, self._latest_ms, text.encode())
         self._notes.append((number, note))

@@ -6,8 +6,7 @@ import threading
 from itertools import groupby
 
 from swarmlet.cli.admin.client import Admin, part
-from swarmlet.cli.admin.following import follow_lines
-from swarmlet.cli.admin.logs import Writer
+from swarmlet.cli.admin.logs import Writer, followed_lines
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.errors import SwarmletError
 from swarmlet.model.lines import Line, LineKind
@@ -57,7 +56,7 @@ class Attachment:
         path, render = f"/v1/workloads/{part(item.workload_id)}/lines", self._render
         writer = Writer(item.name if item.wanted > 1 else "", item.wanted - 1)
         try:
-            for lines in follow_lines(lambda query: self._admin.stream(path, **query), _ALL, render.say):
+            for lines in followed_lines(self._admin, path, _ALL, writer, render):
                 self._write(lines, writer)
         except (SwarmletError, ReaderGoneError, OSError) as failure:
             self._failure = failure

@@ -83,6 +83,20 @@ def follow_lines(
     yield from _patiently(read_once, say, str, most_s)
 
 
+def in_parts(read: Open) -> Open:
+    """Return a function that opens lines as ``read`` does, and gets unfinished ones without delay."""
+
+    def read_parts(query: dict[str, str]) -> Iterator[bytes]:
+        try:
+            yield from read(query | {"parts": "true"})
+        except SwarmletError as failure:
+            if failure.code != "SWL-608":
+                raise
+            yield from read(query)  # a coordinator of ``83b5fb21`` refuses the parameter
+
+    return read_parts
+
+
 def _patiently(
     read_once: Callable[[bool], Iterator[T]],
     say: Callable[[str], None],

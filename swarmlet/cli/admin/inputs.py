@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import re
+import termios
 from collections.abc import Callable
 from typing import BinaryIO
 
@@ -38,6 +40,14 @@ def open_input(path: str) -> BinaryIO:
         return open(os.path.expanduser(path), "rb")  # noqa: PTH111, PTH123 - pathlib is slow to load
     os.set_blocking(descriptor, True)  # else a read ends with what has arrived so far
     return open(descriptor, "rb", closefd=False)
+
+
+def has_waiting_data(descriptor: int = 0) -> bool:
+    """Return whether a pipe or a file has data that nobody has read; neither wait nor read."""
+    try:
+        return not os.isatty(descriptor) and any(fcntl.ioctl(descriptor, termios.FIONREAD, bytes(4)))
+    except OSError:  # it is closed, or a device such as /dev/null
+        return False
 
 
 def piped_text(is_whole: Callable[[str], object]) -> str:

@@ -6,10 +6,11 @@ import argparse
 import queue
 import threading
 import time
+from collections.abc import Iterator
 
 from swarmlet.cli.admin import apps, replicas
 from swarmlet.cli.admin.client import Admin, part
-from swarmlet.cli.admin.following import follow, follow_lines
+from swarmlet.cli.admin.following import follow, follow_lines, in_parts
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import exact, moment, whole
@@ -231,12 +232,23 @@ def _show_text(admin: Admin, workload: str, query: dict[str, str], render: Rende
     return silent
 
 
+def followed_lines(
+    admin: Admin, path: str, query: dict[str, str], writer: Writer, render: Renderer
+) -> Iterator[list[Line]]:
+    """Yield lines as they come; unfinished ones too, if ``writer`` can continue them."""
+
+    def read(parameters: dict[str, str]) -> Iterator[bytes]:
+        return admin.stream(path, **parameters)
+
+    return follow_lines(in_parts(read) if writer.is_plain else read, query, render.say)
+
+
 def show_lines(admin: Admin, path: str, query: dict[str, str], writer: Writer, render: Renderer) -> bool:
     """Show output line by line; return whether there was none."""
     silent = True
     reader = Reader()
     batches = (
-        follow_lines(lambda parameters: admin.stream(path, **parameters), query, render.say)
+        followed_lines(admin, path, query, writer, render)
         if "follow" in query
         else (list(reader.feed(chunk)) for chunk in admin.stream(path, **query))
     )
@@ -262,6 +274,8 @@ class Writer:
         self._name = name
         self._width = max(width, len(f"{self._name}.{last}"))
         self._is_open = False
+        #: Whether it writes the output as it is.
+        self.is_plain = not (name or timestamps or ours)
 
     def text(self, line: Line, render: Renderer) -> bytes:
         """Return what to write for a line."""

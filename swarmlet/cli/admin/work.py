@@ -7,7 +7,7 @@ import argparse
 from msgspec.structs import replace
 
 from swarmlet.cli import habits
-from swarmlet.cli.admin import awaiting, ports, programs, run_options
+from swarmlet.cli.admin import awaiting, inputs, ports, programs, run_options
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.shells import unreplaced
 from swarmlet.cli.parser import Parser, add_common, add_output
@@ -21,6 +21,10 @@ from swarmlet.tokens.durations import length_of_time
 _WHILE_ATTACHED = LogsPolicy(keep_s=600)
 #: Seconds for the output of a workload that was stopped to arrive.
 _LAST_WORDS_S = 10.0
+_NO_INPUT = (
+    "the workload does not get this command's standard input. Bring the data as a file with  --file PATH,"
+    "  or pipe it into a workload that runs:  stratoswarm exec -i NAME -- COMMAND"
+)
 
 
 def add_run(parser: Parser) -> None:
@@ -56,6 +60,8 @@ def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
     )
     if literal := unreplaced(request.command, request.env):
         render.warn(literal)
+    if args.attach and inputs.has_waiting_data():
+        render.warn(_NO_INPUT)
     request = replace(request, logs=request.logs or _WHILE_ATTACHED) if args.attach else request
     limit = None if args.timeout is None else float(length_of_time(args.timeout))
     item = admin.change(WorkloadView, "POST", "/v1/workloads", request)

@@ -11,7 +11,7 @@ from swarmlet.coordinator.collecting import Collecting
 from swarmlet.coordinator.logbook import BEGINNING
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
-from swarmlet.model.lines import Line, LineKind, Range, Seen, encode
+from swarmlet.model.lines import Joiner, Line, LineKind, Range, Seen, encode
 from swarmlet.model.names import few
 
 #: Most nodes in a remark.
@@ -62,6 +62,7 @@ async def kept_lines(
     to it.
     """
     tails: defaultdict[int, deque[Line]] = defaultdict(lambda: deque(maxlen=wanted.tail))
+    joiner = Joiner()  # the tail counts lines, not their parts
     async for lines in _batches(kept, wanted, seen, silent):
         batch = []
         for line in lines:
@@ -70,10 +71,12 @@ async def kept_lines(
             if is_requested and line.at_ms >= (wanted.since_ms or 0):
                 batch.append(line)
         if wanted.tail is not None:
-            for line in batch:
+            for line in joiner.feed(batch):
                 tails[line.replica].append(line)
         elif batch:
             yield b"".join(map(encode, batch))
+    for line in joiner.rest():
+        tails[line.replica].append(line)
     if tails:
         newest = sorted((line for lines in tails.values() for line in lines), key=lambda line: line.at_ms)
         yield b"".join(map(encode, newest))

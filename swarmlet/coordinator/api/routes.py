@@ -136,7 +136,10 @@ ROUTES: tuple[Route, ...] = (
     _read("/v1/workloads", lists.workloads, *VIEWS, "all", part=True),
     _read("/v1/workloads/{ref}", reads.workload, part=True),
     _read("/v1/workloads/{ref}/logs", replica_text.logs, "follow", "tail", "replica", "previous", part=True),
-    _read("/v1/workloads/{ref}/lines", workload_lines.lines, "follow", "tail", "replica", "since", part=True),
+    _read(
+        "/v1/workloads/{ref}/lines",
+        workload_lines.lines, "follow", "tail", "replica", "since", "parts", part=True,
+    ),
     _enter("GET", "/v1/workloads/{ref}/port", node_streams.port, None, "port", "replica"),
     _read("/v1/stream", live.stream, "watch", part=True),
     _read("/v1/usage", usages.usage, part=True),

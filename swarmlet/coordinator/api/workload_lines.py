@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import AsyncGenerator, Iterable, Iterator
+from contextlib import aclosing
 from heapq import heappop, heappush
 from typing import NamedTuple
 
@@ -18,7 +19,19 @@ from swarmlet.coordinator.members.relay import GONE, BrokenStreamError
 from swarmlet.coordinator.state.workload_status import state_of
 from swarmlet.errors import NotFoundError, SwarmletError
 from swarmlet.model.features import LINES
-from swarmlet.model.lines import NOBODY, Line, LineKind, Range, Reader, Seen, UnreadableError, encode, split
+from swarmlet.model.lines import (
+    NOBODY,
+    Joiner,
+    Line,
+    LineKind,
+    Range,
+    Reader,
+    Seen,
+    UnreadableError,
+    encode,
+    has_parts,
+    split,
+)
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.views import FINISHED
 from swarmlet.model.workload import TERMINAL
@@ -41,6 +54,23 @@ class _NodeSource(NamedTuple):
 
 async def lines(call: Call) -> AsyncGenerator[bytes, None]:
     """``GET /v1/workloads/{ref}/lines``: output of all replicas, or one, with times (``model/lines.py``)."""
+    return _in_parts(call) if call.flag("parts") else _joined(_in_parts(call))
+
+
+async def _joined(chunks: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+    """Yield encoded lines, and hold unfinished ones back until their ends."""
+    joiner = Joiner()
+    async with aclosing(chunks):
+        async for chunk in chunks:
+            if joiner.is_empty and not has_parts(chunk):
+                yield chunk
+            elif whole := b"".join(map(encode, joiner.feed(Reader().feed(chunk)))):
+                yield whole
+    if rest := joiner.rest():
+        yield b"".join(map(encode, rest))
+
+
+def _in_parts(call: Call) -> AsyncGenerator[bytes, None]:
     collecting = call.services.collecting
     try:
         row = lookup.workload(call)

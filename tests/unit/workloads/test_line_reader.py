@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from contextlib import aclosing
 
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.model.lines import LONGEST, Line, LineKind, Range, Reader
-from swarmlet.workloads.line_reader import read_lines
+from swarmlet.model.lines import LONGEST, Joiner, Line, LineKind, Range, Reader, Seen
+from swarmlet.workloads.line_reader import LineReader, read_lines
 from swarmlet.workloads.output import STDERR, STDOUT, Changes, LogBuffer
 
 
@@ -116,3 +117,47 @@ def test_nothing_is_lost_and_nothing_mixed(writes: list[tuple[int, bytes]]) -> N
         mine = [line for line in lines if line.tag == f"{number}.1"]
         text = b"".join(line.text + (b"\n" if line.kind is LineKind.OUT else b"") for line in mine)
         assert text == b"".join(data for to, data in writes if to == number)
+
+
+def test_a_follower_gets_an_unfinished_line_though_nothing_follows() -> None:
+    async def follow() -> Line:
+        now_ms = 0
+        buffer = LogBuffer(now_ms=lambda: now_ms)
+        buffer.append(STDOUT, b"working...")
+        parts = read_lines(lambda: {"0.1": buffer}, buffer.changes, lambda: True, Range(follow=True))
+        async with aclosing(parts):
+            assert b"working" not in await anext(parts)
+            now_ms = 1000
+            return next(Reader().feed(await anext(parts)))
+
+    assert asyncio.run(follow()) == Line("0.1", 0, LineKind.OUT_PART, b"working...")
+
+
+WRITES = st.lists(
+    st.tuples(st.integers(0, 300), st.sampled_from([STDOUT, STDERR]), st.text("ab\r\n", max_size=4)),
+    max_size=20,
+)
+
+
+@given(WRITES, st.integers(0, 20))
+def test_a_follower_that_comes_again_gets_each_byte_once(
+    writes: list[tuple[int, int, str]], received: int
+) -> None:
+    now_ms = 1
+    buffer = LogBuffer(now_ms=lambda: now_ms)
+    reader, live = LineReader("0.1", buffer, Range(follow=True)), list[Line]()
+    for pause_ms, stream, text in writes:
+        now_ms += pause_ms
+        live += reader.lines(over=False)
+        buffer.append(stream, text.encode())
+    live += reader.lines(over=True)
+    seen = Seen()
+    lines = [line for line in live[:received] if seen.is_new(line)]
+    seen.expect_repeats()
+    lines += [line for line in told({"0.1": buffer}, since_ms=seen.newest_ms) if seen.is_new(line)]
+    assert lines == live
+    joiner = Joiner()
+    joined = [*joiner.feed(lines), *joiner.rest()]
+    for stream, kinds in ((STDOUT, "oO"), (STDERR, "eE")):
+        *whole, rest = "".join(text for _, to, text in writes if to == stream).encode().split(b"\n")
+        assert [line.text for line in joined if line.kind in kinds] == whole + [rest] * bool(rest)
