@@ -139,6 +139,12 @@ class Unhealthy(Attempted, frozen=True):
     reason: str
 
 
+class Remarked(Attempted, frozen=True):
+    """The replica runs on, as healthy as before, with a fault that its user should know."""
+
+    reason: str
+
+
 class GivenUp(Attempted, frozen=True):
     """The replica runs but fails its health check: this node ends the run as failed."""
 

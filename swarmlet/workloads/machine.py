@@ -91,6 +91,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.Exited: _phases(Phase.STARTING, Phase.BACKING_OFF, *_NEXT_RUN, Phase.ENDED),
         ev.Healthy: _phases(Phase.RUNNING),
         ev.Unhealthy: _phases(Phase.RUNNING),
+        ev.Remarked: _phases(Phase.RUNNING),
         ev.GivenUp: _phases(Phase.STOPPING),
         ev.Overdue: _phases(Phase.STOPPING),
         ev.StopAsked: _phases(Phase.STOPPING),
@@ -114,6 +115,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.GraceOver: _phases(Phase.KILLING),
         ev.Healthy: _phases(Phase.STOPPING),
         ev.Unhealthy: _phases(Phase.STOPPING),
+        ev.Remarked: _phases(Phase.STOPPING),
         ev.GivenUp: _phases(Phase.STOPPING),
         ev.Overdue: _phases(Phase.STOPPING),
         ev.StopAsked: _phases(Phase.STOPPING),
@@ -125,6 +127,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.GraceOver: _phases(Phase.KILLING),
         ev.Healthy: _phases(Phase.KILLING),
         ev.Unhealthy: _phases(Phase.KILLING),
+        ev.Remarked: _phases(Phase.KILLING),
         ev.GivenUp: _phases(Phase.KILLING),
         ev.Overdue: _phases(Phase.KILLING),
         ev.StopAsked: _phases(Phase.KILLING),
@@ -290,6 +293,10 @@ def _healthy(replica: Replica, event: ev.Healthy, now: Now) -> Step:
 
 def _unhealthy(replica: Replica, event: ev.Unhealthy, now: Now) -> Step:
     return _judged(replica, now, event.reason, None)
+
+
+def _remarked(replica: Replica, event: ev.Remarked, now: Now) -> Step:
+    return _judged(replica, now, event.reason, replica.healthy_ms)
 
 
 def _judged(replica: Replica, now: Now, reason: str, healthy_ms: int | None) -> Step:
@@ -488,6 +495,7 @@ _HANDLERS: dict[type[ev.Event], Callable[[Replica, Any, Now], Step]] = {
     ev.Failed: _failed,
     ev.Healthy: _healthy,
     ev.Unhealthy: _unhealthy,
+    ev.Remarked: _remarked,
     ev.GivenUp: _given_up,
     ev.Overdue: _overdue,
     ev.Exited: _exited,

@@ -30,7 +30,7 @@ from swarmlet.model.cron import run_name
 from swarmlet.model.lines import beginning_of
 from swarmlet.model.spec import File, HealthCheck
 from swarmlet.model.steps import spec_of_step, steps_of
-from swarmlet.model.workload import Assignment, RestartPolicy
+from swarmlet.model.workload import Assignment, RestartPolicy, WorkloadSpec, ends_by_itself
 from swarmlet.workloads import events as ev
 from swarmlet.workloads.driver_protocol import PASSING, WAITING, Job, NotYetError, Run, Settings
 from swarmlet.workloads.drivers import Drivers
@@ -64,7 +64,18 @@ Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
 class _Activity:
     """The tasks, timers and current run of one replica."""
 
-    __slots__ = ("check", "is_ending", "kind", "last", "out_of_memory", "run", "spec", "task", "timers")
+    __slots__ = (
+        "check",
+        "is_ending",
+        "kind",
+        "last",
+        "out_of_memory",
+        "remark",
+        "run",
+        "spec",
+        "task",
+        "timers",
+    )
 
     def __init__(self, assignment: Assignment) -> None:
         self.kind = assignment.spec.kind
@@ -77,6 +88,8 @@ class _Activity:
         self.is_ending = False
         #: Why the agent killed the run for its memory; empty when it did not.
         self.out_of_memory = ""
+        #: What is wrong with the run though it goes on.
+        self.remark = ""
         self.timers: dict[ev.Timer, asyncio.TimerHandle] = {}
 
 
@@ -282,7 +295,9 @@ class Runner:
 
     async def _until_exit(self, replica: Replica, activity: _Activity, run: Run, attempt: int) -> None:
         self._watch_memory(activity)
-        watches = [self._spawn(self._watch_devices(replica, attempt))] if activity.spec.devices else []
+        watches = (
+            [self._spawn(self._watch_devices(replica, activity, attempt))] if activity.spec.devices else []
+        )
         if activity.spec.secrets:
             watches.append(self._spawn(self._watch_secrets(replica, attempt)))
         try:
@@ -292,17 +307,22 @@ class Runner:
                 watch.cancel()
         if (reason := activity.out_of_memory) and not outcome.success:
             outcome = outcome._replace(out_of_memory=True, detail=f"killed: out of memory: {reason}")
-        activity.out_of_memory = ""
+        activity.out_of_memory = activity.remark = ""
         _stop_health_check(activity)
         activity.run, activity.last = None, outcome
         self._feed(replica.key, ev.Exited(attempt, outcome))
 
-    async def _watch_devices(self, replica: Replica, attempt: int) -> None:
-        """End a run that cannot reach its device any more, if another run follows it."""
+    async def _watch_devices(self, replica: Replica, activity: _Activity, attempt: int) -> None:
+        """End a run that cannot reach its device any more; one that no other run follows gets a remark."""
         spec, devices = replica.assignment.spec, self._drivers.devices
-        if devices is not None and restarts_after(spec, success=False, failed=replica.failed):
-            why = await devices.until_replaced(replica.key.assignment_id, spec)
+        if devices is None:
+            return
+        why = await devices.until_replaced(replica.key.assignment_id, spec)
+        if restarts_after(spec, success=False, failed=replica.failed):
             self._feed(replica.key, ev.GivenUp(attempt, why))
+            return
+        activity.remark = f"{why}, and this run keeps the old file; {_way_to_device(spec)}"
+        self._feed(replica.key, ev.Remarked(attempt, activity.remark))
 
     async def _watch_secrets(self, replica: Replica, attempt: int) -> None:
         """Start a replica again when it has lost its secrets; one that never restarts only gets a remark."""
@@ -350,7 +370,7 @@ class Runner:
                 activity.run,
                 check,
                 well=well,
-                is_well=lambda: self._feed(key, ev.Healthy(attempt, note)),
+                is_well=lambda: self._feed(key, ev.Healthy(attempt, activity.remark or note)),
                 unwell=lambda reason: self._feed(key, ev.Unhealthy(attempt, reason)),
                 given_up=lambda reason: self._feed(key, ev.GivenUp(attempt, reason)),
             )
@@ -393,6 +413,15 @@ class Runner:
         if activity is not None:
             self._cancel(activity)
         self._logs.end(assignment.assignment_id)
+
+
+def _way_to_device(spec: WorkloadSpec) -> str:
+    """Return how a workload that does not restart by itself gets the new file of a device."""
+    if spec.schedule is not None:
+        return "the next run gets the new one"
+    if ends_by_itself(spec):
+        return f"next: stratoswarm stop {spec.name}  and run it again, best with  --restart on-failure"
+    return f"next: stratoswarm restart {spec.name}"
 
 
 def _remarks(replica: Replica, last: Exit | None) -> Iterator[str]:

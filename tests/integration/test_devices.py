@@ -172,8 +172,11 @@ def test_work_starts_again_when_its_device_comes_back_as_another_file(garden: Ga
         words = ("--device", "stick", "--", "sh", "-c", "echo $SWARM_DEVICE_STICK; exec sleep 600")
         world.stratoswarm_ok("run", "--name", "replugged", "--restart", "always", *words)
         eventually(lambda: "/dev/zero" in world.stratoswarm("logs", "replugged").stdout, "the first start")
+        world.stratoswarm_ok("run", "--name", "once", *words)
         stick.unlink()
         stick.symlink_to("/dev/full")
+        remark = "stick was plugged in again, as /dev/full, and this run keeps the old file"
+        eventually(lambda: remark in world.stratoswarm("why", "once").stdout, "the remark")
         eventually(
             lambda: "/dev/full" in world.stratoswarm("logs", "replugged").stdout.split(), "the next start"
         )

@@ -538,3 +538,8 @@ def test_a_container_that_the_guard_does_not_know_is_not_taken_for_a_start() -> 
     assert identity.may_stay(identity.read_found(listed), stop)
     first = {name: value for name, value in own.items() if name != identity.LABEL_ON_PARTITION}
     assert not identity.may_stay(identity.read_found({**listed, "Labels": first}), stop)
+
+
+def test_the_input_of_a_container_is_open_only_if_its_workload_asks() -> None:
+    assert body()["OpenStdin"] is False
+    assert body(container=ContainerOptions(stdin=True))["OpenStdin"] is True
