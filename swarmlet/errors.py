@@ -604,7 +604,8 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "command-not-found", WorkError, Exit.FAILED,
         "the command {command} does not exist {location}",
         "nothing else was started",
-        "check the path of the command, or give the full one; --source brings a program of your machine",
+        "check the path of the command, or give the full one; --source brings a program of your machine;"
+        " for a process,  --constraint name==NODE  chooses a node that has it",
     ),
     "SWL-502": CatalogueEntry(
         "image-not-found", WorkError, Exit.FAILED,

@@ -157,7 +157,8 @@ def delay_reporter(render: Renderer) -> Callable[[WorkloadView], WorkloadView]:
 
 def _placement(item: WorkloadView) -> str:
     verb = "has" if item.state in {WorkloadState.FAILED, WorkloadState.SUCCEEDED} else "is"
-    return f"{item.name} {verb} {item.state}: {places(item.assignments)}"
+    newest = {replica.replica: replica for replica in sorted(item.assignments, key=lambda one: one.epoch)}
+    return f"{item.name} {verb} {item.state}: {places([newest[number] for number in sorted(newest)])}"
 
 
 def push_adviser(render: Renderer) -> Callable[[WorkloadView], None]:

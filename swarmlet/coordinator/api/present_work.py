@@ -43,6 +43,8 @@ def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadS
         cluster.of_workload(workload.workload_id) if workload.stopping else (),
         {uid for uid, health in cluster.health.items() if health is Health.FAILING},
     )
+    if cluster.whole.replicas(workload.workload_id).seeking and not workload.stopping:
+        status = status._replace(state=WorkloadState.STARTING, reason="", exit_code=None)
     if status.state is WorkloadState.STARTING and not status.reason and cluster.is_disk_full():
         return status._replace(reason=f"the coordinator's disk is full: {NO_ROOM}")
     if workload.spec.on_partition is OnPartition.STOP:

@@ -114,6 +114,8 @@ async def _kept_and_new(
 def _is_over(call: Call, row: WorkloadRecord) -> bool:
     cluster = call.services.cluster
     current = cluster.workloads.get(row.workload_id)
+    if current is not None and cluster.whole.replicas(row.workload_id).seeking:
+        return False
     return current is None or state_of(current, cluster.latest(row.workload_id), cluster.nodes) in FINISHED
 
 

@@ -66,15 +66,24 @@ class Candidates:
         demand: The demand of each replica.
         pool: The nodes; :meth:`settle` records the placements in it.
         homes: How many live replicas of the workload each node has, where it has any.
+        unfit: Further nodes that refuse the workload, by uid.
     """
 
-    def __init__(self, demand: Demand, pool: NodePool, homes: Mapping[str, int]) -> None:
+    def __init__(
+        self,
+        demand: Demand,
+        pool: NodePool,
+        homes: Mapping[str, int],
+        unfit: Mapping[str, NodeRefusal] | None = None,
+    ) -> None:
         self._demand = demand
         self._pool = pool
         self._replica_counts = Counter(homes)
         self._usage: dict[str, Usage] = {}
         self._unmet = pool.unmet(demand.constraints)
-        scope = pool.eligible_nodes(demand)
+        if unfit:
+            self._unmet = {**self._unmet, **unfit}
+        scope = None if unfit else pool.eligible_nodes(demand)
         #: Whether ``_nodes`` holds only nodes that refuse the demand for want of room alone.
         self._is_sifted = scope is not None
         self._nodes = pool if scope is None else scope.nodes

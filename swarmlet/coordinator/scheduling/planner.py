@@ -16,7 +16,8 @@ the nodes that cannot run it, and :mod:`.scoring` ranks the others. Laws, tested
 * a cron workload that its node runs without the cluster stays there until the node is removed;
 * while reassignment is suspended (N6) no replica is declared lost and no lost replica is placed again.
 
-The node restarts a replica that ended; the scheduler places only lost and moved replicas again.
+The node restarts a replica that ended; the scheduler places only lost and moved replicas again, and those of
+a service whose node lacks their command (:mod:`.missing_commands`).
 
 A waiting workload is scheduled again when a changed node can run it, and not at other changes. Its recorded
 reason is that of the last decision; :func:`explain` returns the current one.
@@ -32,7 +33,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swarmlet.coordinator.fitting.facts import demand_of, own_ports
-from swarmlet.coordinator.scheduling import sidecars
+from swarmlet.coordinator.scheduling import missing_commands, sidecars
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.choices import (
     SHOWN,
@@ -61,7 +62,7 @@ from swarmlet.coordinator.scheduling.update_window import advance
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.losses import loss_of, misses_volume, why_lost
-from swarmlet.coordinator.state.replicas import Replicas, is_finishing, is_live
+from swarmlet.coordinator.state.replicas import Replicas, is_finishing, is_live, may_seek_command
 from swarmlet.coordinator.store.work_commands import Place, Steer
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import numbers_of
@@ -89,6 +90,7 @@ class Plan(NamedTuple):
         steer: Next rollout state of each workload whose replicas are exchanged or moved.
         unfinished: Whether more waiting workloads may fit the changed nodes, so that these are planned again.
         fetch: Images that nodes should fetch before old copies are stopped.
+        sought: Assignments without their command for which this plan looked for other nodes, by workload.
     """
 
     place: tuple[Place, ...] = ()
@@ -103,6 +105,7 @@ class Plan(NamedTuple):
     unfinished: bool = False
     steer: tuple[Steer, ...] = ()
     fetch: tuple[ImageKey, ...] = ()
+    sought: dict[str, frozenset[str]] = {}  # noqa: RUF012 - as above
 
     @property
     def empty(self) -> bool:
@@ -167,6 +170,7 @@ class _Planner:
         self._placements: dict[str, tuple[PlacementView, ...]] = {}
         self._wake_s: float | None = None
         self._later: set[str] = set()
+        self._sought: dict[str, frozenset[str]] = {}
         self.pool = NodePool(
             cluster.groups, cluster.nodes, cluster.loads, self._changed_nodes, cluster.conditions
         )
@@ -187,12 +191,15 @@ class _Planner:
             decided,
             steer=tuple(self._steer),
             fetch=tuple(self._successors.fetch),
+            sought=self._sought,
         )
 
     def decide(self, workload: WorkloadRecord, *, anew: bool) -> None:
         """Plan one workload; ``anew`` renews its reason for waiting also when no replica is placed."""
         replicas = self._cluster.replicas(workload.workload_id)
         self.judged += 1
+        if replicas.seeking:
+            self._sought[workload.workload_id] = frozenset(replicas.seeking)
         if workload.stopping:
             for record in replicas.latest.values():
                 self._stop_or_lose(record)
@@ -210,8 +217,19 @@ class _Planner:
             reason = self._plan_daemon(workload, replicas, anew=anew)
         else:
             reason = self._plan_replicas(workload, replicas)
+        if replicas.seeking and may_seek_command(workload):
+            self._place_elsewhere(workload)
         if anew or len(self._place) > placed:
             self._set_reason(workload, reason)
+
+    def _place_elsewhere(self, workload: WorkloadRecord) -> None:
+        """Place the replicas whose nodes lack their command on other nodes, as far as some are left."""
+        views = list(self._placements.get(workload.workload_id, ()))
+        for record, choice in missing_commands.elsewhere(self._cluster, workload, self.pool):
+            if choice.pick is not None:
+                self._add_placement(workload, record, record.replica, choice.pick.node_uid)
+                views.append(view_of(record.replica, self._context.now_ms, choice))
+        self._placements[workload.workload_id] = tuple(views)
 
     def _stop_or_lose(self, record: AssignmentRecord) -> None:
         """Stop one replica that is no longer wanted, or declare it lost with its node."""

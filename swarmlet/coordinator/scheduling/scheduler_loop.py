@@ -214,6 +214,14 @@ class SchedulerLoop:
         )
 
     async def _apply(self, decided: Plan) -> bool:
+        if not await self._write(decided):
+            return False
+        for workload_id, sought in decided.sought.items():
+            if workload_id in self._cluster.workloads:
+                self._cluster.replicas(workload_id).seeking -= sought
+        return True
+
+    async def _write(self, decided: Plan) -> bool:
         self._remember(decided.placements)
         if decided.empty:
             return True

@@ -22,7 +22,14 @@ from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.homes import Homes, volumes_of
 from swarmlet.coordinator.state.names import WorkloadNames
 from swarmlet.coordinator.state.people import People
-from swarmlet.coordinator.state.replicas import Replicas, is_live, is_same_home, lacks_volume
+from swarmlet.coordinator.state.replicas import (
+    Replicas,
+    is_live,
+    is_same_home,
+    lacks_command,
+    lacks_volume,
+    may_seek_command,
+)
 from swarmlet.coordinator.state.roster import Roster
 from swarmlet.model.devices import Lent, plain
 from swarmlet.model.features import Feature, needs
@@ -319,6 +326,10 @@ class ClusterState:
         # A replica that was allowed to finish on a drained node may have ended.
         needs_plan = needs_plan or self._is_on_draining_node(record) or lacks_volume(record)
         needs_plan = needs_plan or self._may_hold_up_update(record)
+        workload = self.workloads.get(record.workload_id)
+        if was_live and lacks_command(record) and workload is not None and may_seek_command(workload):
+            self.replicas(record.workload_id).seeking.add(record.assignment_id)
+            needs_plan = True
         if not continues or record.state not in _EXPECTED or needs_plan or self._has_next_version(record):
             self._dirty_workloads.add(record.workload_id)
 

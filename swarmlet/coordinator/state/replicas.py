@@ -7,10 +7,10 @@ from collections.abc import Collection
 from typing import Any
 
 from swarmlet.model.membership import PAST, Availability, NodeState
-from swarmlet.model.records import AssignmentRecord, NodeRecord
+from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import LOST
-from swarmlet.model.workload import TERMINAL, AssignmentState, WorkloadSpec
+from swarmlet.model.workload import TERMINAL, AssignmentState, Kind, RestartPolicy, WorkloadSpec
 
 #: States of a replica that ended by itself; its node decides whether it restarts.
 ENDED_ITSELF = frozenset({AssignmentState.SUCCEEDED, AssignmentState.FAILED})
@@ -18,6 +18,7 @@ ENDED_ITSELF = frozenset({AssignmentState.SUCCEEDED, AssignmentState.FAILED})
 
 #: States of nodes that are in contact with the cluster.
 HEARD_OF = frozenset({NodeState.READY, NodeState.SUSPECT})
+_NO_SERVICES = frozenset({Mode.BATCH, Mode.CRON, Mode.DAEMON})
 
 
 class Replicas:
@@ -28,7 +29,7 @@ class Replicas:
         version: The wanted version.
     """
 
-    __slots__ = ("homes", "latest", "numbers", "seen", "unsettled", "version")
+    __slots__ = ("homes", "latest", "numbers", "seeking", "seen", "unsettled", "version")
 
     def __init__(self, numbers: Collection[int], version: int = 1) -> None:
         self.numbers = numbers
@@ -38,6 +39,9 @@ class Replicas:
         self.unsettled = set(numbers)
         #: How many live replicas each node has, where it has any.
         self.homes: Counter[str] = Counter()
+        #: Ids of assignments that have just failed for want of their command, until the scheduler has looked
+        #: for other nodes (``scheduling/missing_commands.py``).
+        self.seeking: set[str] = set()
         #: Cache of an exchange between its steps (``scheduling/rollout.py``).
         self.seen: dict[int, Any] = {}
 
@@ -89,6 +93,20 @@ def is_live(record: AssignmentRecord) -> bool:
 def lacks_volume(record: AssignmentRecord) -> bool:
     """Return whether a replica does not begin because its node has lost one of its volumes."""
     return record.reason.startswith(LOST) and is_live(record) and not record.stop
+
+
+def lacks_command(record: AssignmentRecord) -> bool:
+    """Return whether a replica failed because its command does not exist."""
+    return record.state is AssignmentState.FAILED and record.reason.startswith("SWL-501")
+
+
+def may_seek_command(workload: WorkloadRecord) -> bool:
+    """Return whether a workload is a service that is free to move, with a command from its node's PATH."""
+    spec = workload.spec
+    is_on_path = spec.kind is Kind.PROCESS and "/" not in spec.command[0] and not spec.before
+    is_service = spec.restart is not RestartPolicy.NEVER and spec.mode not in _NO_SERVICES
+    is_tied = spec.volumes or spec.together or spec.sidecar_of or workload.changing or workload.stopping
+    return is_on_path and is_service and not is_tied
 
 
 def is_finishing(record: AssignmentRecord, spec: WorkloadSpec) -> bool:
