@@ -20,6 +20,7 @@ def test_one_that_is_elected_and_hangs_gives_the_lead_away_and_ends_when_told(tm
         first = group.leader()
         hung = next(name for name in NAMES if name != first)
         note, called = group.places[hung] / "group.keys", group.named(hung)
+        eventually(note.exists, "its keys arriving")
         note.unlink()
         os.mkfifo(note)  # reading it never ends, as on a disk that hangs
 
@@ -51,7 +52,7 @@ def test_one_with_a_wrong_clock_is_named_and_leads_only_by_the_time_of_the_other
         group.settle()
         called = group.named("two")
         warning = f"{called} leads only if no other one can: its clock is 2 h ahead of the others"
-        assert warning in group.stratoswarm("cluster", "members").stderr
+        eventually(lambda: warning in group.stratoswarm("cluster", "members").stderr, "the warning")
         assert any(warning in note for note in group.asked("one", "/v1/cluster")["notes"])
         refused = group.stratoswarm("cluster", "members", "handover", called)
         assert (refused.returncode, "SWL-739" in refused.stderr) == (1, True)
