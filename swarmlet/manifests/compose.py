@@ -14,13 +14,14 @@ from typing import Final, NamedTuple
 from swarmlet.manifests.compose_build import Build, build_of
 from swarmlet.manifests.compose_fields import Around, Ask
 from swarmlet.manifests.compose_keys import misspelt
+from swarmlet.manifests.compose_mounts import NO_PATHS, Paths
 from swarmlet.manifests.compose_ports import Taken, with_free_ports
 from swarmlet.manifests.compose_secrets import keep_secrets
 from swarmlet.manifests.compose_service import Service
 from swarmlet.manifests.compose_together import connected, is_spread, unordered
 from swarmlet.manifests.compose_values import items_of, parts_of, text_of
 from swarmlet.manifests.compose_variables import Missing, fill
-from swarmlet.manifests.compose_volumes import NO_PATHS, Paths, placed
+from swarmlet.manifests.compose_volumes import placed
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.model.names import to_node_name
 

@@ -12,7 +12,7 @@ from typing import Final
 from swarmlet.cli.admin import packing
 from swarmlet.cli.admin.client import Admin
 from swarmlet.errors import RefusedError, SwarmletError
-from swarmlet.manifests.compose_volumes import LentPath, PathKind
+from swarmlet.manifests.compose_mounts import LentPath, PathKind
 from swarmlet.model.folder_list import FolderList, FolderView
 from swarmlet.model.names import to_node_name
 from swarmlet.model.sizes import amount

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from swarmlet.cli import habits
 from swarmlet.cli.admin import awaiting, inputs, ports, programs, run_options
 from swarmlet.cli.admin.client import Admin, part
+from swarmlet.cli.admin.run_request import build_request
 from swarmlet.cli.admin.shells import unreplaced
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import ReaderGoneError, Renderer
@@ -55,9 +56,7 @@ def add_run(parser: Parser) -> None:
 def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
     """Submit a workload and follow its placement."""
     _refuse_contradictions(args)
-    request = programs.with_files(
-        admin, run_options.build_request(args, args.rest, render.warn), args, render.say
-    )
+    request = programs.with_files(admin, build_request(args, args.rest, render.warn), args, render.say)
     if literal := unreplaced(request.command, request.env):
         render.warn(literal)
     if args.attach and inputs.has_waiting_data():

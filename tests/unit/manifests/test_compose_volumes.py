@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from swarmlet.manifests.compose import convert
+from swarmlet.manifests.compose_mounts import LentPath, PathKind
 from swarmlet.manifests.compose_values import parts_of
-from swarmlet.manifests.compose_volumes import LentPath, PathKind
 from swarmlet.manifests.document import read
 
 #: What is there on this machine.

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.cli.admin.run_options import build_request
+from swarmlet.cli.admin.run_request import build_request
 from swarmlet.cli.cluster import build
 from swarmlet.cli.parser import parse
 from swarmlet.model.features import lacking, names, needs, needs_root

@@ -11,7 +11,7 @@ import pytest
 
 from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.admin.compose_paths import KnownPaths
-from swarmlet.manifests.compose_volumes import LentPath, PathKind
+from swarmlet.manifests.compose_mounts import LentPath, PathKind
 from swarmlet.model.folder_list import FolderList, FolderView
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from swarmlet.cli.admin.env_file import read_env_file
-from swarmlet.cli.admin.run_options import build_request
+from swarmlet.cli.admin.run_request import build_request
 from swarmlet.cli.cluster import build
 from swarmlet.cli.parser import parse
 from swarmlet.errors import UsageError

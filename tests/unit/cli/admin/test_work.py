@@ -11,7 +11,7 @@ import pytest
 
 from swarmlet.cli.admin.awaiting import not_started, places
 from swarmlet.cli.admin.client import Admin
-from swarmlet.cli.admin.run_options import build_request
+from swarmlet.cli.admin.run_request import build_request
 from swarmlet.cli.cluster import build
 from swarmlet.cli.parser import parse
 from swarmlet.cli.render import Renderer
