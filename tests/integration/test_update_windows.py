@@ -69,4 +69,6 @@ def test_a_version_waits_for_its_window_and_replicas_that_come_meanwhile_are_of_
     world.believe("coordinator", "+3h")
     world.stratoswarm_ok("scale", "till=2")  # whatever happens lets the coordinator look at its clock
     eventually(lambda: commands(world) == [2, 2], "the new version running", 60)
-    assert "till runs version 2" in world.stratoswarm_ok("update", "status", "till")
+    eventually(
+        lambda: "till runs version 2" in world.stratoswarm_ok("update", "status", "till"), "its end", 60
+    )
