@@ -6,7 +6,7 @@ import asyncio
 import posixpath
 import tarfile
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import IO, Final, NamedTuple
 
@@ -82,6 +82,19 @@ async def archive_of(
 
     size = await asyncio.to_thread(lambda: sum(entry.length for entry in _entries(files, form)))
     return Feed(size + len(_END), sent) if size else None
+
+
+def archive_of_folders(folders: Iterable[tarfile.TarInfo]) -> Feed:
+    """Return an archive of directories, without the padding that ``tarfile`` adds behind the end.
+
+    Podman stops reading at the end, and now and then refuses an archive with more bytes: "broken pipe".
+    """
+    content = b"".join(folder.tobuf() for folder in folders) + _END
+
+    async def sent() -> AsyncIterator[bytes]:
+        yield content
+
+    return Feed(len(content), sent)
 
 
 def order(file: File) -> tuple[bool, str]:

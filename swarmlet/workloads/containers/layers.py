@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import io
 import os
 import re
 import tarfile
 import time
-from collections.abc import AsyncIterator, Collection
+from collections.abc import Collection
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from swarmlet.errors import SwarmletError, error
 from swarmlet.workloads.containers.answers import GoneError
 from swarmlet.workloads.containers.asking import request_json
+from swarmlet.workloads.containers.file_archive import archive_of_folders
 from swarmlet.workloads.containers.pulling import words
-from swarmlet.workloads.containers.stream import EngineStreamError, Feed
+from swarmlet.workloads.containers.stream import EngineStreamError
 from swarmlet.workloads.persistence.room import used_below
 
 if TYPE_CHECKING:
@@ -113,21 +113,13 @@ async def give_folders(engine: Engine, container_id: str, folders: Collection[Fo
     if not folders:
         return
     uid, _, gid = owner.partition(":")
-    packed = io.BytesIO()
-    with tarfile.open(fileobj=packed, mode="w") as archive:
-        for folder in folders:
-            info = tarfile.TarInfo(folder.path.lstrip("/"))
-            info.type, info.mode, info.mtime = tarfile.DIRTYPE, folder.mode, int(time.time())
-            info.uid, info.gid = int(uid) if uid.isdecimal() else 0, int(gid) if gid.isdecimal() else 0
-            archive.addfile(info)
-    content = packed.getvalue()
-
-    async def parts() -> AsyncIterator[bytes]:
-        yield content
-
+    headers = [tarfile.TarInfo(folder.path.lstrip("/")) for folder in folders]
+    for info, folder in zip(headers, folders, strict=True):
+        info.type, info.mode, info.mtime = tarfile.DIRTYPE, folder.mode, int(time.time())
+        info.uid, info.gid = int(uid) if uid.isdecimal() else 0, int(gid) if gid.isdecimal() else 0
     target = f"/containers/{container_id}/archive?path=/"
     try:
-        async with engine.stream(target, "PUT", feed=Feed(len(content), parts)) as answer:
+        async with engine.stream(target, "PUT", feed=archive_of_folders(headers)) as answer:
             await answer.read()
     except EngineStreamError as failure:
         raise error("SWL-507" if failure.status else "SWL-503", detail=words(str(failure))) from failure

@@ -7,7 +7,7 @@ import hashlib
 import io
 import os
 import tarfile
-from collections.abc import AsyncIterator, Collection, Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote
@@ -18,7 +18,7 @@ from swarmlet.errors import SwarmletError, error
 from swarmlet.model.spec import File
 from swarmlet.model.volumes import Key
 from swarmlet.workloads.containers.engine import Engine
-from swarmlet.workloads.containers.file_archive import archive_of
+from swarmlet.workloads.containers.file_archive import archive_of, archive_of_folders
 from swarmlet.workloads.containers.identity import LABEL_CLUSTER, LABEL_NODE
 from swarmlet.workloads.containers.pulling import words
 from swarmlet.workloads.containers.stream import EngineStreamError, Feed
@@ -207,10 +207,10 @@ async def _change_folders(
     if engine.podman:
         # A new volume becomes like the directory that it covers; a used one is reached by its own path only.
         target = f"/containers/{container_id}/archive?path=/"
-        await ask_engine(engine, "PUT", target, feed=_folders(closed))
+        await ask_engine(engine, "PUT", target, feed=archive_of_folders(closed))
         for folder in closed:
             path, folder.name = folder.name, "."
-            await ask_engine(engine, "PUT", target + quote(path), feed=_folders([folder]))
+            await ask_engine(engine, "PUT", target + quote(path), feed=archive_of_folders([folder]))
         return
     body = {
         "Image": image,
@@ -219,7 +219,7 @@ async def _change_folders(
     }
     helper_id = (await ask_engine(engine, "POST", "/containers/create", body))["Id"]
     try:
-        archive = _folders(closed)
+        archive = archive_of_folders(closed)
         await ask_engine(engine, "PUT", f"/containers/{helper_id}/archive?path=/", feed=archive)
     finally:
         await ask_engine(engine, "DELETE", f"/containers/{helper_id}?force=true")
@@ -257,19 +257,6 @@ def owned_by_engine(places: Collection[HostPath]) -> dict[str, bool]:
     """Return the engine's volumes among granted places that a container may write to, as above."""
     volumes = (place for place in places if not place.source.startswith("/") and not place.is_scratch)
     return {place.target: place.shared for place in volumes if place.writable}
-
-
-def _folders(folders: Collection[tarfile.TarInfo]) -> Feed:
-    """Return an archive of directories."""
-    packed = io.BytesIO()
-    with tarfile.open(fileobj=packed, mode="w") as archive:
-        for folder in folders:
-            archive.addfile(folder)
-
-    async def parts() -> AsyncIterator[bytes]:
-        yield packed.getvalue()
-
-    return Feed(len(packed.getvalue()), parts)
 
 
 async def ask_engine(
