@@ -235,7 +235,7 @@ def test_processor_time_is_kept_by_pauses_where_no_group_is_asked_for(tmp_path: 
 def test_processes_keep_to_what_containers_leave_and_one_that_the_agent_paused_stays_so(
     tmp_path: Path,
 ) -> None:
-    paused = shell("echo up; sleep 1000", tmp_path, cpu_cores=1.0, lent=(None, 1.0))
+    paused = shell("echo up; exec sleep 1000", tmp_path, cpu_cores=1.0, lent=(None, 1.0))
     assert line(paused) == "up"
     paused.signal(signal.SIGSTOP)
     _native.leave_processors(0.1)
