@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from swarmlet.manifests.compose_values import items_of, parts_of, text_of
+from swarmlet.manifests.compose_values import is_external, items_of, parts_of, text_of
 from swarmlet.manifests.document import Fault, Value
 
 _BINDING: Final = "com.docker.network.bridge.host_binding_ipv4"
@@ -45,5 +45,5 @@ def unkept(service: Mapping[str, Value], networks: Sequence[Value | None]) -> It
             yield parts["driver"].fault(
                 "is not kept: services get no address in your LAN; publish their ports"
             )
-        elif "external" in parts and text_of(parts["external"]) != "false":
+        elif is_external(network):
             yield parts["external"].fault("is not kept: other applications reach only published ports")

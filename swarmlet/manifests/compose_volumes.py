@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from swarmlet.manifests.compose_mounts import LentPath, Mount, PathKind, Paths, mount_of
-from swarmlet.manifests.compose_values import items_of, parts_of, text_of
+from swarmlet.manifests.compose_values import is_external, items_of, parts_of, text_of
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.volume_paths import free_name, name_of
@@ -353,7 +353,7 @@ def _unshared(volumes: Iterable[Value], paths: Paths, app: str) -> Iterator[Faul
 
     The cluster does not know such names. One with the project's name in it is seldom meant for others.
     """
-    own = (parts_of(volume) for volume in volumes if not _is_external(volume))
+    own = (parts_of(volume) for volume in volumes if not is_external(volume))
     names = [parts["name"] for parts in own if "name" in parts]
     taken = paths.volumes_of_others(app) if names else set()
     meant = [
@@ -370,11 +370,6 @@ def _unshared(volumes: Iterable[Value], paths: Paths, app: str) -> Iterator[Faul
 
 def _words(name: str) -> str:
     return re.sub(r"[._-]+", " ", f"-{name}-")
-
-
-def _is_external(volume: Value) -> bool:
-    parts = parts_of(volume)
-    return "external" in parts and text_of(parts["external"]) != "false"
 
 
 def _reason(path: str, table: Mapping[str, str]) -> str:
@@ -408,7 +403,7 @@ def _begun_empty(volumes: Iterable[Value]) -> Iterator[Fault]:
     """Yield what is lost of the volumes at the top of a file."""
     for volume in volumes:
         parts = parts_of(volume)
-        if _is_external(volume):
+        if is_external(volume):
             yield volume.fault(
                 "begins empty:  deploy --adopt  takes its data along, and  stratoswarm cp  brings some later"
             )
