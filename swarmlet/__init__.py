@@ -4,4 +4,4 @@ The life of a node is the folder order: hardware, discovery, tokens, join, ident
 workloads, report. See ARCHITECTURE.md.
 """
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
