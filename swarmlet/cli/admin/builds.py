@@ -67,6 +67,14 @@ class Builder(NamedTuple):
         shown = self.run("image", "inspect", "--format", "{{.Os}}/{{.Architecture}}", image).stdout
         return shown.strip()
 
+    def take_id(self, tag: str) -> str:
+        """Remove one of several tags of an image, and return the image's id; empty without such an image."""
+        shown = self.run("image", "inspect", "--format", "{{.Id}}", tag)
+        if shown.returncode:
+            return ""
+        self.run("image", "rm", tag)
+        return f"sha256:{shown.stdout.split()[-1].removeprefix('sha256:')}"
+
 
 def find_builder() -> Builder | None:
     """Return what builds images on this machine, if an engine runs here."""
@@ -176,12 +184,11 @@ def _build(builder: Builder, build: Build, folder: Path, options: Sequence[str])
         build.dockerfile if is_address else str(Path(context, build.dockerfile))
     )
     with tempfile.TemporaryDirectory() as made:
-        file = Path(made, "id")
         if build.inline:
             dockerfile = str(Path(made, "Dockerfile"))
             Path(dockerfile).write_text(build.inline)
         named = ["--file", dockerfile] if dockerfile else []
-        done = builder.run("build", "--iidfile", str(file), *options, *build.options, *named, "--", context)
-        if done.returncode or not file.exists():
-            return "", done.stdout
-        return file.read_text().strip(), done.stdout
+        # Only this build has this tag. ``--iidfile`` has an id that the containerd image store does not know.
+        tag = f"swarmlet-build:{os.urandom(8).hex()}"
+        done = builder.run("build", "--tag", tag, *options, *build.options, *named, "--", context)
+        return "" if done.returncode else builder.take_id(tag), done.stdout
