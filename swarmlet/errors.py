@@ -736,6 +736,12 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "{workload} cannot listen on port {port} of {node}: the cluster itself does, to publish it on that machine",
         NOTHING, "-p {port}:OTHER  with the program on port OTHER, or  -p {port}:  with it on $SWARM_PORT",
     ),
+    "SWL-549": CatalogueEntry(
+        "port-not-open", WorkError, Exit.FAILED,
+        "{workload} cannot be reached as asked: {ports}",
+        "the workload stays, and the cluster goes on trying to open the port",
+        "free the port, or publish another one; to look again:  stratoswarm why {workload}",
+    ),
     "SWL-534": CatalogueEntry(
         "port-itself", LocalError, Exit.FAILED,
         "port {port} is that of {workload} itself, which runs on this machine and can be reached there",

@@ -30,6 +30,7 @@ from swarmlet.agent.local import control
 from swarmlet.agent.local.api import ViewParts, Views
 from swarmlet.agent.local.control import Command, ControlServer
 from swarmlet.agent.local.health_loop import HealthLoop, PulseParts
+from swarmlet.agent.local.ports import LocalPorts
 from swarmlet.agent.making import supervisor
 from swarmlet.agent.options import Options, TokenSource
 from swarmlet.agent.place import datadir, startup
@@ -50,12 +51,9 @@ from swarmlet.link.engine import Link
 from swarmlet.mesh.gossiping import Gossiping, MeshIdentity
 from swarmlet.mesh.removals import Removals
 from swarmlet.report.health import HealthBoard, HealthView
-from swarmlet.report.http import LocalServer
-from swarmlet.report.ports import Bound, bind_loopback
 from swarmlet.report.status import StatusView
 from swarmlet.updates.parent import RESTART
 from swarmlet.workloads.supervisor import Supervisor
-from swarmlet.workloads.visitors import is_workload
 
 T = TypeVar("T")
 
@@ -162,7 +160,9 @@ class Agent:
         engine = device.profile.container_engine
         for note in await asyncio.to_thread(startup.shortcomings, self._config, engine):
             self._note(note)
-        ports = self._bind()
+        # Before a token is used: a port that is in use is an error of this device.
+        options = self._options
+        ports = None if options.once else LocalPorts(self._config, options.chosen, self._steps.warn)
         try:
             async with self._linked() as link:
                 dialer = Dialer(self._config, link, Resolver())
@@ -175,15 +175,15 @@ class Agent:
                     await asyncio.to_thread(self._vault.note_removal, is_removed=False)
                 if credentials is None:
                     return Exit.INTERRUPTED
-                if self._options.once:
+                if ports is None:
                     self._steps.step(st.READY, "ready", "joined; to run work here: swarmlet run")
                     return Exit.DONE
                 return await self._live(
                     Node(device, dialer, self._vault, credentials, self._connection_status), ports, device
                 )
         finally:
-            for bound in ports.values():
-                bound.close()
+            if ports is not None:
+                ports.close()
 
     # ---- before it is a member
 
@@ -199,23 +199,6 @@ class Agent:
             # The key may be left from a join that was interrupted after its identity was saved.
             self._vault.forget_joining()
         return credentials
-
-    def _bind(self) -> dict[str, Bound]:
-        """Bind the local ports before a token is used: a port that is in use is an error of this device."""
-        wanted = {"api_port": self._config.api_port, "metrics_port": self._config.metrics_port}
-        if self._options.once:
-            return {}
-        ports: dict[str, Bound] = {}
-        try:
-            for field, port in wanted.items():
-                if port is not None:
-                    key = f"SWARM_{field.upper()}"
-                    ports[field] = bind_loopback(port, key, insisted=field in self._options.chosen)
-        except BaseException:
-            for bound in ports.values():
-                bound.close()
-            raise
-        return ports
 
     def _resume(self, credentials: Credentials, device: Device) -> None:
         memory = credentials.memory
@@ -281,8 +264,8 @@ class Agent:
 
     # ---- as a member
 
-    async def _live(self, node: Node, ports: dict[str, Bound], device: Device) -> int:
-        workloads = supervisor(self._config, node, self._clock)
+    async def _live(self, node: Node, ports: LocalPorts, device: Device) -> int:
+        workloads = supervisor(self._config, node, self._clock, ports.give_up)
         keys = trusted_keys(self._config, node.credentials.memory)
         updater = node.updater = Updater(self._config, keys, workloads.contents, self._options.parent)
         if failed := updater.status().failed:
@@ -309,7 +292,7 @@ class Agent:
         return Exit.INTERRUPTED if self._signals.number == signal.SIGINT else Exit.DONE
 
     def _parts(
-        self, node: Node, workloads: Supervisor, ports: dict[str, Bound], restart: asyncio.Event
+        self, node: Node, workloads: Supervisor, ports: LocalPorts, restart: asyncio.Event
     ) -> LifeParts:
         link, clock, connection_status = node.link, self._clock, self._connection_status
         dice = random.Random()  # noqa: S311 - spreads reconnections
@@ -334,8 +317,10 @@ class Agent:
                 health_loop,
                 clock,
                 self._started,
+                ports,
             )
         )
+        views.notes.extend(self._notes)
         node.exposition = views.metrics
         return LifeParts(
             node=node,
@@ -347,7 +332,7 @@ class Agent:
             connection_status=connection_status,
             notifier=notifier,
             signals=self._signals,
-            servers=tuple(self._servers(views, ports)),
+            ports=ports,
             broken=self._broken,
             restart=restart,
         )
@@ -358,18 +343,6 @@ class Agent:
         port = self._config.discovery_port
         place = MeshIdentity(memory.node_uid, memory.settings.cluster_id, port, insisted)
         return Gossiping(node.link.engine, place, member.mesh_says, Removals(self._config.data_dir))
-
-    def _servers(self, views: Views, ports: dict[str, Bound]) -> list[LocalServer]:
-        servers = []
-        for field, bound in ports.items():
-            setattr(views, field, bound.port)
-            routes = views.routes() if field == "api_port" else views.metrics_routes()
-            servers.append(LocalServer(bound, routes, is_workload))
-            if bound.moved_from is not None:
-                moved = f"port {bound.moved_from} is taken; the local API is on {bound.port} instead"
-                self._note(moved)
-        views.notes.extend(self._notes)
-        return servers
 
     def _note(self, text: str) -> None:
         """Show a warning now, and keep it for ``swarmlet status``."""

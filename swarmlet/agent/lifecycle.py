@@ -21,11 +21,11 @@ from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.agent.local.api import Views
 from swarmlet.agent.local.control import Command, ControlServer
 from swarmlet.agent.local.health_loop import HealthLoop
+from swarmlet.agent.local.ports import LocalPorts
 from swarmlet.agent.voting.seat import keep_seat
 from swarmlet.config.notify import Notifier, Watchdog
 from swarmlet.errors import SwarmletError, error, usage_error
 from swarmlet.identity.store import Vault
-from swarmlet.report.http import LocalServer
 from swarmlet.workloads.supervisor import Supervisor
 
 _log = logging.getLogger(__name__)
@@ -79,7 +79,7 @@ class LifeParts(NamedTuple):
     connection_status: ConnectionStatus
     notifier: Notifier
     signals: Signals
-    servers: tuple[LocalServer, ...]
+    ports: LocalPorts
     broken: asyncio.Future[None]
     #: Set when the agent has to end for an update.
     restart: asyncio.Event
@@ -108,7 +108,9 @@ class Life:
         parts = self._parts
         self._control = control
         async with asyncio.TaskGroup() as group:
-            background = [group.create_task(server.serve()) for server in parts.servers]
+            background = [
+                group.create_task(parts.ports.serve(parts.views.routes(), parts.views.metrics_routes()))
+            ]
             background.append(group.create_task(parts.health_loop.run()))
             background.append(group.create_task(keep_seat(parts.node)))
             watchdog = Watchdog(parts.notifier, parts.node.link.engine.rounds)
@@ -223,6 +225,11 @@ class Life:
             return self._parts.views.health()
         if command.do == "leave":
             return await self._leave(force=command.force)
+        ports = self._parts.ports
+        if command.do == "yielding-port":
+            return ports.yielding
+        if command.do == "give-up-port":
+            return ports.give_up({ports.yielding})
         raise usage_error(f"there is no command {command.do[:40]!r}", "swarmlet --help")
 
     async def _has_left(self) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections.abc import Callable
 from functools import partial
 
 from swarmlet.agent.connection.node import Node
@@ -16,7 +17,12 @@ from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.supervisor import Settings, Supervisor
 
 
-def supervisor(config: Config, node: Node, clock: Clock) -> Supervisor:
+def supervisor(
+    config: Config,
+    node: Node,
+    clock: Clock,
+    give_up_ports: Callable[[frozenset[int]], object] = lambda _: None,
+) -> Supervisor:
     """Create the supervisor of ``node``; nothing runs before it is started."""
     memory = node.credentials.memory
     owner = Owner(memory.settings.cluster_id, memory.node_uid, memory.name)
@@ -32,6 +38,7 @@ def supervisor(config: Config, node: Node, clock: Clock) -> Supervisor:
         hidden,
         *permissions,
         gpus=cards,
+        give_up_ports=give_up_ports,
         allows_root=lambda: node.credentials.memory.settings.root is True,
     )
     workloads = Supervisor(settings, now_ms=node.now_ms, clock=clock)

@@ -77,6 +77,8 @@ _PLACES = """\
 | 443 | TCP | the coordinator: the same service as on 7946 | with `STRATOSWARM_SECOND_PORT=443` |
 
 If a default port is taken, the program uses a free one and says which. A port that you chose must be free (`SWL-304`).
+The agent of `stratoswarm up` gives 8080 up to a workload that publishes it or listens on it, unless you chose that port; `swarmlet status` shows
+the new one. A device that joined keeps 8080. That is no obstacle to `8080:80`, which opens at the coordinator's machine.
 In a bridged container you cannot publish port 8080, because the agent listens on loopback inside the container: run
 `docker exec swarmlet /swarmlet health`, or use `--network host`.
 

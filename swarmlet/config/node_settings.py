@@ -158,7 +158,8 @@ SETTINGS: tuple[Setting, ...] = (
         "api_port", parse.port(free=True), "8080",
         "the TCP port of the local API: /health, /cluster/status, /metrics",
         "it listens on loopback only. A port that you choose must be free; without a choice the agent takes "
-        "another free port when 8080 is taken, and says which",
+        "another free port when 8080 is taken, and says which. The agent of `stratoswarm up` also does so "
+        "when a workload needs 8080",
         related="must differ from SWARM_METRICS_PORT",
         flag="--api-port",
     ),

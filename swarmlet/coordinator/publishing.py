@@ -19,9 +19,10 @@ from itertools import chain
 from typing import Any, NamedTuple, cast
 
 from swarmlet import _native
-from swarmlet.config.holders import holder_of
-from swarmlet.coordinator.fitting.facts import NO_PORTS, demand_of, own_ports
+from swarmlet.config.holders import Use, holder_of, mark
+from swarmlet.coordinator.fitting.facts import demand_of
 from swarmlet.coordinator.fitting.filters import barred
+from swarmlet.coordinator.host.local_agent import LocalAgent
 from swarmlet.coordinator.host.published_sockets import (
     MOST_CONNECTIONS,
     bind_udp,
@@ -43,7 +44,7 @@ from swarmlet.model.health import Health
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.spec import Port
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload import NO_PORTS, WorkloadSpec, own_ports
 
 logger = logging.getLogger(__name__)
 
@@ -105,15 +106,22 @@ class Publishing:
         open_stream: Opens a stream to a target on a node.
         bind: The address to listen on.
         tasks: The group that owns the tasks for connections.
+        agent: The agent that may hold a port on this machine, and gives it up.
     """
 
     def __init__(
-        self, cluster: ClusterState, open_stream: OpenStream, bind: str, tasks: asyncio.TaskGroup
+        self,
+        cluster: ClusterState,
+        open_stream: OpenStream,
+        bind: str,
+        tasks: asyncio.TaskGroup,
+        agent: LocalAgent | None = None,
     ) -> None:
         self._cluster = cluster
         self._open_stream = open_stream
         self._bind = bind
         self._tasks = tasks
+        self._agent = agent
         self._wanted: dict[PublishedPort, Wanted] = {}
         self._servers: dict[PublishedPort, asyncio.Task[None]] = {}
         self._next_replica: dict[PublishedPort, int] = {}
@@ -123,6 +131,8 @@ class Publishing:
         self._carried: Counter[str] = Counter()
         #: The reasons why ports are not served now.
         self.troubles: dict[PublishedPort, str] = {}
+        #: For a port that the agent gave up: the workload and its version then, and the agent's new port.
+        self._given_up: dict[PublishedPort, tuple[tuple[str, int], int]] = {}
         #: Whether no port is opened: a trial of a backup must not take those of the living cluster.
         self.is_off = False
 
@@ -212,6 +222,10 @@ class Publishing:
             if port in self.troubles and self._wanted[port].workload_id == workload.workload_id
         }
 
+    def agent_moved_to(self, workload: WorkloadRecord) -> int | None:
+        """Return the new port of the agent's local API, if it moved for this version of a workload."""
+        return dict(self._given_up.values()).get((workload.workload_id, workload.version))
+
     async def unavailable(self, spec: WorkloadSpec) -> dict[int, str]:
         """Return the ports that the coordinator could not open for a workload now, with the reasons."""
         reasons = {}
@@ -219,10 +233,13 @@ class Publishing:
             port = place_of(entry)
             if not entry.publish or (port in self._servers and port not in self.troubles):
                 continue
+            address = entry.address or self._bind
             try:
-                (bind_udp if port.is_udp else listen_tcp)(entry.address or self._bind, port.number).close()
+                (bind_udp if port.is_udp else listen_tcp)(address, port.number).close()
             except OSError as failure:
-                reasons[port.number] = _reason(failure) + await _taken_by(port, failure)
+                agent = self._agent if is_taken_tcp(port, failure) else None
+                if agent is None or not await agent.yields(address, port.number):
+                    reasons[port.number] = await why_closed(port, address, failure)
         return reasons
 
     def stop(self) -> None:
@@ -244,6 +261,7 @@ class Publishing:
                 del self._wanted[port]
                 self._servers.pop(port).cancel()
                 self.troubles.pop(port, None)
+                self._given_up.pop(port, None)
         for port, wanted in published.items() if take and not self.is_off else ():
             # The first workload keeps a port until it ends; a second one is refused at its submission.
             holder = self._holder(port)
@@ -270,10 +288,12 @@ class Publishing:
                 try:
                     await (self._pass_datagrams(port) if port.is_udp else self._accept(port))
                 except OSError as failure:
-                    reason = _reason(failure)
+                    address = self._wanted[port].address or self._bind
                     logged = logged if port in self.troubles else ""
-                    self.troubles.setdefault(port, reason)  # available at once; the holder's name follows
-                    reason += await _taken_by(port, failure)
+                    self.troubles.setdefault(port, _reason(failure))  # at once; the holder's name follows
+                    if is_taken_tcp(port, failure) and await self._take_from_agent(address, port):
+                        continue
+                    reason = await why_closed(port, address, failure)
                     if logged != reason:
                         logger.warning(
                             "a published port is not served", extra={"port": port.number, "why": reason}
@@ -281,10 +301,19 @@ class Publishing:
                     self.troubles[port] = logged = reason
                     await asyncio.sleep(_RETRY_S)
 
+    async def _take_from_agent(self, address: str, port: PublishedPort) -> bool:
+        """Ask the agent of this machine for a port; return whether it gave the port up."""
+        moved_to = await self._agent.give_up(address, port.number) if self._agent else None
+        workload = self._holder(port)
+        if moved_to and workload:
+            self._given_up[port] = (workload.workload_id, workload.version), moved_to
+        return moved_to is not None
+
     async def _accept(self, port: PublishedPort) -> None:
         loop, slots = asyncio.get_running_loop(), asyncio.Semaphore(MOST_CONNECTIONS)
         tasks, is_warned = self._connections[port], False
-        with listen_tcp(self._wanted[port].address or self._bind, port.number) as server:
+        address = self._wanted[port].address or self._bind
+        with listen_tcp(address, port.number) as server, mark(address, port.number, Use.PUBLISHED):
             self.troubles.pop(port, None)
             while True:
                 await slots.acquire()
@@ -426,11 +455,16 @@ def _reason(failure: OSError) -> str:
     return f"closed ({os.strerror(failure.errno or errno.EIO).lower()})"
 
 
-async def _taken_by(port: PublishedPort, failure: OSError) -> str:
-    """Return the words that name the program that has a port, if one has it and is known."""
+def is_taken_tcp(port: PublishedPort, failure: OSError) -> bool:
+    """Return whether a port did not open because another program listens on it by TCP."""
+    return failure.errno == errno.EADDRINUSE and not port.is_udp
+
+
+async def why_closed(port: PublishedPort, address: str, failure: OSError) -> str:
+    """Return why a port cannot be opened at an address, with the program that has it if that is known."""
     if failure.errno != errno.EADDRINUSE:
-        return ""
-    return await asyncio.to_thread(holder_of, port.number, udp=port.is_udp)
+        return _reason(failure)
+    return _reason(failure) + await asyncio.to_thread(holder_of, port.number, address, udp=port.is_udp)
 
 
 def published_by(workload: WorkloadRecord) -> Iterator[tuple[PublishedPort, Wanted]]:

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from msgspec import UNSET
 
 from swarmlet._native import ServerTls
+from swarmlet.config.holders import Use, mark
 from swarmlet.coordinator.api import opening, pending_objects, sockets
 from swarmlet.coordinator.api.call import Services
 from swarmlet.coordinator.api.opening import ApiWish
@@ -35,6 +36,7 @@ from swarmlet.coordinator.downloads.server import Downloads
 from swarmlet.coordinator.downloads.shelf import signing_keys
 from swarmlet.coordinator.host.addresses import reached_at
 from swarmlet.coordinator.host.listening import Flood, Listening, ListenOptions, listen
+from swarmlet.coordinator.host.local_agent import LocalAgent
 from swarmlet.coordinator.host.timekeeper import Timekeeper
 from swarmlet.coordinator.joining.enrollment import Enrollment
 from swarmlet.coordinator.joining.minter import Minter
@@ -143,6 +145,7 @@ class Coordinator:
         self._ended, self._ending = asyncio.Event(), Ending.TOLD
         self._failure: str | None = None
         self._listening = Listening()
+        self._marks = contextlib.ExitStack()
         self._notes = list(config.notes)
         self._data_keys, self._keep_keys = keys.data, keys.files.keep_data_keys
         self._cluster = cluster = ClusterState(snapshot.cluster, keys.data, is_here)
@@ -213,7 +216,9 @@ class Coordinator:
         handlers[Outranked] = partial(rank.reported, cluster.nodes)
         self._connections = Connections(engine, cluster, clock, tasks, handlers, state_writer.apply, rank.own)
         self._leases = Leases(registry, cluster, state_writer, clock, tasks)
-        self._publishing = Publishing(cluster, self._members.open_stream, config.options.bind, tasks)
+        self._publishing = Publishing(
+            cluster, self._members.open_stream, config.options.bind, tasks, LocalAgent(config.directory)
+        )
         self._publishing.is_off = self._is_trial = rank.is_trial
         state_writer.on_changed(self._publishing.changed)
         self._planning = SchedulerLoop(
@@ -293,6 +298,7 @@ class Coordinator:
             self._publishing.stop()
             for loop in loops:
                 loop.cancel()
+            self._marks.close()
             await self._link.stop()
             await self._downloads.stop()
             self._enrollment.close()
@@ -358,6 +364,8 @@ class Coordinator:
     def _listen(self, tls: ServerTls) -> None:
         config = self._config
         self._listening = listen(self._link.engine, tls, config.options, config.flood, config.directory)
+        for bound, use in zip(self._listening.bound, (Use.CLUSTER, Use.SECOND), strict=False):
+            self._marks.enter_context(mark(*parse_address(bound), use))
         self._hub.begin(self._listening.endpoints[0], reached_at(config.options.bind)[0])
 
     def _log_ready(self) -> None:

@@ -25,6 +25,7 @@ from swarmlet.coordinator.group.leadership import Leadership
 from swarmlet.coordinator.group.opening import found_group, open_group
 from swarmlet.coordinator.group.own import Own, machine_name
 from swarmlet.coordinator.host.listening import Flood, cluster_address, whereabouts
+from swarmlet.coordinator.host.local_agent import LocalAgent
 from swarmlet.coordinator.host.tasks import cancel_all, leaves_of, wait_for_first
 from swarmlet.coordinator.service import CoordinatorConfig
 from swarmlet.coordinator.store import queries
@@ -139,7 +140,7 @@ async def _take_turns(means: Means, group: Group, stop: asyncio.Event, left: asy
     while not (stop.is_set() or copy_received.is_set()):
         # While another coordinator leads, this socket relays requests to the leader.
         async with group.relaying().serving(sockets.prepare(config.directory)[0]):
-            ports = Forwarding(means.store, group, config.options.bind).run()
+            ports = Forwarding(means.store, group, config.options.bind, LocalAgent(config.directory)).run()
             address, watchdog = cluster_address(config.options, config.directory), group.watchdog
             callers = watchdog.callers.run(address, watchdog.leader_misses_nodes)
             following = group.follow(wants_lead=means.config.accept_clock)

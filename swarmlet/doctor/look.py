@@ -129,12 +129,14 @@ def _membership(path: str) -> facts.Membership:
 def _ports(config: Config, settings: Resolution, agent: StatusView | None) -> list[facts.Port]:
     numbers = {"api_port": config.api_port, "metrics_port": config.metrics_port}
     own = {agent.api_port, agent.metrics_port} if agent else set()
+    if agent and settings.origins["api_port"].kind == "default":  # it may have moved
+        numbers["api_port"] = agent.api_port
     return [
         facts.Port(
             setting=f"{node_settings.PREFIX}{field.upper()}",
             number=number,
             chosen=settings.origins[field].kind != "default",
-            holder=None if number in own or _is_free(number) else holder_of(number),
+            holder=None if number in own or _is_free(number) else holder_of(number, "127.0.0.1"),
             ours=number in own,
         )
         for field, number in numbers.items()

@@ -10,8 +10,12 @@ from swarmlet.model.spec import Port
 
 def unserved_ports(unserved: dict[int, str]) -> str:
     """Return a sentence about the published ports that do not lead to a workload, with the reasons."""
-    reasons = ", ".join(f"port {port} of the coordinator is {why}" for port, why in sorted(unserved.items()))
-    return f"{reasons}: it does not lead there, and the cluster goes on trying"
+    return f"{closed_ports(unserved)}: it does not lead there, and the cluster goes on trying"
+
+
+def closed_ports(unserved: dict[int, str]) -> str:
+    """Return the reason for each published port that is not open."""
+    return ", ".join(f"port {port} of the coordinator is {why}" for port, why in sorted(unserved.items()))
 
 
 def reached_at(

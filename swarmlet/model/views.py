@@ -377,6 +377,7 @@ class WorkloadView(View, frozen=True, kw_only=True):
     stuck: str = ""
     unserved: dict[int, str] = {}  # published ports that do not lead to the workload now, and the reasons
     reached: str | UnsetType = UNSET  # the addresses of the other published ports, in words
+    agent_moved_to: int | UnsetType = UNSET  # the new port of the agent that gave one of them up
 
 
 class WorkloadList(View, frozen=True, kw_only=True):

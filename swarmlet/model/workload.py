@@ -48,6 +48,8 @@ from swarmlet.model.update_policy import UpdatePolicy
 MOST_REPLICAS: Final = 10_000
 #: Megabytes below which an engine refuses a container: Docker's least is 6,291,456 bytes.
 LEAST_CONTAINER_MB: Final = 7
+#: Shared by all workloads without ports of their own.
+NO_PORTS: Final[frozenset[int]] = frozenset()
 
 
 class Kind(enum.StrEnum):
@@ -328,6 +330,13 @@ def _depends_on_mode(spec: WorkloadSpec) -> bool:
 def host_ports(spec: WorkloadSpec) -> tuple[int, ...]:
     """Return the ports of the node that a container engine opens for one replica alone."""
     return tuple(port.host for port in spec.ports if port.host)
+
+
+def own_ports(spec: WorkloadSpec) -> frozenset[int]:
+    """Return the ports of its node that a replica uses exclusively."""
+    if spec.port is not None and (not spec.kind.has_own_network or spec.network is Network.HOST):
+        return frozenset({spec.port})
+    return frozenset(host_ports(spec)) if spec.ports else NO_PORTS
 
 
 def published_targets(spec: WorkloadSpec) -> tuple[Port, ...]:

@@ -13,8 +13,9 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from swarmlet.errors import error
+from swarmlet.model.places import AGENT_SOCKET
 
-SOCKET_NAME = "agent.sock"
+SOCKET_NAME = AGENT_SOCKET
 LOCK_NAME = "agent.lock"
 #: The most bytes of a response.
 MOST_ANSWER = 262_144
@@ -23,7 +24,10 @@ _MOST_PATH = 107
 
 
 class Command(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The command of a client: ``status``, ``health``, ``settings`` or ``leave``."""
+    """The command of a client: ``status``, ``health``, ``settings`` or ``leave``.
+
+    The coordinator beside the agent sends ``yielding-port`` and ``give-up-port``.
+    """
 
     do: str
     force: bool = False

@@ -10,7 +10,7 @@ import errno
 import socket
 from typing import NamedTuple
 
-from swarmlet.config.holders import holder_of
+from swarmlet.config.holders import Use, holder_of, mark
 from swarmlet.errors import error
 
 _BACKLOG = 64
@@ -22,10 +22,19 @@ class Bound(NamedTuple):
     port: int
     sockets: tuple[socket.socket, ...]
     moved_from: int | None = None
+    marks: tuple[socket.socket, ...] = ()
+
+    def stop_listening(self) -> None:
+        """Free the port for another program, and keep the descriptors open."""
+        for listener in self.sockets:
+            with contextlib.suppress(OSError):
+                listener.shutdown(socket.SHUT_RDWR)
+        for marker in self.marks:
+            marker.close()
 
     def close(self) -> None:
         """Close the sockets."""
-        for listener in self.sockets:
+        for listener in (*self.sockets, *self.marks):
             listener.close()
 
 
@@ -48,13 +57,15 @@ def bind_loopback(port: int, key: str, *, insisted: bool) -> Bound:
             raise
         if insisted or fault.errno != errno.EADDRINUSE:
             code = "SWL-304" if fault.errno == errno.EADDRINUSE else "SWL-305"
-            raise error(code, port=str(port), key=key, holder=holder_of(port)) from None
+            raise error(code, port=str(port), key=key, holder=holder_of(port, "127.0.0.1")) from None
         moved_from, first = port, _listen(socket.AF_INET, 0)
     chosen = int(first.getsockname()[1])
     sockets = [first]
     with contextlib.suppress(OSError):  # IPv6 is missing here, or its port is in use: IPv4 is enough
         sockets.append(_listen(socket.AF_INET6, chosen))
-    return Bound(chosen, tuple(sockets), moved_from)
+    use = Use.METRICS if key == "SWARM_METRICS_PORT" else Use.API
+    marks = tuple(mark(listener.getsockname()[0], chosen, use) for listener in sockets)
+    return Bound(chosen, tuple(sockets), moved_from, marks)
 
 
 def _listen(family: socket.AddressFamily, port: int) -> socket.socket:

@@ -77,6 +77,8 @@ class Settings(NamedTuple):
     gpus: Callable[[], tuple[Card, ...]] = tuple
     #: Returns whether the owner lets containers begin as root.
     allows_root: Callable[[], bool] = lambda: False
+    #: Frees those of a replica's ports that the agent holds and can do without.
+    give_up_ports: Callable[[frozenset[int]], object] = lambda _ports: None
 
 
 class Job(NamedTuple):

@@ -21,7 +21,7 @@ from swarmlet.link.messages import Desired
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import ContentTarget, WorkTarget
 from swarmlet.model.lines import Range
-from swarmlet.model.workload import Assignment, Kind, Observation
+from swarmlet.model.workload import Assignment, Kind, Observation, own_ports
 from swarmlet.workloads import events as ev
 from swarmlet.workloads import order
 from swarmlet.workloads import reconcile as rc
@@ -389,6 +389,7 @@ class Supervisor:
                     if current is None or current.attempt != attempt or self._closing:
                         continue
                     if current.ending is None:
+                        self._settings.give_up_ports(own_ports(replica.assignment.spec))
                         self._runner.act(replica, action)
                     else:  # it was asked to end while its start waited for the disk
                         self._feed(replica.key, ev.Failed(attempt, current.ending.reason))

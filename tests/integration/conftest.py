@@ -13,6 +13,7 @@ import pytest
 from swarmlet.workloads.containers import identity
 from tests.fakes.images import built_image, no_containers_left
 from tests.integration.harness import World
+from tests.integration.home import Home, home_in
 from tests.integration.registries import Registry, forgotten, registry
 
 
@@ -26,6 +27,14 @@ def world(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[World]:
         made.end()
         for one in made.running:
             print(f"---- {one.log.name}\n{one.output[-6000:]}")
+
+
+@pytest.fixture
+def home(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Home]:
+    """Machines for a cluster that is started as the README does it."""
+    with home_in(tmp_path) as made:
+        made.forks = request.node.get_closest_marker("installed") is None
+        yield made
 
 
 @pytest.fixture(scope="module")

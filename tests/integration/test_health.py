@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import socket
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
@@ -151,9 +152,10 @@ def test_a_port_that_is_taken_is_a_failure_that_names_it(tmp_path: Path, program
                 service(program, "serve", "9", name="s.0.1", workload="s", port=port, health=check(tcp=True)),
             )
             last = await node.until_state(State.FAILED)
-            assert last.reason == f"SWL-304: port {port} is taken"
+            assert last.reason.startswith(f"SWL-304: port {port} is taken by ")
+            assert last.reason.endswith(f"(process {os.getpid()})")
             waiting = await node.until_state(State.PREPARING, "s.0.1")
-            assert f"port {port} is taken; is tried again" in waiting.reason
+            assert f"(process {os.getpid()}); is tried again" in waiting.reason
         assert (await until_well(node, "s.0.1")).state is State.RUNNING
 
     play(tmp_path, act)

@@ -231,8 +231,7 @@ def test_a_published_port_that_another_program_has_is_told_wherever_the_workload
         server = ("--", "/usr/bin/python3", "-c", SERVER)
         told = f"port {port} of the coordinator is taken by "
         done = world.stratoswarm("run", "--name", "web", "-p", f"{port}:", *server)
-        assert told.removesuffix(" by ") in done.stderr
-        eventually(lambda: told in world.stratoswarm_ok("ps"), "the name of the program, which follows")
+        assert (done.returncode, told in done.stderr) == (1, True)
         assert "web can be reached at" not in done.stderr
         for words in (("ps",), ("inspect", "web"), ("why", "web")):
             said = world.stratoswarm_ok(*words)
@@ -245,8 +244,9 @@ def test_a_published_port_that_another_program_has_is_told_wherever_the_workload
         tried = world.stratoswarm("deploy", str(file), "--dry-run")
         assert (tried.returncode, f"shop will not be reached as asked: {told}" in tried.stderr) == (0, True)
         done = world.stratoswarm("deploy", str(file))
-        first, *_, last = done.stderr.splitlines()
-        assert (done.returncode, told in first, "is taken" in last) == (0, True, True), done.stderr
+        first, *_, failure, _next = done.stderr.splitlines()
+        assert (done.returncode, told in first, told in failure) == (1, True, True), done.stderr
+        assert world.stratoswarm("deploy", str(file)).returncode == 1, "also when nothing changed"
     assert eventually(lambda: _answers(port) and fetch(port), "the port being tried again").startswith("0")
     assert told not in world.stratoswarm_ok("ps")
     assert world.stratoswarm("deploy", str(file), "--dry-run").stderr == ""

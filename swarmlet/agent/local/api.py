@@ -10,6 +10,7 @@ from swarmlet import __version__, _native
 from swarmlet.agent.connection.node import Node
 from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.agent.local.health_loop import HealthLoop
+from swarmlet.agent.local.ports import LocalPorts
 from swarmlet.clock import Clock
 from swarmlet.config.node_settings import Config
 from swarmlet.hardware.readings import written
@@ -35,6 +36,7 @@ class ViewParts(NamedTuple):
     health_loop: HealthLoop
     clock: Clock
     started: float
+    ports: LocalPorts
 
 
 class Views:
@@ -44,8 +46,6 @@ class Views:
         self._parts = parts
         self._exposition = Exposition()
         self._target = _native.build_info().get("target", "unknown")
-        self.api_port: int | None = None
-        self.metrics_port: int | None = None
         self.notes: list[str] = []
 
     def routes(self) -> dict[str, Route]:
@@ -84,13 +84,13 @@ class Views:
             generation=parts.workloads.generation,
             limits=parts.config.limits(),
             health=parts.board.overall().name.lower(),
-            api_port=self.api_port,
-            metrics_port=self.metrics_port,
+            api_port=parts.ports.api.port,
+            metrics_port=None if parts.ports.metrics is None else parts.ports.metrics.port,
             data_dir=parts.config.data_dir,
             pid=os.getpid(),
             version=__version__,
             uptime_seconds=round(now - parts.started, 1),
-            notes=tuple(self.notes),
+            notes=tuple(filter(None, (*self.notes, parts.ports.note))),
             enforcement=parts.node.profile.enforcement,
             start_fault=parts.workloads.start_fault,
         )

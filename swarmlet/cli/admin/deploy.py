@@ -185,7 +185,7 @@ def _report(
         homeless = [item for item in view.items if item.reason and not item.nodes]
         return Exit.NO_NODE_FITS if homeless else Exit.DONE
     if args.detach:
-        return Exit.DONE
+        return ports.check_accepted(admin, view.items, render)
     try:
         return follow_changes(view.items, admin, render, limit_s)
     except KeyboardInterrupt:
@@ -290,10 +290,9 @@ def follow_changes(
             changed.append(result.item)
         elif ends_by_itself(result.item.spec) and result.item.state in FINISHED:
             render.say(f"to run it again:  stratoswarm trigger {result.item.name}")
-        if result.failure is None and result.told.change is Change.CREATE and result.item.running:
-            ports.print_addresses(admin, result.item, render)
-        elif result.failure is None:
-            ports.warn_unserved(result.item, render)
+        if result.failure is None:
+            is_new = result.told.change is Change.CREATE and bool(result.item.running)
+            code = max(code, ports.check_open(admin, result.item, render, is_new=is_new))
     if code is Exit.DONE:
         ports.check_listening(admin, changed, render)
     return code

@@ -14,17 +14,19 @@ from msgspec.structs import replace
 
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.render import Renderer
-from swarmlet.errors import SwarmletError
+from swarmlet.errors import Exit, SwarmletError, error
 from swarmlet.model.address import parse_address
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Port
-from swarmlet.model.unserved import reached_at, unserved_ports
+from swarmlet.model.unserved import closed_ports, reached_at
 from swarmlet.model.views import ClusterView, WorkloadView
 
 #: Seconds that the programs of a deployment get to listen, and between two tries.
 _LISTEN_S = 3.0
 _PAUSE_S = 0.25
+#: Seconds that a published port gets to open.
+_OPEN_S = 2.0
 #: How nodes say that nothing listens.
 _REFUSED = "connection refused"
 
@@ -42,22 +44,39 @@ def leads(ports: Iterable[Port]) -> str:
     return ", ".join(texts)
 
 
-def warn_unserved(item: WorkloadView, render: Renderer) -> None:
-    """Warn of published ports that do not lead to a workload."""
-    if item.unserved:
-        render.warn(f"{item.name} cannot be reached as asked: {unserved_ports(item.unserved)}")
-
-
-def print_addresses(admin: Admin, item: WorkloadView, render: Renderer) -> None:
-    """Print the addresses at which a workload can be reached, and the ports that are not served."""
+def check_open(admin: Admin, item: WorkloadView, render: Renderer, *, is_new: bool) -> Exit:
+    """Report the published ports of a workload that did not open; of a new one also the addresses."""
     if not any(port.publish for port in item.spec.ports):
-        return
-    # The answer to the request is from before the coordinator tried its ports.
-    item = admin.get(WorkloadView, f"/v1/workloads/{part(item.workload_id)}")
-    warn_unserved(item, render)
+        return Exit.DONE
+    item = _opened(admin, item.workload_id)  # the answer to a request is from before the ports were tried
+    if item.agent_moved_to:
+        render.say(
+            f"the agent on the coordinator's machine gave its port up to {item.name};"
+            f" its local API moved to 127.0.0.1:{item.agent_moved_to}"
+        )
     # A coordinator of 83b5fb21 does not name the addresses.
-    if addresses := item.reached or reached_at(item.spec.ports, item.unserved, _hosts(admin)):
+    if is_new and (addresses := item.reached or reached_at(item.spec.ports, item.unserved, _hosts(admin))):
         render.say(f"{item.name} can be reached at {addresses}{'' if item.running else ' once it runs'}")
+    if item.unserved:
+        return render.fail(error("SWL-549", workload=item.name, ports=closed_ports(item.unserved)))
+    return Exit.DONE
+
+
+def check_accepted(admin: Admin, changes: Iterable[ChangeView], render: Renderer) -> Exit:
+    """Report the published ports that did not open, for a deployment that is not followed."""
+    kept = (change for change in changes if change.change not in {Change.GONE, Change.REMOVE})
+    items = (admin.get(WorkloadView, f"/v1/workloads/{part(change.workload_id)}") for change in kept)
+    return max((check_open(admin, item, render, is_new=False) for item in items), default=Exit.DONE)
+
+
+def _opened(admin: Admin, workload_id: str) -> WorkloadView:
+    """Return a workload once its published ports are open, or after a moment: an agent may give one up."""
+    until = time.monotonic() + _OPEN_S
+    while True:
+        item = admin.get(WorkloadView, f"/v1/workloads/{part(workload_id)}")
+        if not item.unserved or time.monotonic() >= until:
+            return item
+        time.sleep(_PAUSE_S)
 
 
 def print_reached(item: WorkloadView, render: Renderer) -> None:
@@ -77,8 +96,7 @@ def warn_taken(changes: Iterable[ChangeView], render: Renderer) -> None:
     """Warn of the published ports that a dry run could not open."""
     for change in changes:
         if change.unserved:
-            ports = sorted(change.unserved.items())
-            reasons = ", ".join(f"port {port} of the coordinator is {why}" for port, why in ports)
+            reasons = closed_ports(change.unserved)
             render.warn(f"{change.name} will not be reached as asked: {reasons}; free it, or publish another")
 
 

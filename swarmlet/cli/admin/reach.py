@@ -118,7 +118,7 @@ def _listener_for(  # noqa: PLR0913, PLR0917 - what was asked, and whom to ask
         if failure.code != "SWL-304" or wanted is None:
             raise
         itself = wanted == port and _runs_here(item, admin)
-        holder = f" by {item.name} itself" if itself else holder_of(wanted)
+        holder = f" by {item.name} itself" if itself else holder_of(wanted, args.address)
         if args.ports is None:
             render.say(f"port {wanted} of this machine is taken{holder}: another one leads there, too")
             return _listener(args.address, 0)

@@ -80,7 +80,7 @@ def _listener(port: int) -> socket.socket:
         if isinstance(failure, PermissionError):
             detail = f"--port {port}: only root may use ports below 1024"
             raise usage_error(detail, "--port 8080") from None
-        raise error("SWL-304", port=str(port), holder=holder_of(port), key="--port N") from None
+        raise error("SWL-304", port=str(port), holder=holder_of(port, "127.0.0.1"), key="--port N") from None
     return listener
 
 

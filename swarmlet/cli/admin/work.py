@@ -64,6 +64,8 @@ def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
     request = replace(request, logs=request.logs or _WHILE_ATTACHED) if args.attach else request
     limit = None if args.timeout is None else float(length_of_time(args.timeout))
     item = admin.change(WorkloadView, "POST", "/v1/workloads", request)
+    if args.attach or args.wait:  # these end with the exit code of the workload
+        ports.check_open(admin, item, render, is_new=False)
     if args.attach:
         item = _attached(admin, item, render, limit)
     else:
@@ -86,8 +88,7 @@ def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
         then = f"; next: {awaiting.why_failed(item)}" if item.state is WorkloadState.FAILED else ""
         render.say(_outcome(item) + then)
         return _own_code(item) if args.wait else Exit.FAILED
-    ports.print_addresses(admin, item, render)
-    return Exit.DONE
+    return ports.check_open(admin, item, render, is_new=True)
 
 
 def _followed(  # noqa: PLR0913 - as _attached, with the options

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 
 from aiohttp import web
 
-from swarmlet.config.holders import holder_of
+from swarmlet.config.holders import Use, holder_of, mark
 from swarmlet.coordinator.api.accepting import Accepted
 from swarmlet.coordinator.api.call import Services
 from swarmlet.coordinator.api.certificates import Papers
@@ -81,10 +81,9 @@ class Outside:
         """Keep the port open on a bound socket for the length of an ``async with`` block."""
         async with attended(self.accept) as take:
             server = await asyncio.start_server(take, sock=listener)
-            try:
+            host, port = listener.getsockname()[:2]
+            with contextlib.closing(server), mark(host, port, Use.PEOPLE):
                 yield
-            finally:
-                server.close()
 
     @contextlib.asynccontextmanager
     async def answering(self, app: web.Application) -> AsyncIterator[None]:
@@ -277,7 +276,7 @@ def bind(address: Address) -> socket.socket:
     except OSError as failure:
         listener.close()
         if failure.errno == 98:  # EADDRINUSE
-            holder = holder_of(address.port)
+            holder = holder_of(address.port, address.host)
             raise error("SWL-304", port=str(address.port), holder=holder, key="STRATOSWARM_API") from None
         raise error("SWL-313", address=address.host, detail=failure.strerror or "?") from None
     return listener

@@ -37,4 +37,5 @@ def with_ports(services: Services, row: WorkloadRecord, view: WorkloadView) -> W
 
     is_open = hosts and not is_over(services.cluster, row)
     reached = reached_at(row.spec.ports, unserved, hosts, remark) if is_open else ""
-    return replace(view, unserved=unserved, reached=reached or UNSET)
+    moved_to = services.publishing.agent_moved_to(row)
+    return replace(view, unserved=unserved, reached=reached or UNSET, agent_moved_to=moved_to or UNSET)

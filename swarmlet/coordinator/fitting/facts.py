@@ -14,8 +14,8 @@ from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.membership import RETURNED, Availability, NodeState
 from swarmlet.model.profile import UNENFORCED, gaps
 from swarmlet.model.records import NodeRecord
-from swarmlet.model.spec import Folder, Isolation, Mode, Network, size_of
-from swarmlet.model.workload import Kind, OnPartition, Resources, WorkloadSpec, files_of, host_ports
+from swarmlet.model.spec import Folder, Isolation, Mode, size_of
+from swarmlet.model.workload import NO_PORTS, Kind, OnPartition, Resources, WorkloadSpec, files_of, own_ports
 
 #: Memory reserved for the system and the agent if the owner set no SWARM_MAX_MEMORY_MB, in MB: the larger of
 #: a fixed amount and a share.
@@ -29,7 +29,6 @@ MEMORY_LIMIT: Final = "memory_mb"
 
 
 _Ports = frozenset[int]
-NO_PORTS: _Ports = frozenset()
 
 
 class Usage(NamedTuple):
@@ -220,13 +219,6 @@ def _has_own_program(spec: WorkloadSpec) -> bool:
     wheels = (file.path for packages in spec.packages for file in packages.files)
     has_machine_code = any(not wheel.endswith("-any.whl") for wheel in wheels)
     return has_machine_code or (spec.kind is Kind.PROCESS and "/" in program and not program.startswith("/"))
-
-
-def own_ports(spec: WorkloadSpec) -> frozenset[int]:
-    """Return the ports of its node that a replica uses exclusively."""
-    if spec.port is not None and (not spec.kind.has_own_network or spec.network is Network.HOST):
-        return frozenset({spec.port})
-    return frozenset(host_ports(spec)) if spec.ports else NO_PORTS
 
 
 def facts_of(  # noqa: PLR0913 - one parameter for each source

@@ -13,7 +13,7 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.fitting.conditions import Conditions
-from swarmlet.coordinator.fitting.facts import NO_PORTS, Demand, NodeFacts, Usage
+from swarmlet.coordinator.fitting.facts import Demand, NodeFacts, Usage
 from swarmlet.coordinator.fitting.filters import NodeRefusal, barred, crowded, unmet
 from swarmlet.coordinator.fitting.groups import Group, Groups, NodeRef
 from swarmlet.coordinator.fitting.loads import Loads
@@ -21,7 +21,7 @@ from swarmlet.coordinator.fitting.refusals import Refusals
 from swarmlet.coordinator.scheduling.ranking import Ranking
 from swarmlet.model.constraints import Constraint
 from swarmlet.model.records import NodeRecord
-from swarmlet.model.workload import Resources
+from swarmlet.model.workload import NO_PORTS, Resources
 
 #: Largest group that is sorted by load on each use; larger ones are read from the order of all nodes.
 _FEW = 64

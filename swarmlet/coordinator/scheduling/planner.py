@@ -32,7 +32,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.facts import demand_of, own_ports
+from swarmlet.coordinator.fitting.facts import demand_of
 from swarmlet.coordinator.scheduling import missing_commands, sidecars
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.choices import (
@@ -68,7 +68,7 @@ from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import numbers_of
 from swarmlet.model.spec import Mode
 from swarmlet.model.views import PlacementView
-from swarmlet.model.workload import OnPartition
+from swarmlet.model.workload import OnPartition, own_ports
 
 #: Most replicas of one decision whose whole score table is kept.
 _TABLES = 16

@@ -23,7 +23,6 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.facts import own_ports
 from swarmlet.coordinator.scheduling import failures
 from swarmlet.coordinator.scheduling.copies import Copy, Now, Successor, copies_of, is_drained
 from swarmlet.coordinator.scheduling.obstacles import Wait, with_obstacle
@@ -31,7 +30,7 @@ from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, is_live
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle, Phase, Rollout, format_numbers, free, untried
 from swarmlet.model.update_policy import OnFailure, Order
-from swarmlet.model.workload import TERMINAL, AssignmentState, WorkloadSpec, is_service
+from swarmlet.model.workload import TERMINAL, AssignmentState, WorkloadSpec, is_service, own_ports
 
 #: Phases in which the wanted version may still fail.
 _ON_TRIAL: Final = frozenset({Phase.CANARY, Phase.ROLLING})

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
 from typing import Any
 
-from swarmlet.coordinator.fitting.facts import Demand, Usage, demand_of, own_ports
+from swarmlet.coordinator.fitting.facts import Demand, Usage, demand_of
 from swarmlet.coordinator.fitting.filters import NodeRefusal, refuse
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.copies import Now, Successor
@@ -28,7 +28,7 @@ from swarmlet.model.features import FETCHES
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import AssignmentState, WorkloadSpec
+from swarmlet.model.workload import AssignmentState, WorkloadSpec, own_ports
 
 
 class Successors:

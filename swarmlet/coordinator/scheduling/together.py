@@ -14,7 +14,7 @@ from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.facts import NO_PORTS, Demand, Usage, demand_of
+from swarmlet.coordinator.fitting.facts import Demand, Usage, demand_of
 from swarmlet.coordinator.fitting.filters import NodeRefusal, crowded
 from swarmlet.coordinator.scheduling.candidates import Candidates, Pick
 from swarmlet.coordinator.scheduling.copies import is_drained
@@ -25,7 +25,7 @@ from swarmlet.coordinator.state.losses import loss_of, why_lost
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import NodeRecord, WorkloadRecord
-from swarmlet.model.workload import Resources, WorkloadSpec
+from swarmlet.model.workload import NO_PORTS, Resources, WorkloadSpec
 
 _Number = TypeVar("_Number", int, float)
 

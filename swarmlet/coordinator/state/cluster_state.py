@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from msgspec.structs import replace
 
 from swarmlet.coordinator.fitting.conditions import Conditions
-from swarmlet.coordinator.fitting.facts import NO_PORTS, Usage, facts_of, own_ports
+from swarmlet.coordinator.fitting.facts import Usage, facts_of
 from swarmlet.coordinator.fitting.groups import Groups, NodeRef
 from swarmlet.coordinator.fitting.loads import Loads
 from swarmlet.coordinator.fitting.pending import Waiting
@@ -46,12 +46,14 @@ from swarmlet.model.records import (
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Mode
 from swarmlet.model.workload import (
+    NO_PORTS,
     AssignmentState,
     OnPartition,
     Resources,
     WorkloadSpec,
     content_of,
     for_node,
+    own_ports,
 )
 
 _NONE = Usage()

@@ -72,7 +72,7 @@ class StrictNetworks:
         """Return a network without a container. Its rules apply once Podman has made its bridge."""
         if not (await self._engine.connect()).reached:
             raise _refused("containers of a rootless engine are in a network of their own")
-        if not await asyncio.to_thread(_listens_here, self._engine.place("")[0]):
+        if not await asyncio.to_thread(listens_here, self._engine.place("")[0]):
             raise _refused(_ELSEWHERE)
         for number in itertools.count():
             own = f"{self._node.node_uid[:6]}-{number}"
@@ -128,7 +128,7 @@ def _bar(bridge: str, ways: Iterable[tuple[str, str]] = ()) -> None:
         raise _refused(f"the kernel refuses the routing rule that it needs ({refusal.strerror})") from refusal
 
 
-def _listens_here(path: str) -> bool:
+def listens_here(path: str) -> bool:
     """Return whether the socket at ``path`` was made in this network namespace, which lists only its own."""
     try:
         with socket.socket(socket.AF_UNIX) as connection:

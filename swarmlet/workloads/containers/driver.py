@@ -26,6 +26,7 @@ from swarmlet.workloads.containers.end_watcher import EndWatcher, Spawn
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.filling import Filling, uncovered, volumes_with_files
 from swarmlet.workloads.containers.gpus import why_refused
+from swarmlet.workloads.containers.host_ports import with_holder
 from swarmlet.workloads.containers.image_places import Image, Places, as_asked, with_root
 from swarmlet.workloads.containers.layers import Layers, give_folders
 from swarmlet.workloads.containers.networks import ApplicationNetworks
@@ -203,7 +204,7 @@ class ContainerDriver:
                 run.output.cancel()
             cause = await run.true_cause(_explained(failure, program))
             await self._discard(container_id)
-            raise cause from failure
+            raise await with_holder(cause, assignment.spec, self._engine.place("")[0]) from failure
         return run
 
     async def _places(self, job: Job, image: Image, facts: features.EngineFeatures) -> tuple[Places, Grant]:

@@ -15,6 +15,8 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final, NoReturn
 
 from swarmlet import _native
+from swarmlet.config.holders import Use, mark
+from swarmlet.coordinator.host.local_agent import LocalAgent
 from swarmlet.coordinator.host.published_sockets import (
     MOST_CONNECTIONS,
     bind_udp,
@@ -23,7 +25,7 @@ from swarmlet.coordinator.host.published_sockets import (
     prepare,
 )
 from swarmlet.coordinator.host.tasks import cancel_all
-from swarmlet.coordinator.publishing import PublishedPort, forwarded_ports
+from swarmlet.coordinator.publishing import PublishedPort, forwarded_ports, is_taken_tcp, why_closed
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import SwarmletError
@@ -62,9 +64,11 @@ class Forwarding:
         store: This coordinator's copy of the database.
         group: The coordinators.
         bind: The address to listen on.
+        agent: The agent that may hold a port on this machine, and gives it up.
     """
 
-    def __init__(self, store: Store, group: Group, bind: str) -> None:
+    def __init__(self, store: Store, group: Group, bind: str, agent: LocalAgent) -> None:
+        self._agent = agent
         self._store = store
         self._group = group
         self._bind = bind
@@ -107,14 +111,16 @@ class Forwarding:
                     else self._accept(port.number, slots, tasks)
                 )
             except OSError as failure:
+                if is_taken_tcp(port, failure) and await self._agent.give_up(self._bind, port.number):
+                    continue
                 if failure.errno != logged:
-                    extra = {"port": port.number, "why": (failure.strerror or "?").lower()}
+                    extra = {"port": port.number, "why": await why_closed(port, self._bind, failure)}
                     logger.warning("a published port is not served", extra=extra)
                 logged = failure.errno
                 await asyncio.sleep(_LOOK_S)
 
     async def _accept(self, port: int, slots: asyncio.Semaphore, tasks: asyncio.TaskGroup) -> NoReturn:
-        with listen_tcp(self._bind, port) as server:
+        with listen_tcp(self._bind, port) as server, mark(self._bind, port, Use.PUBLISHED):
             while True:
                 async with slots:  # waits for a free one, and loses none if accepting fails
                     client, _ = await asyncio.get_running_loop().sock_accept(server)

@@ -1,0 +1,98 @@
+"""A cluster as the README starts it: ``stratoswarm up`` on one machine, ``swarmlet join`` on others.
+
+Each machine is a network namespace, so every default port is free. The programs get no setting but a data
+directory and a device's name, which the machines of one test would otherwise share.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import os
+import socket
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from swarmlet.cli.admin.up_record import Record
+from tests.integration.harness import Running, World, eventually, free_port
+from tests.integration.hostile import seen_off
+from tests.integration.namespaces import Host, Network
+
+
+class Home(World):
+    """The machine of ``up``, and a machine for each device; without ``network`` they share this one."""
+
+    def __init__(self, directory: Path, network: Network | None) -> None:
+        super().__init__(directory)
+        self._network = network
+        self._hosts: dict[str, Host] = {}
+        self.desk = self.host("desk")
+
+    def host(self, name: str) -> Host | None:
+        """Return the machine with a name."""
+        if self._network is not None and name not in self._hosts:
+            self._hosts[name] = self._network.host(name)
+        return self._hosts.get(name)
+
+    def up(self, *words: str, **env: str) -> Running:
+        """Run ``stratoswarm up``, and wait until it says that the cluster is up."""
+        if self.desk is None:  # the default ports may be taken here
+            self.port = self.port or free_port()
+            words = (*words, "--bind", "127.0.0.1", "--port", str(self.port))
+            env = {"SWARM_API_PORT": "0", **env}
+        command = [*self.of_cluster.stratoswarm, "up", "--data-dir", str(self.cluster_dir), *words]
+        up = self.coordinator = self.start(command, f"up-{len(self.running)}.log", self.desk, **env)
+        eventually(lambda: "the cluster is up" in up.output or up.process.poll() is not None, "the cluster")
+        assert up.process.poll() is None, up.output
+        return up
+
+    def cut_power(self) -> None:
+        """Kill ``up`` with its coordinator and its node."""
+        processes = Record(str(self.cluster_dir))._read()
+        for process in processes:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(process.pid, 9)
+        assert self.coordinator is not None
+        self.coordinator.process.wait(10)
+        eventually(lambda: not any(process.alive for process in processes), "the end of all that up kept")
+
+    def device(
+        self, name: str, *words: str, token: str | None = None, host: Host | None = None, **env: str
+    ) -> Running:
+        """Start an agent on the machine with its name, unless ``host`` is another one."""
+        if self.desk is not None:
+            host, env = host or self.host(name), {"SWARM_API_PORT": "", **env}
+        return super().device(name, *words, token=token, host=host, **env)
+
+    def get(self, host: Host | None, address: str, port: int, path: str = "/") -> str:
+        """Return the page that a program on ``host`` gets from an address; nothing if none answers."""
+        with socket_on(host) as connection, contextlib.suppress(OSError, http.client.HTTPException):
+            connection.settimeout(10)
+            connection.connect((address, port))
+            client = http.client.HTTPConnection(address, port)
+            client.sock = connection
+            client.request("GET", path)
+            with client.getresponse() as answer:
+                return answer.read().decode()
+        return ""
+
+
+def socket_on(host: Host | None) -> socket.socket:
+    """Return a new TCP socket of a machine."""
+
+    def made() -> socket.socket:
+        if host is not None:
+            host.enter()
+        return socket.socket()
+
+    with ThreadPoolExecutor(1) as thread:  # only this thread enters, and it ends
+        return thread.submit(made).result()
+
+
+@contextlib.contextmanager
+def home_in(directory: Path) -> Iterator[Home]:
+    """Yield a home in which nothing runs yet. Network namespaces need root."""
+    namespaces = Network() if os.geteuid() == 0 else contextlib.nullcontext()
+    with namespaces as network, seen_off(Home(directory, network)) as made:
+        yield made

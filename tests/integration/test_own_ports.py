@@ -1,0 +1,124 @@
+"""Swarmlet's own ports stand in no application's way, and whoever holds a port is named."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.integration.harness import eventually
+from tests.integration.home import Home, socket_on
+
+pytestmark = [pytest.mark.netns, pytest.mark.timeout(120)]
+#: Answers every request with the name of its node.
+SERVER = """
+import http.server, os
+class Page(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200); self.end_headers(); self.wfile.write(os.environ["SWARM_NODE_NAME"].encode())
+http.server.HTTPServer(("", int(os.environ["SWARM_PORT"])), Page).serve_forever()
+"""
+COMMAND = ("/usr/bin/python3", "-c", SERVER)
+
+
+def shop(home: Home, port: int = 8080, **more: object) -> str:
+    """Write a file that publishes a port, and return its path."""
+    workload = {"command": COMMAND, "ports": [{"publish": port}], "update": {"healthy_for": "0s"}, **more}
+    file = home.directory / "shop.json"
+    file.write_text(json.dumps({"workloads": {"shop": workload}}))
+    return str(file)
+
+
+def asked(home: Home, command: str, node: Path | None = None) -> Any:
+    """Return the JSON of a command of the agent of ``up``, or of another one."""
+    done = home.swarmlet(command, "--data-dir", str(node or home.cluster_dir / "node"), "-o", "json")
+    return json.loads(done.stdout)
+
+
+def page(home: Home, port: int = 8080) -> str:
+    """Return the page that another machine gets from the machine of ``up``."""
+    assert home.desk is not None
+    return eventually(lambda: home.get(home.host("phone"), home.desk.address, port), "the page")
+
+
+def test_the_agent_of_up_gives_8080_to_a_published_port_and_says_where_it_went(home: Home) -> None:
+    up = home.up()
+    name = asked(home, "status")["node"]
+    assert name in home.get(home.desk, "127.0.0.1", 8080, "/health")
+    tried = home.stratoswarm("deploy", shop(home), "--dry-run")
+    assert (tried.returncode, tried.stderr, asked(home, "status")["api_port"]) == (0, "", 8080)
+
+    done = home.stratoswarm("deploy", shop(home))
+    assert (done.returncode, "warning" in done.stderr) == (0, False), done.stderr
+    status = asked(home, "status")
+    port = status["api_port"]
+    assert f"its local API moved to 127.0.0.1:{port}" in done.stderr
+    assert f"the local API is on {port} instead" in status["notes"][-1]
+    assert status["notes"][-1] in up.output
+    assert page(home) == name == home.get(home.desk, "127.0.0.1", 8080)
+    assert json.loads(home.get(home.desk, "127.0.0.1", port, "/cluster/status"))["node"] == name
+    assert asked(home, "health")["node"] == name
+    (finding,) = (found for found in asked(home, "doctor")["findings"] if found["check"].startswith("port"))
+    assert (finding["check"], finding["state"]) == (f"port {port}", "ok")
+
+    home.cut_power()
+    home.up()
+    assert page(home) == name
+    assert "8080 is used by a workload that Swarmlet's coordinator" in asked(home, "status")["notes"][-1]
+
+
+def test_the_agent_of_up_gives_8080_to_a_process_that_insists_on_it(home: Home) -> None:
+    home.up()
+    home.stratoswarm_ok("run", "--name", "web", "--mode", "service", "--port", "8080", "--", *COMMAND)
+    name = page(home)
+    home.cut_power()
+    home.up()
+    assert page(home) == name
+    status = asked(home, "status")
+    assert name in home.get(home.desk, "127.0.0.1", status["api_port"], "/health")
+    assert "gave 8080 up to a workload" in status["notes"][-1]
+
+
+def test_a_device_that_joined_keeps_8080_and_serves_a_published_8080_all_the_same(home: Home) -> None:
+    home.up()
+    home.device("pi", token=home.token())
+    home.wait_state("pi", "ready")
+    home.stratoswarm_ok("deploy", shop(home, constraints=["name==pi"]))
+    assert page(home) == "pi"
+    assert json.loads(home.get(home.host("pi"), "127.0.0.1", 8080, "/health"))["node"] == "pi"
+
+    done = home.stratoswarm("run", "--wait", "--constraint", "name==pi", "--port", "8080", "--", *COMMAND)
+    assert done.returncode == 1
+    assert re.search(r"port 8080 is taken by Swarmlet's agent \(process \d+; SWARM_API_PORT", done.stderr)
+
+
+@pytest.mark.parametrize("why", ["chosen", "joined"])
+def test_an_agent_that_keeps_8080_is_named_and_the_deployment_fails(home: Home, why: str) -> None:
+    if why == "chosen":
+        home.up(SWARM_API_PORT="8080")
+    else:
+        home.up("--no-node")
+        home.device("pi", token=home.token(), host=home.desk)
+        home.wait_state("pi", "ready")
+    pid = asked(home, "status", None if why == "chosen" else home.directory / "pi")["pid"]
+    done = home.stratoswarm("deploy", shop(home), *(["--detach"] if why == "chosen" else []))
+    named = f"port 8080 of the coordinator is taken by Swarmlet's agent (process {pid}; SWARM_API_PORT"
+    assert done.returncode == 1
+    assert f"warning: shop will not be reached as asked: {named}" in done.stderr
+    assert f"SWL-549: shop cannot be reached as asked: {named}" in done.stderr
+
+
+def test_the_holder_of_a_published_port_is_the_one_at_its_address(home: Home) -> None:
+    home.up()
+    assert home.desk is not None
+    done = home.stratoswarm("deploy", shop(home, 7946), "--dry-run")
+    assert re.search(r"taken by Swarmlet's coordinator \(process \d+; STRATOSWARM_PORT", done.stderr)
+    with socket_on(home.desk) as other:  # beside the agent, which has the port at 127.0.0.1
+        other.bind((home.desk.address, 8080))
+        other.listen()
+        done = home.stratoswarm("run", "-p", f"{home.desk.address}:8080:", "--", *COMMAND)
+        assert (done.returncode, "SWL-549" in done.stderr, "Swarmlet's" in done.stderr) == (1, True, False)
+        assert asked(home, "status")["api_port"] == 8080
