@@ -157,9 +157,10 @@ class Agent:
                 return self._no_token()
         device = await read_device(self._config, self._clock)
         self._steps.step(st.HARDWARE, "hardware", words.hardware(device.profile))
-        engine = device.profile.container_engine
-        for note in await asyncio.to_thread(startup.shortcomings, self._config, engine):
+        for note in await asyncio.to_thread(startup.shortcomings, self._config):
             self._note(note)
+        if device.engine.warning:
+            self._steps.warn(device.engine.warning)
         # Before a token is used: a port that is in use is an error of this device.
         options = self._options
         ports = None if options.once else LocalPorts(self._config, options.chosen, self._steps.warn)
@@ -298,6 +299,7 @@ class Agent:
         dice = random.Random()  # noqa: S311 - spreads reconnections
         member = Member(MemberParts(node, workloads, connection_status, clock, dice))
         self._member = member
+        node.engine.in_use, node.engine.on_changed = workloads.engine_socket, member.engine_changed
         self._gossiping = node.gossiping = self._mesh(node, member)
         board = HealthBoard()
         notifier = Notifier.of_this_process()

@@ -112,6 +112,7 @@ class Life:
                 group.create_task(parts.ports.serve(parts.views.routes(), parts.views.metrics_routes()))
             ]
             background.append(group.create_task(parts.health_loop.run()))
+            background.append(group.create_task(parts.node.engine.run()))
             background.append(group.create_task(keep_seat(parts.node)))
             watchdog = Watchdog(parts.notifier, parts.node.link.engine.rounds)
             background.append(group.create_task(watchdog.run()))

@@ -143,6 +143,8 @@ processes to end and kills them after at most 8 s, so that it ends within Docker
 
 A node runs containers with Docker 17.06 or Podman 4.3, or newer ones. It uses the first socket that its user may use: Docker's, Podman's
 (`systemctl enable --now podman.socket`), then the rootless ones of its own user in `/run/user/UID`. `SWARM_DOCKER_HOST` names another.
+The engine may start after the agent, end, or be updated: the cluster knows it within seconds, and places the work that waits. Once the agent has used an
+engine, it takes another one only after its own restart. `swarmlet status` says why it cannot use one.
 
 **User**: a container runs as the user of its image. If that is root, or the image names none, it begins as root, as start scripts expect, where the node's owner allows that. Else it runs as the owner of the image's volumes, or as nobody, and keeps that user for as long as it keeps its volumes; `user: root` changes that.
 

@@ -25,6 +25,8 @@ SYSTEM = frozenset(
 SYSTEM_TREES = ("/proc", "/sys", "/dev")
 #: The reason against giving such a directory away, in a sentence about "it".
 OF_SYSTEM = "it is a directory of the system; choose one for this program alone"
+#: The users that systemd makes for units with ``DynamicUser``; they have no account.
+_DYNAMIC_USERS = range(61184, 65520)
 
 
 class User(NamedTuple):
@@ -132,6 +134,8 @@ def lacking(uid: int, gids: Sequence[int], socket: Socket, *, in_container: bool
         fix = f"give it a group that may write to it: chgrp docker {socket.path}; chmod g+w {socket.path}"
     elif in_container:
         fix = f"run it with  --group-add {socket.gid},  or without --user"
+    elif uid in _DYNAMIC_USERS:
+        fix = f"sudo systemctl edit swarmlet: SupplementaryGroups={socket.gid} under [Service]; restart it"
     else:
         fix = f"sudo usermod -aG docker $(id -un {uid}), then log in again"
     return f"user {uid} may not use {socket.path}: this agent cannot run containers.  fix: {fix}"

@@ -63,11 +63,12 @@ def paths(docker_host: str = "auto") -> tuple[str, ...]:
     return usual_sockets(os.getuid()) if docker_host == "auto" else (docker_host,)
 
 
-def find_engine(docker_host: str = "auto") -> EngineView:
-    """Look for a container engine. Blocks for up to two seconds for each socket: not for an event loop.
+def find_engine(docker_host: str = "auto", timeout_s: float = TIMEOUT_S) -> EngineView:
+    """Look for a container engine. Blocks for up to two requests for each socket: not for an event loop.
 
     Args:
         docker_host: ``auto``, ``off``, or the path of a unix socket (``Config.docker_host``).
+        timeout_s: Seconds for one request.
     """
     if docker_host == "off":
         return EngineView(None, None, "turned off by SWARM_DOCKER_HOST", Lack.OFF)
@@ -77,7 +78,7 @@ def find_engine(docker_host: str = "auto") -> EngineView:
         if not os.path.exists(path):  # noqa: PTH110 - pathlib costs milliseconds at every start
             continue
         try:
-            version = who(path)
+            version = who(path, timeout_s)
         except PermissionError:
             lack = Lack.FORBIDDEN
             reason = f"this user may not use {path}; add it to the socket's group, or run as root"
@@ -114,19 +115,19 @@ def is_too_old(version: str) -> bool:
     return match is not None and (int(match[1]), int(match[2])) < OLDEST_API
 
 
-def who(path: str) -> str | None:
+def who(path: str, timeout_s: float = TIMEOUT_S) -> str | None:
     """Return the engine that answers at ``path``, as :func:`parse_version` does.
 
     Raises:
         OSError: No program answers there in time.
     """
     try:
-        return parse_version(request(path))
+        return parse_version(request(path, "/version", timeout_s))
     except TimeoutError:
-        return parse_greeting(request(path, "/_ping"))
+        return parse_greeting(request(path, "/_ping", timeout_s))
 
 
-def request(path: str, target: str = "/version") -> bytes:
+def request(path: str, target: str, timeout_s: float) -> bytes:
     """Return the whole HTTP response to a request for ``target``.
 
     Raises:
@@ -135,9 +136,9 @@ def request(path: str, target: str = "/version") -> bytes:
     import socket  # noqa: PLC0415 - only where there is a socket to ask
     import time  # noqa: PLC0415 - a deadline for the whole response, which no socket option offers
 
-    deadline = time.monotonic() + TIMEOUT_S
+    deadline = time.monotonic() + timeout_s
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
-        connection.settimeout(TIMEOUT_S)
+        connection.settimeout(timeout_s)
         connection.connect(path)
         connection.sendall(_REQUEST.format(target).encode("ascii"))
         pieces = []

@@ -33,6 +33,7 @@ def probe(  # noqa: PLR0913 - the settings that it needs
     node_name: str | None = None,
     data_dir: str = "/",
     docker_host: str = "auto",
+    found: engine.EngineView | None = None,
     listed: Sequence[Listed] = (),
     folders: Sequence[ListedFolder] = (),
 ) -> Profile:
@@ -44,6 +45,7 @@ def probe(  # noqa: PLR0913 - the settings that it needs
         node_name: The owner's name for the node (``Config.node_name``).
         data_dir: The directory for workloads' files (``Config.data_dir``); it may not exist yet.
         docker_host: The socket of the container engine (``Config.docker_host``).
+        found: The container engine, if the caller has asked for it already.
         listed: The devices that its owner lends (``Config.devices``).
         folders: The folders that its owner lends (``Config.folders``).
     """
@@ -58,7 +60,7 @@ def probe(  # noqa: PLR0913 - the settings that it needs
         pointer_bits=pointer_bits(),
         storage_bytes=storage_bytes(data_dir),
         gpus=nvidia_gpus(facts),
-        engine=engine.find_engine(docker_host).version,
+        engine=(found or engine.find_engine(docker_host)).version,
         python=interpreter.own(),
         python_closed=interpreter.closed_at(),
     )

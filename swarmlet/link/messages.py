@@ -14,6 +14,7 @@ import msgspec
 
 from swarmlet.link import streaming
 from swarmlet.model.devices import Lent
+from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Profile
 from swarmlet.model.restores import Restore
 from swarmlet.model.updates import UpdateStatus
@@ -220,13 +221,15 @@ class Observed(Message, frozen=True, tag="observed"):
     """All observations that are not acknowledged; sent again until :class:`ObservedAck`.
 
     ``ailments`` lists the device's ailments (``model/ailments.py``) whenever they change, ``devices`` the
-    devices that it lends to workloads, ``volumes`` its volumes; ``None`` means no change.
+    devices that it lends to workloads, ``volumes`` its volumes, ``engine`` its container engine; one that
+    is missing has not changed.
     """
 
     observations: tuple[Observation, ...]
     ailments: tuple[str, ...] | None = None
     devices: tuple[Lent, ...] | None = None
     volumes: tuple[Kept, ...] | None = None
+    engine: EngineReport | msgspec.UnsetType = msgspec.UNSET
 
 
 class RenewRequest(Message, frozen=True, tag="renew"):

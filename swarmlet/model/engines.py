@@ -2,8 +2,22 @@
 
 from __future__ import annotations
 
+import msgspec
+
 #: Oldest Engine API with all the settings that containers need (17.06: ``Init``, ``Tmpfs``, ``PidsLimit``).
 OLDEST_API = (1, 30)
+
+
+class EngineReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """The container engine of a node, as its agent reports it after a change.
+
+    Attributes:
+        version: Its name and version; ``None`` while none answers.
+        maps_root: Whether it gives containers another root than the machine's.
+    """
+
+    version: str | None = None
+    maps_root: bool = False
 
 
 def usual_sockets(uid: int) -> tuple[str, ...]:

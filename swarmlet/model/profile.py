@@ -10,6 +10,7 @@ import functools
 import msgspec
 
 from swarmlet.model.devices import Lent
+from swarmlet.model.engines import EngineReport
 from swarmlet.model.gpus import Gpu
 from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.volumes import Kept
@@ -109,3 +110,8 @@ class Profile(msgspec.Struct, frozen=True, gc=False):
     gpus: tuple[Gpu, ...] | msgspec.UnsetType = msgspec.UNSET
     devices: tuple[Lent, ...] = ()
     volumes: tuple[Kept, ...] | msgspec.UnsetType = msgspec.UNSET
+
+
+def with_engine(profile: Profile, engine: EngineReport) -> Profile:
+    """Return a profile with the container engine that answers now."""
+    return msgspec.structs.replace(profile, container_engine=engine.version)

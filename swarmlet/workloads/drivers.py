@@ -74,6 +74,8 @@ class Drivers:
         self.devices: DeviceProvider | None = None
         #: What provides the secrets of replicas.
         self.secrets: Secrets | None = None
+        #: Returns the container engine, once something has needed it.
+        self.used_engine: Callable[[], Engine | None] = lambda: None
         #: Returns what fetches images on request.
         self.fetcher: Callable[[], Fetcher] = _no_fetcher
         #: Returns what copies volumes, for a function that returns the running replicas.
@@ -153,6 +155,7 @@ class Drivers:
         drivers = Drivers({Kind.PROCESS: processes, Kind.PYTHON: processes}, containers, guard, volumes)
         drivers.fetcher, drivers.transfers = fetcher, transfers
         drivers.devices, drivers.secrets = devices, secrets
+        drivers.used_engine = lambda: engine() if engine.cache_info().currsize else None
         return drivers
 
     async def begin(self) -> float:

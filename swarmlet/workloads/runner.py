@@ -171,11 +171,18 @@ class Runner:
         for end in ends:
             end.cancel()
 
+    def end_pause(self, replica: Replica, timer: ev.Timer) -> None:
+        """Let a timer of a replica run out now, unless it has done so."""
+        activity = self._activities.get(replica.key)
+        if activity is not None and timer in activity.timers:
+            self._set_timer(replica.key, activity, timer, replica.attempt, 0.0)
+
     def stop_timers(self) -> None:
         """Cancel all timers."""
         for activity in self._activities.values():
             for timer in activity.timers.values():
                 timer.cancel()
+            activity.timers.clear()
 
     @contextlib.asynccontextmanager
     async def open_target(
@@ -400,13 +407,18 @@ class Runner:
             activity.task.cancel()
         for timer in activity.timers.values():
             timer.cancel()
+        activity.timers.clear()
 
     def _set_timer(self, key: Key, activity: _Activity, timer: ev.Timer, attempt: int, delay: float) -> None:
         earlier = activity.timers.pop(timer, None)
         if earlier is not None:
             earlier.cancel()
-        event = _TIMER_EVENTS[timer](attempt)
-        activity.timers[timer] = asyncio.get_running_loop().call_later(delay, self._feed, key, event)
+
+        def run_out() -> None:
+            del activity.timers[timer]
+            self._feed(key, _TIMER_EVENTS[timer](attempt))
+
+        activity.timers[timer] = asyncio.get_running_loop().call_later(delay, run_out)
 
     def _finish(self, key: Key, assignment: Assignment) -> None:
         activity = self._activities.pop(key, None)

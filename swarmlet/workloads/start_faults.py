@@ -9,6 +9,8 @@ from swarmlet.model.workload import Kind
 COUNTS_S = 600.0
 #: Faults that the readings of the disk report as long as they last.
 _MEASURED = ("SWL-302", "SWL-548")
+#: The fault of a container engine that does not answer.
+NO_ENGINE = "SWL-503"
 
 
 class StartFaults:
@@ -25,6 +27,12 @@ class StartFaults:
     def started(self, kind: Kind) -> None:
         """Record that a start succeeded."""
         self._faults.pop(kind.needs_engine, None)
+
+    def engine_answers(self) -> None:
+        """Forget that no container engine answered."""
+        self._faults = {
+            key: fault for key, fault in self._faults.items() if not fault[0].startswith(NO_ENGINE)
+        }
 
     def current(self, now: float) -> str:
         """Return the reason of a fault that counts at ``now``; empty when there is none."""

@@ -38,7 +38,7 @@ from swarmlet.workloads.processes.workdirs import WorkDirs
 from swarmlet.workloads.replica import OCCUPYING, Key, Now, Phase, Replica
 from swarmlet.workloads.replica_logs import ReplicaLogs
 from swarmlet.workloads.runner import Runner
-from swarmlet.workloads.start_faults import StartFaults
+from swarmlet.workloads.start_faults import NO_ENGINE, StartFaults
 from swarmlet.workloads.storage import StorageWatch, watch_volumes
 from swarmlet.workloads.tasks import Notifier, begun, lasting
 
@@ -251,6 +251,22 @@ class Supervisor:
                 return str(failure)
         kinds = {replica.assignment.spec.kind for replica in self._replicas.values() if not replica.ended}
         return next((sentence for kind in kinds if (sentence := self._drivers[kind].trouble())), None)
+
+    def engine_socket(self) -> str:
+        """Return the socket of the container engine; an empty text until it was used."""
+        engine = self._drivers.used_engine()
+        return "" if engine is None else engine.path
+
+    def engine_answers(self) -> None:
+        """Connect to a container engine that came or was updated, and end the pauses of its replicas."""
+        if (engine := self._drivers.used_engine()) is not None:
+            engine.lost()  # after an update it may refuse the earlier version of its API
+        self._start_faults.engine_answers()
+        for replica in self._replicas.values():
+            if replica.phase is Phase.ADOPTING:
+                self._runner.end_pause(replica, ev.Timer.ADOPT)
+            elif replica.phase is Phase.BACKING_OFF and replica.obstacle.startswith(NO_ENGINE):
+                self._runner.end_pause(replica, ev.Timer.RESTART)
 
     async def stop_all(self, reason: str) -> None:
         """End every replica, containers too, and empty the journal: this node was removed or leaves."""

@@ -171,7 +171,7 @@ class Conversation:
                 await self._send_frame(KIND_CONTROL, 0, encode(message))
             case ev.SayHello(protocol):
                 hello = msgspec.structs.replace(self._node.hello(), protocol=protocol)
-                self._session.volumes = hello.volumes
+                self._session.volumes, self._session.engine = hello.volumes, self._node.engine.report
                 await self._send_frame(KIND_CONTROL, 0, encode(hello))
             case ev.Apply(desired):
                 await self._apply(desired)

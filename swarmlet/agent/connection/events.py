@@ -10,6 +10,7 @@ from swarmlet.link import shared_events
 from swarmlet.link.messages import AnyMessage, Desired, MeshAnswer, MeshWord, Renewed, Settings
 from swarmlet.link.streaming import ContentNone, ContentWant, LogsOpen, SecretSent, SecretWant, StreamOpen
 from swarmlet.model.devices import Lent
+from swarmlet.model.engines import EngineReport
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Observation
 
@@ -84,6 +85,12 @@ class Ails(msgspec.Struct, frozen=True):
     devices: tuple[Lent, ...] = ()
 
 
+class EngineSeen(msgspec.Struct, frozen=True):
+    """The container engine of this node; sent again and again."""
+
+    engine: EngineReport
+
+
 class Keeps(msgspec.Struct, frozen=True):
     """The volumes of this node; sent again and again."""
 
@@ -113,6 +120,7 @@ Event = (
     | StopAsked
     | MeshSays
     | Ails
+    | EngineSeen
     | Keeps
 )
 

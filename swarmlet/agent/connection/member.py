@@ -122,8 +122,15 @@ class Member:
             self.post(ev.Unanswered())
 
     def remind(self) -> None:
-        """Report new observations and volumes; called regularly."""
+        """Report new observations, volumes and the container engine; called regularly."""
         self._changed()
+        self.post(ev.EngineSeen(self._node.engine.report))
+
+    def engine_changed(self) -> None:
+        """Report the container engine, and end the pauses of containers that wait for it."""
+        if self._node.engine.report.version is not None:
+            self._workloads.engine_answers()
+        self.remind()
 
     def _changed(self) -> None:
         if self._conversation is not None:

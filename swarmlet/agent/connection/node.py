@@ -28,7 +28,6 @@ from swarmlet.config import devices
 from swarmlet.config.copied import note_copy_elsewhere, read_copied
 from swarmlet.config.folders import lent_folders
 from swarmlet.errors import SwarmletError, error
-from swarmlet.hardware.engine import maps_root
 from swarmlet.identity import store as cr
 from swarmlet.identity.rotation import renewal_is_due
 from swarmlet.identity.store import Credentials, Vault
@@ -47,7 +46,7 @@ from swarmlet.link.stream_targets import UpdateTarget
 from swarmlet.mesh.gossiping import Gossiping
 from swarmlet.model import features
 from swarmlet.model.devices import Lent
-from swarmlet.model.profile import Profile
+from swarmlet.model.profile import Profile, with_engine
 from swarmlet.model.restores import Copied, Restore, copied_by
 from swarmlet.model.volumes import latest
 from swarmlet.workloads.supervisor import Supervisor
@@ -80,6 +79,7 @@ class Node:
         connection_status: ConnectionStatus,
     ) -> None:
         self.credentials = credentials
+        self.engine = device.engine
         self._device = device
         self._dialer = dialer
         self._vault = vault
@@ -205,7 +205,9 @@ class Node:
             version=__version__,
             boot_id=self._device.boot_id,
             name=self._device.profile.node_id,
-            profile=msgspec.structs.replace(self._device.profile, devices=self.lent()),
+            profile=with_engine(
+                msgspec.structs.replace(self.profile, devices=self.lent()), self.engine.report
+            ),
             generation=self._workloads.generation,
             limits=self._dialer.config.limits(),
             observed=groups[0] if groups else (),
@@ -214,7 +216,7 @@ class Node:
                 opens=bool(self._dialer.config.host_ports),
                 apart=can_bar(),
                 exports=self._dialer.config.log_export == "cluster",
-                maps_root=maps_root(self._dialer.config.docker_host),
+                maps_root=self.engine.report.maps_root,
             ),
             volumes=latest(self._workloads.volumes.kept()),
             updates=None if updater is None else updater.status(),

@@ -60,6 +60,7 @@ from swarmlet.link.streaming import (
     StreamOpen,
 )
 from swarmlet.model.devices import Lent
+from swarmlet.model.engines import EngineReport
 from swarmlet.model.restores import Restore, outranks
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Observation
@@ -96,6 +97,7 @@ _ANY_TIME: dict[type[ev.Event], frozenset[State]] = {
     ev.LeaveAsked: _LIVE,
     ev.MeshSays: _LIVE,
     ev.Ails: _LIVE,
+    ev.EngineSeen: _LIVE,
     ev.Keeps: _LIVE,
     ev.RenewalDue: _LIVE,
     ev.Observations: _LIVE,
@@ -159,6 +161,7 @@ class Session:
         self._ailments: tuple[str, ...] = ()  # as sent over this connection
         self._devices: tuple[Lent, ...] = ()  # likewise
         self.volumes: tuple[Kept, ...] = ()  # likewise, from the hello on
+        self.engine = EngineReport()  # likewise
         self._handlers: dict[type[ev.Event], Callable[[Any], list[ev.Action]]] = {
             ev.Opened: self._on_opened,
             ev.Received: self._on_received,
@@ -176,6 +179,7 @@ class Session:
             ev.StopAsked: self._on_stop_asked,
             ev.MeshSays: self._on_mesh_says,
             ev.Ails: self._on_ails,
+            ev.EngineSeen: self._on_engine_seen,
             ev.Keeps: self._on_keeps,
         }
         self._takers: dict[type, Callable[[Any], list[ev.Action]]] = {
@@ -329,6 +333,12 @@ class Session:
             return []
         self._ailments, self._devices = event.ailments, event.devices
         return [ev.Send(Observed((), ailments, devices))]
+
+    def _on_engine_seen(self, event: ev.EngineSeen) -> list[ev.Action]:
+        if self.state is not State.READY or event.engine == self.engine:
+            return []
+        self.engine = event.engine
+        return [ev.Send(Observed((), engine=event.engine))]
 
     def _on_keeps(self, event: ev.Keeps) -> list[ev.Action]:
         # A size counts only when it has doubled or halved: it changes all the time, and users can request it.

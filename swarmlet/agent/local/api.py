@@ -90,7 +90,7 @@ class Views:
             pid=os.getpid(),
             version=__version__,
             uptime_seconds=round(now - parts.started, 1),
-            notes=tuple(filter(None, (*self.notes, parts.ports.note))),
+            notes=tuple(filter(None, (*self.notes, parts.ports.note, parts.node.engine.warning))),
             enforcement=parts.node.profile.enforcement,
             start_fault=parts.workloads.start_fault,
         )

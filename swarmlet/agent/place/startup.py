@@ -10,15 +10,15 @@ import logging
 import os
 from collections.abc import Iterable, Iterator, Sequence
 
-from swarmlet.agent.place.lasting import contained, how_fleeting
+from swarmlet.agent.place.lasting import how_fleeting
 from swarmlet.agent.place.ownership import own
 from swarmlet.config import devices
 from swarmlet.config.becoming import become, engine_socket
 from swarmlet.config.folders import find_folder
 from swarmlet.config.node_settings import Config
-from swarmlet.config.privilege import Credentials, agent_credentials, lacking, user_of
+from swarmlet.config.privilege import Credentials, agent_credentials, user_of
 from swarmlet.errors import SwarmletError
-from swarmlet.hardware.engine import find_engine, paths
+from swarmlet.hardware.engine import paths
 from swarmlet.identity.store import Vault
 from swarmlet.model.devices import Listed, names
 
@@ -59,29 +59,15 @@ def take_ownership(config: Config, wanted: Credentials) -> tuple[str, ...]:
     return wanted.notes
 
 
-def shortcomings(config: Config, engine: str | None) -> tuple[str, ...]:
-    """Return problems of the agent's environment, each with its fix.
-
-    This may ask the engine and so takes up to a second: do not call it on an event loop.
-
-    Args:
-        config: Checked settings.
-        engine: The container engine that the profile found.
-    """
-    loss = how_fleeting(config.data_dir)
-    engine_trouble = _engine_trouble(config) if engine is None else None
-    directory_troubles = _not_lent(config.readable_dirs, config.data_dir)
-    return tuple(
-        str(trouble)
-        for trouble in (
-            loss,
-            engine_trouble,
-            *directory_troubles,
-            *_devices(config.devices),
-            *_folders(config),
-        )
-        if trouble
+def shortcomings(config: Config) -> tuple[str, ...]:
+    """Return problems of the agent's environment, each with its fix. Blocks."""
+    troubles = (
+        how_fleeting(config.data_dir),
+        *_not_lent(config.readable_dirs, config.data_dir),
+        *_devices(config.devices),
+        *_folders(config),
     )
+    return tuple(str(trouble) for trouble in troubles if trouble)
 
 
 def _devices(listed: Sequence[Listed]) -> Iterator[str]:
@@ -112,15 +98,3 @@ def _not_lent(places: Iterable[str], data_dir: str) -> Iterator[str]:
                 f"SWARM_READABLE_DIRS names {place}, which holds this agent's data, so that workloads cannot"
                 " list it: name the directories in it that they need"
             )
-
-
-def _engine_trouble(config: Config) -> str | None:
-    """Return why an engine with an existing socket cannot be used."""
-    socket = engine_socket(paths(config.docker_host))
-    if socket is None:
-        return None
-    if not os.access(socket.path, os.W_OK, effective_ids=True):
-        groups = (os.getegid(), *os.getgroups())
-        return lacking(os.geteuid(), groups, socket, in_container=contained())
-    engine = find_engine(config.docker_host)
-    return None if engine.version else f"containers cannot be run here: {engine.reason}"

@@ -1,4 +1,4 @@
-"""Builds the record of the volumes that a node reports. Pure.
+"""Builds the record of the volumes and the container engine that a node reports. Pure.
 
 A connected node reports a volume no more once it has removed it. One that is missing when the node connects
 is lost, and stays in the record until the node has it again or a user removes it.
@@ -11,10 +11,15 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.store.commands import UpdateNode
 from swarmlet.link.messages import Hello
+from swarmlet.model.engines import EngineReport
 from swarmlet.model.features import VOLUMES
-from swarmlet.model.profile import Profile
+from swarmlet.model.profile import Profile, with_engine
 from swarmlet.model.records import NodeRecord
+from swarmlet.model.text import printable
 from swarmlet.model.volumes import MOST, Kept, plain
+
+#: Most characters of an engine's name and version.
+_MOST_ENGINE = 80
 
 
 def greeted(node: NodeRecord, profile: Profile, hello: Hello, now_ms: int) -> Profile:
@@ -28,13 +33,24 @@ def greeted(node: NodeRecord, profile: Profile, hello: Hello, now_ms: int) -> Pr
 
 def volumes_command(node: NodeRecord, volumes: tuple[Kept, ...], now_ms: int) -> UpdateNode:
     """Return the command that records a node's changed volumes."""
+    kept = _with_lost(node, volumes, now_ms, is_whole=False)
+    return _command(node, replace(node.profile, volumes=kept), now_ms)
+
+
+def engine_command(node: NodeRecord, engine: EngineReport, now_ms: int) -> UpdateNode:
+    """Return the command that records a node's changed container engine."""
+    version = engine.version and printable(engine.version, _MOST_ENGINE)
+    return _command(node, with_engine(node.profile, replace(engine, version=version)), now_ms)
+
+
+def _command(node: NodeRecord, profile: Profile, now_ms: int) -> UpdateNode:
     return UpdateNode(
         at_ms=now_ms,
         actor=f"node:{node.node_uid}",
         node_uid=node.node_uid,
         boot_id=node.boot_id,
         version=node.version,
-        profile=replace(node.profile, volumes=_with_lost(node, volumes, now_ms, is_whole=False)),
+        profile=profile,
         limits=node.limits,
         seen=node.seen,
     )

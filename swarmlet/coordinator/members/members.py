@@ -23,7 +23,7 @@ from swarmlet.coordinator.members.clones import Clones
 from swarmlet.coordinator.members.connections import Greeting, Handler, Peer, node_bytes, resettle
 from swarmlet.coordinator.members.dispatcher import wanted
 from swarmlet.coordinator.members.grouped_log import GroupedLog
-from swarmlet.coordinator.members.keeping import volumes_command
+from swarmlet.coordinator.members.keeping import engine_command, volumes_command
 from swarmlet.coordinator.members.node_states import NodeStates
 from swarmlet.coordinator.members.node_stream import NodeStream
 from swarmlet.coordinator.members.relay import Stream
@@ -46,7 +46,8 @@ from swarmlet.errors import SwarmletError
 from swarmlet.link import messages as m
 from swarmlet.link.stream_targets import AnyTarget
 from swarmlet.model.ailments import plain
-from swarmlet.model.features import supported
+from swarmlet.model.engines import EngineReport
+from swarmlet.model.features import MAPS_ROOT, supported
 from swarmlet.model.health import Reading
 from swarmlet.model.lines import Range
 from swarmlet.model.membership import NodeState
@@ -127,7 +128,7 @@ class Members:
         self._admitted = GroupedLog(logger, "a node was admitted", "nodes were admitted")
         self._stopping = asyncio.Event()
         self._removal_listeners: list[Callable[[list[str], bool], None]] = []
-        #: Called when the devices that a node lends changed: workloads may wait for them.
+        #: Called when the devices or the container engine of a node changed: workloads may wait for them.
         self.on_lent: Callable[[], None] = lambda: None
         self.on_welcomed: Callable[[], None] = lambda: None
         parts.state_writer.on_denied(self._denied)
@@ -268,7 +269,20 @@ class Members:
                     self._cluster.nodes[peer.node_uid], message.volumes, self._clock.wall_ms()
                 )
                 await self._record(peer, update)
+        if message.engine is not msgspec.UNSET:
+            await self._record_engine(peer, message.engine)
         self._reports.add(peer, message)
+
+    async def _record_engine(self, peer: Peer, engine: EngineReport) -> None:
+        """Record that a node's container engine came, went or changed."""
+        features = set(self._cluster.features.get(peer.node_uid, ())) - {MAPS_ROOT}
+        self._cluster.put_features(
+            peer.node_uid, supported({*features, MAPS_ROOT} if engine.maps_root else features)
+        )
+        self.on_lent()
+        with contextlib.suppress(SwarmletError):  # the node's next hello repeats it
+            node = self._cluster.nodes[peer.node_uid]
+            await self._record(peer, engine_command(node, engine, self._clock.wall_ms()))
 
     async def _record_observations(
         self, peer: Peer, observations: tuple[Observation, ...]

@@ -102,6 +102,10 @@ def _enabled(facts: NodeFacts, feature: str) -> NodeFacts:
     return facts._replace(features=(*facts.features, feature)) if facts.features else facts
 
 
+_START_ENGINE = (
+    "start Docker or Podman on {name} (Podman: systemctl enable --now podman.socket); if one runs,"
+    "  swarmlet status  there says what keeps the agent from it"
+)
 _CURES = (
     _Cure(
         lambda facts: facts._replace(availability=Availability.ACTIVE), "stratoswarm nodes uncordon {name}"
@@ -126,7 +130,11 @@ _CURES = (
     ),
     _Cure(lambda facts: facts._replace(gpu=True), "stratoswarm nodes grant {name} --allow gpu"),
     _Cure(lambda facts: facts._replace(device=True), "stratoswarm nodes grant {name} --allow device"),
-    _Cure(lambda facts: facts._replace(engine=True), "start Docker or Podman on {name}"),
+    _Cure(lambda facts: facts._replace(engine=True), _START_ENGINE),
+    _Cure(
+        lambda facts: facts._replace(engine=True, docker=True),
+        f"stratoswarm nodes grant {{name}} --allow docker, and {_START_ENGINE}",
+    ),
     _Cure(
         lambda facts: _enabled(facts, OPENS),
         "add the port to SWARM_HOST_PORTS on {name}, and start its agent again",

@@ -26,8 +26,6 @@ def test_a_directory_that_workloads_cannot_read_although_it_is_lent_is_named(
         (tmp_path / name).mkdir(parents=True)
     given = f"{tmp_path}/lent,{tmp_path}/{lent.format(tmp_path)}"
     settings = {"SWARM_READABLE_DIRS": given, "SWARM_DATA_DIR": f"{tmp_path}/home/state"}
-    told = [
-        one for one in shortcomings(load(NODE, environ=settings).config, "an engine") if "READABLE" in one
-    ]
+    told = [one for one in shortcomings(load(NODE, environ=settings).config) if "READABLE" in one]
     assert len(told) == 1
     assert told[0].startswith(f"SWARM_READABLE_DIRS names {why.format(tmp_path)}")

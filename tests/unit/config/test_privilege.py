@@ -90,3 +90,7 @@ def test_what_an_agent_that_is_not_root_lacks_comes_with_what_mends_it(gids, soc
     said = privilege.lacking(1234, gids, socket, in_container=in_container)
     assert said.startswith("user 1234 may not use /var/run/docker.sock: this agent cannot run containers")
     assert fix in said
+
+
+def test_a_user_of_systemd_without_an_account_gets_the_engines_group_by_its_unit():
+    assert "SupplementaryGroups=998" in privilege.lacking(61300, (61300,), engine(998), in_container=False)

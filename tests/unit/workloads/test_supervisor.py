@@ -560,6 +560,29 @@ def test_what_the_journal_knows_starts_after_a_crash_though_nothing_can_be_writt
     play(tmp_path, act)
 
 
+def test_an_engine_that_answers_ends_the_pauses_of_those_replicas_that_found_none(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("swarmlet.workloads.transitions.backoff_s", lambda *_: 3600.0)
+
+    async def act(scene: Scene) -> None:
+        always = {"image": "x", "restart": RestartPolicy.ALWAYS}
+        scene.containers.failures = [error("SWL-555", device="i2c", node="n", detail="unplugged", hint="")]
+        other = assignment("v.0.1", workload="v", **always)
+        await scene.supervisor.apply(snapshot(other))
+        await scene.until(lambda: scene.state("v.0.1") and "tried again" in scene.reason("v.0.1"))
+        scene.containers.failures = [error("SWL-503", detail="it starts")]
+        await scene.supervisor.apply(snapshot(other, assignment(**always), generation=2))
+        await scene.until(lambda: scene.state() and "tried again" in scene.reason())
+        assert scene.supervisor.start_fault.startswith("SWL-503")
+        scene.supervisor.engine_answers()
+        assert scene.supervisor.start_fault == ""
+        await scene.until_state(State.RUNNING)
+        assert scene.state("v.0.1") is State.PREPARING
+
+    play(tmp_path, act)
+
+
 def test_engine_trouble_is_shown_only_while_a_container_is_wanted(tmp_path: Path) -> None:
     async def act(scene: Scene) -> None:
         scene.containers.said = "SWL-503: no engine"

@@ -21,6 +21,7 @@ from swarmlet.link import messages as m
 from swarmlet.link import streaming
 from swarmlet.link.engine import Link
 from swarmlet.link.events import Lease
+from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
 from swarmlet.model.workload import Assignment, AssignmentState, Kind, Observation, WorkloadSpec
 from tests.fakes.scripted import Scripted
@@ -37,6 +38,7 @@ class Half:
     """The node's half, without disk: fits ``member.World`` and ``conversation.Duties``."""
 
     restore = None
+    engine = SimpleNamespace(report=EngineReport())
     credentials = SimpleNamespace(memory=SimpleNamespace(node_uid="pi"))
 
     def __init__(self, coordinator, connection_status):

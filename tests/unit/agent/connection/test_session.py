@@ -17,6 +17,7 @@ from swarmlet.agent.connection.events import (
     Closed,
     CloseStream,
     End,
+    EngineSeen,
     Flush,
     Garbled,
     Hangup,
@@ -70,6 +71,7 @@ from swarmlet.link.messages import (
 from swarmlet.link.shared_events import IllegalEventError
 from swarmlet.link.streaming import LogsOpen, StreamClose
 from swarmlet.model.devices import Lent
+from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
 from swarmlet.model.workload import Assignment, AssignmentState, Kind, Observation, WorkloadSpec
 
@@ -352,6 +354,13 @@ def test_what_the_device_lends_is_said_when_it_changes():
     ]
 
 
+def test_the_container_engine_is_said_when_it_changes():
+    none, docker = EngineReport(), EngineReport("docker 29")
+    drive = ready().feed(*map(EngineSeen, (none, docker, docker, none)))
+    assert drive.sent == [Observed((), engine=docker), Observed((), engine=none)]
+    assert greeted().feed(EngineSeen(docker)).sent == []
+
+
 def test_an_illegal_event_names_both_and_changes_nothing():
     drive = Drive()
     with pytest.raises(IllegalEventError, match="Stored cannot happen while a session is dialled"):
@@ -383,6 +392,7 @@ EVENTS = st.sampled_from(
         StopAsked(),
         MeshSays((MeshHello(b"s", b"x"),)),
         Ails(("hot",)),
+        EngineSeen(EngineReport("docker 29")),
         *(
             Received(message)
             for message in (

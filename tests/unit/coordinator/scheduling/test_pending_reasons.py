@@ -19,6 +19,10 @@ from tests.fakes.records import CLUSTER, assignment, node, profile, workload
 
 LENT = {"cpu_cores": 2.0}
 T4S = profile(gpus=(Gpu("T4"),) * 2)
+START_ENGINE = (
+    "start Docker or Podman on n (Podman: systemctl enable --now podman.socket); if one runs,"
+    "  swarmlet status  there says what keeps the agent from it"
+)
 IMAGE = {"kind": Kind.CONTAINER, "image": "web", "command": ()}
 
 
@@ -62,7 +66,8 @@ def test_what_waits_is_told_from_what_never_fits(nodes, asked, waits_for) -> Non
             IMAGE,
             "stratoswarm nodes grant n --allow docker",
         ),
-        ([node(capabilities=("docker",))], IMAGE, "start Docker or Podman on n"),
+        ([node(capabilities=("docker",))], IMAGE, START_ENGINE),
+        ([node()], IMAGE, f"stratoswarm nodes grant n --allow docker, and {START_ENGINE}"),
         (
             [node(profile=profile(engine="docker 27"), capabilities=("docker",))],
             {**IMAGE, "network": Network.HOST},
