@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import random
 import subprocess
+import sys
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -78,6 +79,14 @@ def _engine_answers() -> bool:
     return found.returncode == 0
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark the tests that use this machine's engine, and all in a file that starts engines of its own."""
+    imported = vars(item.module).values() if isinstance(item, pytest.Function) else ()
+    own = sys.modules.get("tests.integration.own_engines")
+    if item.get_closest_marker("docker") or (own and any(one is own for one in imported)):
+        item.add_marker(pytest.mark.engine)
+
+
 @pytest.hookimpl(trylast=True)  # after Hypothesis has marked its tests
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Skip, with the reason, what this machine cannot do."""
@@ -85,6 +94,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         _keep_randomised(items, times)
     wanted = {mark.name for item in items for mark in item.iter_markers()}
     no_engine = "docker" in wanted and not _engine_answers()
+    if no_engine and os.environ.get("TEST_ENGINE", "").startswith("docker"):
+        raise pytest.UsageError(f"{os.environ['TEST_ENGINE']} was started for the tests, and does not answer")
     no_namespaces = os.geteuid() != 0
     for item in items:
         if no_engine and item.get_closest_marker("docker"):

@@ -2,13 +2,14 @@
 
 An engine changes the machine's network when it starts and leaves processes when it ends: Docker deletes
 ``docker0`` when it is told to use no bridge. So each runs in a :class:`Cell`, and all it did ends with that.
-Needs root.
+Needs root. Under ``scripts/engines.sh`` they are the engines that it has unpacked.
 """
 
 from __future__ import annotations
 
 import contextlib
 import ctypes
+import json
 import os
 import resource
 import shlex
@@ -30,6 +31,8 @@ START_S = 60.0
 #: Who a rootless engine runs as, and the users it may give to containers.
 UID = 12345
 _USERS = "rootless:200000:65536\n"
+#: A ``/usr`` with today's engines.
+_USR = os.environ.get("ENGINES_USR")
 
 
 class Cell:
@@ -38,9 +41,10 @@ class Cell:
     def __init__(self, place: Path) -> None:
         """Keep what is made in ``place``."""
         self.place = place
+        programs = f"mount --bind {_USR} /usr || exit; " if _USR else ""
         self._outer = subprocess.Popen(
             ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "--mount", "--net", "--",
-             "sh", "-c", "ip link set lo up; echo up; while :; do sleep 1; done"],
+             "sh", "-c", f"{programs}ip link set lo up; echo up; while :; do sleep 1; done"],
             stdout=subprocess.PIPE, text=True,
         )  # fmt: skip
         assert self._outer.stdout is not None
@@ -211,12 +215,12 @@ def restart_dockerd(made: Cell) -> None:
 def dockerd(made: Cell, *, forwards: bool = False, bridges: bool = False) -> Path:
     """Start a Docker engine with live-restore in a cell and return its socket."""
     place = made.place
-    (place / "none.json").write_text("{}")
+    store = {"features": {"containerd-snapshotter": True}} if _USR else {"storage-driver": "vfs"}
+    (place / "daemon.json").write_text(json.dumps(store))
     without = f"--bridge none --iptables=false --ip-forward={str(forwards).lower()} --ip-masq=false"
     made.start(
-        f"exec dockerd --config-file {place}/none.json -H unix://{place}/docker.sock "
+        f"exec dockerd --config-file {place}/daemon.json -H unix://{place}/docker.sock "
         f"--data-root {place}/data --exec-root {place}/exec --pidfile {place}/docker.pid "
-        "--live-restore --storage-driver vfs "
-        f"{'' if bridges else without}"
+        f"--live-restore {'' if bridges else without}"
     )
     return place / "docker.sock"

@@ -6,6 +6,7 @@ import contextlib
 import gzip
 import hashlib
 import json
+import socket
 import threading
 from collections.abc import Iterator, Sequence
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -17,6 +18,7 @@ import docker.errors
 from tests.fakes.images import build_program, image_tar
 
 _MANIFEST = "application/vnd.docker.distribution.manifest.v2+json"
+_INDEX = "application/vnd.docker.distribution.manifest.list.v2+json"
 
 
 def _digest(data: bytes) -> str:
@@ -69,9 +71,31 @@ class Registry(ThreadingHTTPServer):
         self.manifests |= {tag: manifest, _digest(manifest): manifest}
         return f"{self.image.rpartition(':')[0]}:{tag}"
 
+    def add_processor(self, tag: str, *words: str) -> None:
+        """Let a tag mean an index: its image for amd64 as before, and one for arm64 with ``words``."""
+        own = self.manifests[tag]
+        if listed := json.loads(own).get("manifests"):
+            own = self.manifests[listed[0]["digest"]]
+        other, parts = _image(self._program, "arm64", words)
+        entries = [
+            {"mediaType": _MANIFEST, "size": len(data), "digest": _digest(data),
+             "platform": {"os": "linux", "architecture": processor}}
+            for processor, data in (("amd64", own), ("arm64", other))
+        ]  # fmt: skip
+        index = json.dumps({"schemaVersion": 2, "mediaType": _INDEX, "manifests": entries}).encode()
+        self.parts |= parts
+        self.manifests |= {tag: index, _digest(index): index, _digest(other): other}
+
 
 class _Answer(BaseHTTPRequestHandler):
     server: Registry
+
+    def handle(self) -> None:
+        """Answer TLS with a status, as real registries do: only then containerd tries without it."""
+        if self.connection.recv(1, socket.MSG_PEEK) != b"\x16":
+            return super().handle()
+        self.connection.recv(65536)
+        return self.connection.sendall(b"HTTP/1.0 400 Bad Request\r\n\r\n")
 
     def do_GET(self) -> None:
         if self.server.login and self.headers["Authorization"] != self.server.login:
@@ -82,7 +106,7 @@ class _Answer(BaseHTTPRequestHandler):
             if self.server.refusal:
                 return self._say(self.server.refusal, b"busy")
             if manifest := self.server.manifests.get(self.path.rpartition("/")[2]):
-                return self._say(200, manifest, _MANIFEST)
+                return self._say(200, manifest, json.loads(manifest)["mediaType"])
             return self._say(404, _error("MANIFEST_UNKNOWN", "manifest unknown"), "application/json")
         return self._say(200, self.server.parts[self.path.rpartition("/")[2]])
 

@@ -88,6 +88,7 @@ def test_a_python_program_stays_inside(device: Device, tmp_path: Path) -> None:
     assert all_closed(found), found
 
 
+@pytest.mark.docker
 def test_a_container_stays_inside(device: Device, tmp_path: Path) -> None:
     """Its network is the engine's, which is none of the test's: so it has none."""
     files = {"/escapes": device.program.read_bytes()}

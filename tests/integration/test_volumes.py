@@ -78,6 +78,7 @@ services:
 """
 
 
+@pytest.mark.docker
 def test_a_service_keeps_what_its_image_declares_as_a_volume(world: World, tmp_path: Path) -> None:
     world.start_coordinator()
     for name in ("a", "b"):
@@ -117,6 +118,7 @@ def test_a_service_keeps_what_its_image_declares_as_a_volume(world: World, tmp_p
         assert not world.ask("/v1/volumes")["items"]
 
 
+@pytest.mark.docker
 def test_a_container_finds_what_the_one_before_it_wrote(tmp_path: Path, uid: str, image: str) -> None:
     async def act() -> None:
         async with workload_node(tmp_path / "data", uid=uid) as node:
