@@ -956,6 +956,12 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "the project cannot be taken from the container engine at {path}: {detail}",
         "its data is as it was", "run this as a user who may use Docker;  DOCKER_HOST=unix://PATH  names another socket",
     ),
+    "SWL-583": CatalogueEntry(
+        "compose-image-moved", LocalError, Exit.FAILED,
+        "Compose ran {name} with another image than {image} means now, and the cluster cannot ask for the earlier one",
+        "the project and its data are as they were",
+        "docker compose up -d  gives the data to the image of now; adopt the project when that works",
+    ),
     "SWL-590": CatalogueEntry(
         "volume-full", WorkError, Exit.FAILED,
         "it wrote more than its volume {name} may hold: {size} of {limit}",

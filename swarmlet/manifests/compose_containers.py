@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from swarmlet.model.image_stores import registry_digests, was_pulled
 from swarmlet.model.names import to_node_name
+from swarmlet.model.oci import digests_of, short_name, untagged
 from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.volume_paths import declared_volumes
 from swarmlet.model.volumes import key_of
@@ -60,6 +62,41 @@ class Adopted(NamedTuple):
     container: Container
     path: str
     below: tuple[str, ...]
+
+
+class Ran(NamedTuple):
+    """The image that a container ran.
+
+    Attributes:
+        name: The name by which the container was made.
+        digest: The digest that leads to it in the repository that the file names now, hex; empty if none.
+        is_meant: Whether the name in the file means it on this machine.
+        may_be_built: Whether its digest may be known to no registry.
+    """
+
+    name: str
+    digest: str
+    is_meant: bool
+    may_be_built: bool
+
+
+def image_that_ran(
+    name: str, inspected: Mapping[str, Any], image: str, meant: Mapping[str, Any], *, containerd: bool
+) -> Ran:
+    """Return the image of a container.
+
+    Args:
+        name: The name by which the container was made.
+        inspected: The engine's inspection of its image; empty if that is gone.
+        image: The name in the file.
+        meant: The inspection of the image that has this name now; empty if none has.
+        containerd: Whether the engine has the containerd image store.
+    """
+    had_name = short_name(untagged(name)) == short_name(untagged(image))
+    is_there = inspected and (had_name or digests_of(inspected.get("RepoDigests") or (), image))
+    digests = registry_digests(inspected, image, containerd=containerd) if is_there else ()
+    is_meant = bool(meant) and meant["Id"] == inspected.get("Id")
+    return Ran(name, next(iter(digests), ""), is_meant, containerd and was_pulled(inspected) is None)
 
 
 def containers_of(app: str, containers: Iterable[Container]) -> list[Container]:

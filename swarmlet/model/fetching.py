@@ -16,7 +16,7 @@ class Fetched(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, tag="fe
     """An image that the node has.
 
     Attributes:
-        identity: The engine's id of the image.
+        identity: A text that changes with the image for the node's processor, and with nothing else.
         digests: The SHA-256 of each manifest by which its registry gives it, hex.
         platform: Its system and processor, as ``linux/arm64``.
     """

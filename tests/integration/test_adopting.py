@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import contextlib
+import json
 import os
 import shutil
 import subprocess
 import uuid
+from collections.abc import Iterator
 from pathlib import Path
 
+import docker
 import pytest
 
-from tests.fakes.images import shell_image
+from tests.fakes.images import remove_image, shell_image
 from tests.integration.harness import World, eventually
+from tests.integration.registries import Registry
+from tests.integration.test_pulls import QUICK, one_node, runs, version
 
 pytestmark = [
     pytest.mark.docker,
@@ -52,7 +58,7 @@ def test_a_project_is_adopted_or_goes_on_with_compose(world: World, tmp_path: Pa
         return done.stdout
 
     def container(field: str) -> str:
-        words = ["docker", "inspect", "--format", f"{{{{{field}}}}}", compose("ps", "-q").strip()]
+        words = ["docker", "inspect", "--format", f"{{{{{field}}}}}", compose("ps", "-a", "-q").strip()]
         return subprocess.run(words, capture_output=True, text=True, check=True).stdout.strip()
 
     world.start_coordinator()
@@ -96,3 +102,67 @@ def test_a_project_is_adopted_or_goes_on_with_compose(world: World, tmp_path: Pa
             world.stratoswarm("stop", "the-db")
             for volume in world.ask("/v1/volumes")["items"]:
                 world.stratoswarm_ok("volume", "rm", volume["name"], "--yes")
+
+
+@contextlib.contextmanager
+def project(parent: Path, image: str) -> Iterator[str]:
+    """Let Compose run ``image`` as the service ``web``; give the project's folder."""
+    folder = parent / f"shop{uuid.uuid4().hex[:8]}"
+    folder.mkdir()
+    web = QUICK | {"image": image, "network_mode": "none"}
+    (folder / "docker-compose.yml").write_text(json.dumps({"services": {"web": web}}))
+    subprocess.run(["docker-compose", "up", "-d"], cwd=folder, check=True)
+    try:
+        yield str(folder)
+    finally:
+        subprocess.run(["docker-compose", "down", "--timeout", "0"], cwd=folder, check=True)
+
+
+def test_the_image_that_ran_is_adopted_though_its_tag_has_moved(
+    world: World, tmp_path: Path, hub: Registry, engine: docker.APIClient
+) -> None:
+    name = version(hub, "one")
+    with one_node(world, engine), project(tmp_path, name) as folder:
+        version(hub, "two")
+        engine.pull(name)
+        hub.refusal = 503
+        file = Path(folder, "docker-compose.yml")
+        text = file.read_text()
+        file.write_text(text.replace('"image"', '"pull_policy": "never", "image"'))
+        assert "SWL-583" in world.stratoswarm("deploy", folder, "--adopt", "--dry-run").stderr
+        file.write_text(text)
+        world.stratoswarm_ok("deploy", folder, "--adopt")
+        runs(world, "one")
+
+
+def test_an_image_that_was_built_by_hand_is_not_pinned_or_exchanged_in_silence(
+    world: World, tmp_path: Path, engine: docker.APIClient
+) -> None:
+    name = f"127.0.0.1:1/mine{uuid.uuid4().hex[:8]}:1"
+
+    def build(word: str) -> None:
+        text = f'FROM {base}\nCMD ["sh", "-c", "echo {word}; echo up; sleep 600"]\n'
+        subprocess.run(["docker", "build", "--tag", name, "-"], input=text, text=True, check=True)
+
+    with shell_image() as base, contextlib.ExitStack() as stack:
+        stack.callback(remove_image, engine, name)
+        stack.enter_context(one_node(world, engine))
+        build("one")
+        folder = stack.enter_context(project(tmp_path, name))
+        build("two")
+        refused = world.stratoswarm("deploy", folder, "--adopt")
+        assert (refused.returncode, "SWL-583" in refused.stderr) == (1, True), refused.stderr
+        assert world.view("ps", "--all")["items"] == []
+
+        subprocess.run(["docker-compose", "up", "-d"], cwd=folder, check=True)
+        done = world.stratoswarm("deploy", folder, "--adopt")
+        runs(world, "two")
+        shown = world.stratoswarm_ok("inspect", "web")
+        assert "registry was asked" not in shown
+        is_pinned = "pulled" in world.workload("web")["spec"]
+        assert ("are pinned" in done.stderr, "pinned as of" in shown) == (is_pinned, is_pinned)
+
+        build("three")
+        world.stratoswarm_ok("image", "push", name)
+        world.stratoswarm_ok("deploy", folder)
+        runs(world, "three")

@@ -43,8 +43,17 @@ def test_a_node_tells_what_it_fetched_or_why_not_and_a_tag_keeps_its_meaning(
             new = await fetched(node, name, anew=True)
             assert isinstance(old, Fetched)
             assert isinstance(new, Fetched)
-            assert old.identity == engine.inspect_image(name)["Id"] != new.identity
-            assert engine.inspect_image(f"{name[:-7]}@sha256:{new.digests[0]}")["Id"] == new.identity
+            assert old.identity != new.identity
+            by_digest = f"{name[:-7]}@sha256:{new.digests[0]}"
+            assert engine.inspect_image(name)["Config"]["Entrypoint"][-1] == f"old {uid}"
+            assert engine.inspect_image(by_digest)["Config"]["Entrypoint"][-1] == f"new {uid}"
+
+            # An image that was taken back is known by its digests, in whatever index it comes again.
+            hub.add_processor("latest")
+            again = await fetched(node, name, anew=True)
+            assert isinstance(again, Fetched)
+            assert (again.identity, len(again.digests)) == (new.identity, 2)
+            assert new.digests[0] in again.digests
 
             refusals = [await fetched(node, f"{name}-none")]
             refusals += [await fetched(node, hub.publish("other", uid, processor="loong64"))]

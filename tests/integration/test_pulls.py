@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import contextlib
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -81,7 +82,7 @@ def test_missing_and_foreign_images_are_named_in_one_message_and_nothing_changes
         refused = world.stratoswarm("deploy", file)
         assert refused.returncode == 1
         assert refused.stderr.count("error SWL-") == 1
-        assert f"db: {web}-typo cannot be pulled: manifest" in refused.stderr
+        assert re.search(f"db: {web}-typo cannot be pulled: (manifest|.*not found)", refused.stderr)
         assert f"cache: the image {other} is for loong64 processors" in refused.stderr
         assert "web:" not in refused.stderr
         assert world.view("ps", "--all")["items"] == []
@@ -115,6 +116,30 @@ def test_a_pull_updates_what_changed_and_a_revert_brings_the_earlier_image_back(
         hub.refusal = 503
         away = world.stratoswarm("deploy", file, "--pull")
         assert (away.returncode, "deploy without --pull" in away.stderr) == (1, True)
+
+
+def test_a_new_image_for_another_processor_restarts_nothing_and_keeps_the_way_back(
+    world: World, tmp_path: Path, hub: Registry, engine: docker.APIClient
+) -> None:
+    name = version(hub, "one")
+    hub.add_processor("latest", "a")
+    file = compose(tmp_path, web={"image": name})
+
+    def change() -> str:
+        return str(world.view("deploy", file, "--pull")["items"][0]["change"])
+
+    with one_node(world, engine):
+        world.stratoswarm_ok("deploy", file)
+        version(hub, "two")
+        hub.add_processor("latest", "a")
+        engine.pull(name)  # the image that runs loses its tag
+        assert change() == "update"
+        second = runs(world, "two")
+        hub.add_processor("latest", "b")
+        assert (change(), runs(world, "two")) == ("unchanged", second)
+        hub.refusal = 503
+        world.stratoswarm_ok("update", "revert", "web")
+        runs(world, "one")
 
 
 def test_the_status_of_the_cluster_warns_of_a_pull_that_went_back(

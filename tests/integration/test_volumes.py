@@ -6,6 +6,8 @@ import asyncio
 import shutil
 from pathlib import Path
 
+import pytest
+
 from swarmlet.model.spec import Volume
 from swarmlet.model.workload import AssignmentState as State
 from swarmlet.model.workload import Kind

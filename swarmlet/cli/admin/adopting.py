@@ -6,7 +6,7 @@ project is changed or removed, so it can always be started again.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 
 from msgspec.structs import replace
@@ -17,25 +17,37 @@ from swarmlet.cli.admin.compose_engine import ComposeEngine
 from swarmlet.cli.admin.local_engine import engine_socket
 from swarmlet.cli.admin.polling import wait_until
 from swarmlet.cli.render import Renderer
-from swarmlet.errors import Exit, SwarmletError, usage_error
+from swarmlet.errors import Exit, SwarmletError, error, usage_error
 from swarmlet.manifests.compose_containers import PROJECT, Container, adopted, containers_of
 from swarmlet.model.backups import RestoreRequest
 from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.names import few
+from swarmlet.model.oci import short_name
 from swarmlet.model.pulls import Finding
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.views import WorkloadList, WorkloadView
+from swarmlet.model.workload import WorkloadSpec
 from swarmlet.transfer.messages import Tree
 
 
 class Adoption:
     """The move of one project into the cluster."""
 
-    def __init__(self, admin: Admin, render: Renderer, request: DeployRequest, *, replaces: bool) -> None:
+    def __init__(
+        self,
+        admin: Admin,
+        render: Renderer,
+        request: DeployRequest,
+        *,
+        replaces: bool,
+        built: Collection[str],
+    ) -> None:
         """Find the project of ``request`` and the nodes for its data; change nothing.
 
+        The workloads in ``built`` get the images that this deployment builds.
+
         Raises:
-            SwarmletError: There is no such project, or the cluster would refuse it.
+            SwarmletError: There is no such project, the cluster would refuse it, or run another image.
         """
         self._admin, self._render, self._app = admin, render, request.app
         self._engine = ComposeEngine(engine_socket())
@@ -44,6 +56,7 @@ class Adoption:
         if not self._containers:
             raise _no_project(request.app, every)
         specs = [workload.spec(workload.name, request.app) for workload in request.workloads]
+        self._found = tuple(self._images(spec for spec in specs if spec.name not in built))
         self._volumes = adopted(specs, self._containers)
         trees = tuple(volume.tree for volume in self._volumes)
         self._request = RestoreRequest(deployment=request, trees=trees, replace=replaces)
@@ -65,7 +78,7 @@ class Adoption:
 
     def run(self, request: DeployRequest, follow: Callable[[Iterable[ChangeView]], Exit]) -> Exit:
         """Deploy ``request`` with the project's data; go back to Compose unless ``follow`` ends well."""
-        restore = replace(self._request, deployment=replace(request, found=tuple(self._images(request))))
+        restore = replace(self._request, deployment=replace(request, found=self._found))
         if self._running:
             self._render.say(f"the data of {self._app} is copied while Compose runs it")
             self._send(ahead=True)
@@ -89,13 +102,27 @@ class Adoption:
         )
         return code
 
-    def _images(self, request: DeployRequest) -> Iterable[Finding]:
+    def _images(self, specs: Iterable[WorkloadSpec]) -> Iterator[Finding]:
         """Yield the images that wrote the data: their tags may mean newer ones by now."""
         containers = {container.service: container for container in self._containers}
-        for workload in request.workloads:
-            container, image = containers.get(workload.name), workload.image or ""
-            if container is not None and (digest := self._engine.digest(container, image)):
-                yield Finding(workload.name, image, digest, is_new=True)
+        unsure = []
+        for spec in specs:
+            container, image = containers.get(spec.name), spec.image
+            if container is None or image is None:
+                continue
+            ran = self._engine.ran(container, image)
+            if ran.digest and spec.pull != "never" and "@" not in image:
+                unsure += [image] if ran.may_be_built else []
+                yield Finding(spec.name, image, ran.digest, is_new=True)
+            elif not ran.is_meant and short_name(ran.name) != short_name(image):
+                self._render.warn(f"Compose ran {spec.name} with {ran.name}; its data goes to {image}")
+            elif not ran.is_meant and "@" not in image:
+                raise error("SWL-583", name=spec.name, image=image)
+        if unsure:
+            self._render.say(
+                f"the images that ran are pinned by their digests: {few(sorted(set(unsure)), 3)}."
+                " Later builds of one that you made yourself need  stratoswarm image push IMAGE  and a deploy"
+            )
 
     def _send(self, *, ahead: bool) -> None:
         sources = [

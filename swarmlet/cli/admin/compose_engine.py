@@ -16,9 +16,9 @@ import msgspec
 
 from swarmlet.cli.admin.local_engine import EngineConnection, message_of
 from swarmlet.errors import SwarmletError, error
-from swarmlet.manifests.compose_containers import PROJECT, Adopted, Container
+from swarmlet.manifests.compose_containers import PROJECT, Adopted, Container, Ran, image_that_ran
+from swarmlet.model.image_stores import is_containerd
 from swarmlet.model.names import to_node_name
-from swarmlet.model.oci import digests_of
 from swarmlet.model.paths import is_in
 from swarmlet.transfer.reading import Item, archive_items
 
@@ -51,10 +51,19 @@ class ComposeEngine:
         ended = self._get(f"/containers/{container.id}/json", dict[str, Any])["State"]["FinishedAt"]
         return msgspec.convert(ended, datetime).timestamp() * 1000
 
-    def digest(self, container: Container, image: str) -> str:
-        """Return the digest of a container's image in the repository of ``image``; empty if it has none."""
-        names = self._get(f"/images/{container.image_id}/json", dict[str, Any]).get("RepoDigests")
-        return next(iter(digests_of(names or (), image)), "")
+    def ran(self, container: Container, image: str) -> Ran:
+        """Return the image that a container ran, for a service that names ``image`` now."""
+        name = self._get(f"/containers/{container.id}/json", dict[str, Any])["Config"]["Image"]
+        containerd = is_containerd(self._get("/info", dict[str, Any]))
+        return image_that_ran(
+            name, self._image(container.image_id), image, self._image(image), containerd=containerd
+        )
+
+    def _image(self, name: str) -> dict[str, Any]:
+        """Return the inspection of an image; empty if the engine has none of this name."""
+        with self._answer("GET", f"/images/{quote(name, safe='/:@')}/json", may_lack=True) as answer:
+            found = answer.status == http.client.OK
+            return msgspec.json.decode(answer.read(), type=dict[str, Any]) if found else {}
 
     def items(self, volume: Adopted) -> Iterator[Item]:
         """Yield the entries of a volume; take them within :meth:`reading`."""
@@ -97,13 +106,14 @@ class ComposeEngine:
 
     @contextlib.contextmanager
     def _answer(
-        self, method: str, target: str, body: bytes | None = None
+        self, method: str, target: str, body: bytes | None = None, *, may_lack: bool = False
     ) -> Iterator[http.client.HTTPResponse]:
         try:
             with contextlib.closing(EngineConnection(self._path, self._patience_s)) as connection:
                 connection.request(method, target, body, {"Content-Type": "application/json"})
                 with connection.getresponse() as answer:
-                    if answer.status >= http.client.BAD_REQUEST:
+                    lacks = may_lack and answer.status == http.client.NOT_FOUND
+                    if answer.status >= http.client.BAD_REQUEST and not lacks:
                         raise self._failed(message_of(answer.read(4096)))
                     yield answer
         except (OSError, http.client.HTTPException, msgspec.MsgspecError, UnicodeDecodeError) as failure:

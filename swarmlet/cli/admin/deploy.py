@@ -213,7 +213,7 @@ def _adoption(
     from swarmlet.cli.admin.adopting import Adoption  # noqa: PLC0415 - once for each application
 
     trial = replace(request, new_secrets=kept_secrets.changed(admin, around.secrets))
-    return Adoption(admin, render, trial, replaces=args.replace)
+    return Adoption(admin, render, trial, replaces=args.replace, built=around.builds)
 
 
 def _bring(admin: Admin, request: DeployRequest, around: Around, render: Renderer) -> DeployRequest:

@@ -89,7 +89,9 @@ def _pulls(item: WorkloadView) -> list[tuple[str, str]]:
     pulled = item.spec.pulled
     if not pulled:
         return []
-    asked = f"its registry was asked at {instant(pulled.checked_ms)}" if pulled.checked_ms else ""
+    # An adoption and a restore pin an image too, and ask no registry.
+    when = "pinned as of" if pulled.digest else "its registry was asked at"
+    asked = f"{when} {instant(pulled.checked_ms)}" if pulled.checked_ms else ""
     image = ", ".join(filter(None, (pulled.digest and f"sha256:{pulled.digest[:12]}", asked)))
     is_waiting = item.update is not None and item.update.opens_ms is not None
     is_refused = pulled.tried not in {"", pulled.digest} and not is_waiting

@@ -147,7 +147,7 @@ def outcome_of(
 ) -> Outcome:
     """Return the outcome of an errand, by the images that its nodes had and have. Pure.
 
-    Engines' ids decide whether an image is new: a digest also changes with the images for other processors.
+    Identities decide whether an image is new: a digest also changes with the images for other processors.
     """
     spec = errand.spec
     failures = [

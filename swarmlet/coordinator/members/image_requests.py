@@ -30,7 +30,7 @@ class FetchedImage(NamedTuple):
     """The image that a node has for a specification, or why it has none.
 
     Attributes:
-        identity: The engine's id of the image.
+        identity: A text that changes with the image for the node's processor, and with nothing else.
         digests: The SHA-256 of each manifest by which its registry gives it, hex.
         platform: Its system and processor, as ``linux/arm64``.
         failure: Why the node has no image that it can run: ``SWL-502`` its registry does not give it,

@@ -19,7 +19,7 @@ from swarmlet.model.features import begins_as_root, needs_network_apart
 from swarmlet.model.spec import Isolation, Network, Step
 from swarmlet.model.steps import spec_of_step, steps_of
 from swarmlet.model.workload import Assignment, OnPartition, host_ports
-from swarmlet.workloads.containers import ends, features, identity, request, volumes
+from swarmlet.workloads.containers import ends, features, identity, pulled, request, volumes
 from swarmlet.workloads.containers.apart import StrictNetworks
 from swarmlet.workloads.containers.delivering import Deliveries
 from swarmlet.workloads.containers.end_watcher import EndWatcher, Spawn
@@ -110,7 +110,7 @@ class ContainerDriver:
         pushed = job.assignment.spec.pushed
         if pushed is not None and self._deliveries is not None:
             await self._deliveries.bring(job.assignment.spec, pushed)
-        elif await self._engine.image(image) is None:
+        elif await pulled.find(self._engine, image) is None:
             await self._engine.pull(image, None if self.login is None else await self.login(job))
         if self._filling is None or not job.assignment.spec.files:
             return

@@ -129,10 +129,10 @@ class Engine:
             entries = await self.ask(f"/containers/json?all=1&filters={filters}")
         return [read_found(entry) for entry in entries]
 
-    async def image(self, name: str, called: str = "") -> Image | None:
-        """Return a local image, or ``None`` when the engine lacks it; ``called`` is the name behind an id."""
+    async def image(self, name: str) -> Image | None:
+        """Return a local image, or ``None`` when the engine lacks it."""
         try:
-            return read_image(await self.ask(f"/images/{quote(name, safe='/:')}/json"), called or name)
+            return read_image(await self.ask(f"/images/{quote(name, safe='/:')}/json"), name)
         except GoneError:
             return None
 

@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
+from swarmlet.model.image_stores import is_containerd
 from swarmlet.model.volume_paths import DATA_ELSEWHERE
 from swarmlet.model.workload import Resources, WorkloadSpec
 from swarmlet.workloads.containers.gpus import Ways, read_ways
@@ -52,6 +53,8 @@ class EngineFeatures(NamedTuple):
     gpus: Ways = Ways()
     maps_root: bool = False
     threads: int = 0
+    #: Whether it has the containerd image store.
+    containerd: bool = False
 
 
 def read_facts(info: Mapping[str, Any], *, podman: bool = False) -> EngineFeatures:
@@ -75,6 +78,7 @@ def read_facts(info: Mapping[str, Any], *, podman: bool = False) -> EngineFeatur
         podman=podman,
         processor=_PROCESSORS.get(machine, machine),
         reached="bridge" in networks and not rootless,
+        containerd=is_containerd(info),
         gpus=read_ways(info, podman=podman),
         maps_root=rootless or "name=userns" in options,
         threads=min(int(info.get("MemTotal") or 0) // _BYTES_A_THREAD, _MOST_THREADS),

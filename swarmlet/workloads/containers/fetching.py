@@ -83,30 +83,30 @@ class Fetcher:
             if target.keep is not None:
                 await pulled.tidy(self._engine, target.spec.image or "", target.keep, target.meant)
                 return Fetched("")
-            image = await self._running(target) or await self._fetch(target.spec, anew=target.anew)
+            return await self._running(target) or await self._fetch(target.spec, anew=target.anew)
         except NotYetError as failure:
             return NotFetched(failure.why.code, failure.why.fields, may_pass=True)
         except SwarmletError as failure:
             return NotFetched(failure.code, failure.fields, may_pass=failure.code not in _FINAL)
-        return Fetched(image.identity, image.digests, f"linux/{image.made_for}" if image.made_for else "")
 
-    async def _running(self, target: ImageTarget) -> Image | None:
+    async def _running(self, target: ImageTarget) -> Fetched | None:
         """Return the pulled image of the container that a target names: its tag may have moved since."""
         name = target.spec.image or ""
         for container in await self._engine.containers(target.of) if target.of else ():
-            image = await self._engine.image(container.image_id, name)
+            image = await self._engine.image(container.image_id)
             if image is not None and image.filled_from:
-                image = await self._engine.image(image.filled_from, name)
-            if image is not None and image.digests:
-                return image
+                image = await self._engine.image(image.filled_from)
+            fetched = None if image is None else await pulled.describe(self._engine, name, image)
+            if fetched is not None and fetched.digests:
+                return fetched
         return None
 
-    async def _fetch(self, spec: WorkloadSpec, *, anew: bool) -> Image:
+    async def _fetch(self, spec: WorkloadSpec, *, anew: bool) -> Fetched:
         """Return the image of a specification once it is here, if this node can run it."""
         if spec.pushed is not None:
             await self._deliveries.bring(spec, spec.pushed)
         name = image_of(spec)
-        image = await self._engine.image(name)
+        image = await pulled.find(self._engine, name)
         is_foreign = image is not None and await self._foreign(spec, image) is not None
         if spec.pushed is None and (image is None or anew or is_foreign):
             job = Job(Assignment("image", "", 0, 0, spec), Resources())
@@ -118,11 +118,12 @@ class Fetcher:
             except (SwarmletError, NotYetError):
                 if not is_foreign:
                     raise
-        if image is None:
+        fetched = None if image is None else await pulled.describe(self._engine, name, image)
+        if image is None or fetched is None:
             raise NotYetError(error("SWL-502", image=spec.image or "", detail="it was removed meanwhile"))
         if refusal := await self._foreign(spec, image):
             raise refusal
-        return image
+        return fetched
 
     async def _foreign(self, spec: WorkloadSpec, image: Image) -> SwarmletError | None:
         """Return the error for an image that neither this node's processor nor an emulator runs."""

@@ -11,7 +11,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from swarmlet.model.features import begins_as_root
-from swarmlet.model.oci import digests_of
 from swarmlet.model.spec import ContainerOptions, Isolation, is_root
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.workloads.containers.identity import LABEL_BASE, LABEL_FILES
@@ -43,7 +42,6 @@ class Image(NamedTuple):
     volumes: tuple[str, ...] = ()
     directory: str = ""
     wants_init: bool = True
-    digests: tuple[str, ...] = ()
     #: The id of the image that this one adds a workload's files to.
     filled_from: str = ""
 
@@ -61,7 +59,6 @@ def read_image(inspected: Mapping[str, Any], name: str) -> Image:
         volumes=tuple(config.get("Volumes") or ()),
         directory=str(config.get("WorkingDir") or ""),
         wants_init=not _is_init(config.get("Entrypoint") or ()),
-        digests=digests_of(inspected.get("RepoDigests") or (), name),
         filled_from=str(labels.get(LABEL_BASE) or parent or ""),
     )
 

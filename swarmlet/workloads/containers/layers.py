@@ -8,7 +8,7 @@ import os
 import re
 import tarfile
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -18,6 +18,7 @@ from swarmlet.workloads.containers.asking import request_json
 from swarmlet.workloads.containers.file_archive import archive_of_folders
 from swarmlet.workloads.containers.pulling import words
 from swarmlet.workloads.containers.stream import EngineStreamError
+from swarmlet.workloads.containers.volumes import sizes_of
 from swarmlet.workloads.persistence.room import used_below
 
 if TYPE_CHECKING:
@@ -39,8 +40,10 @@ class Layers:
         self._engine = engine
         self.scratch = scratch
         self._assignments: dict[str, str] = {}
-        #: The directories with what each container wrote; none if this agent cannot read them.
-        self._directories: dict[str, tuple[str, ...]] = {}
+        #: The directory with what each container wrote; empty if this agent cannot read one.
+        self._directories: dict[str, str] = {}
+        #: The volumes that the image of each container declares: they end with it, and count too.
+        self._volumes: dict[str, tuple[str, ...]] = {}
         self._sizes: dict[str, int] = {}
 
     def add(self, container_id: str, assignment_id: str) -> None:
@@ -49,7 +52,7 @@ class Layers:
 
     def leave(self, container_id: str) -> None:
         """Stop measuring a container that has ended."""
-        for entries in (self._assignments, self._directories, self._sizes):
+        for entries in (self._assignments, self._directories, self._volumes, self._sizes):
             entries.pop(container_id, None)
 
     def __bool__(self) -> bool:
@@ -68,37 +71,41 @@ class Layers:
 
         An engine needs long for this. So this agent measures what it can read itself.
         """
-        sizes: dict[str, int] = {}
         with contextlib.suppress(SwarmletError):
             await self.scratch.count()
-            for container_id in list(self._assignments):
-                directories = self._directories.get(container_id)
-                if directories is None:
-                    directories = self._directories[container_id] = await self._find(container_id)
-                if directories:
-                    paths = [Path(directory) for directory in directories]
-                    sizes[container_id] = await asyncio.to_thread(lambda: sum(map(used_below, paths)))  # noqa: B023 - within this turn
-            if len(sizes) < len(self._assignments):
-                for listed in await _ask(self._engine, "/containers/json?size=1") or ():
-                    sizes.setdefault(str(listed.get("Id")), int(listed.get("SizeRw") or 0))
-        for known in (sizes, self._directories):
+            for container_id in self._assignments.keys() - self._directories.keys():
+                self._directories[container_id], self._volumes[container_id] = await self._find(container_id)
+            self._sizes |= await self._measure(dict(self._directories), dict(self._volumes))
+        for known in (self._sizes, self._directories, self._volumes):
             for gone in known.keys() - self._assignments.keys():
                 del known[gone]
-        self._sizes |= sizes
 
-    async def _find(self, container_id: str) -> tuple[str, ...]:
-        """Return the directories of a container's own files, if its storage driver has one to read.
+    async def _measure(
+        self, directories: Mapping[str, str], volumes: Mapping[str, tuple[str, ...]]
+    ) -> dict[str, int]:
+        """Return the bytes that each container wrote to its directory and to its volumes."""
+        listed = None if all(directories.values()) else await _ask(self._engine, "/containers/json?size=1")
+        sizes = {str(entry.get("Id")): int(entry.get("SizeRw") or 0) for entry in listed or ()}
+        in_volumes = await sizes_of(self._engine, [name for names in volumes.values() for name in names])
+        for container_id, directory in directories.items():
+            if directory:
+                sizes[container_id] = await asyncio.to_thread(used_below, Path(directory))
+            if container_id in sizes:
+                sizes[container_id] += sum(in_volumes.get(name, 0) for name in volumes[container_id])
+        return sizes
 
-        The volumes that its image declares end with it, and count too.
+    async def _find(self, container_id: str) -> tuple[str, tuple[str, ...]]:
+        """Return the directory of a container's own files, if there is one to read, and its own volumes.
+
+        The containerd image store names no directory.
         """
         inspected = await _ask(self._engine, f"/containers/{container_id}/json") or {}
         driver = inspected.get("GraphDriver") or {}
         directory = str((driver.get("Data") or {}).get("UpperDir") or "")
-        if not directory or not os.access(directory, os.R_OK | os.X_OK):
-            return ()
-        mounts = inspected.get("Mounts") or ()
-        own = [str(mount.get("Source")) for mount in mounts if _UNNAMED.match(str(mount.get("Name") or ""))]
-        return (directory, *own)
+        names = (str(mount.get("Name") or "") for mount in inspected.get("Mounts") or ())
+        return directory if os.access(directory, os.R_OK | os.X_OK) else "", tuple(
+            filter(_UNNAMED.match, names)
+        )
 
 
 async def give_folders(engine: Engine, container_id: str, folders: Collection[Folder], owner: str) -> None:

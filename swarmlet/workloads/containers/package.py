@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from urllib.parse import urlencode
 
 from swarmlet.errors import SwarmletError, error
-from swarmlet.model.engines import OLDEST_API
+from swarmlet.model.engines import NEWEST_API, OLDEST_API, api_of, api_text
 from swarmlet.workloads.containers.answers import GoneError, meant
 from swarmlet.workloads.containers.features import EngineFeatures, read_facts
 from swarmlet.workloads.containers.pulling import words
@@ -42,23 +42,26 @@ def open_client(path: str) -> tuple[_Client, str, EngineFeatures]:
         new_client.trust_env = False  # proxies and password files do not apply to a socket
         return new_client
 
-    oldest = ".".join(map(str, OLDEST_API))
+    oldest = api_text(OLDEST_API)
     with contextlib.closing(client_of(oldest, HELLO_S)) as probe:
-        newest_api, podman = _asked(_greeting, probe, path)
-    if tuple(int(part) for part in newest_api.split(".")) < OLDEST_API:
-        raise error("SWL-503", detail=f"its API {newest_api} is older than {oldest}")
-    client = client_of(newest_api, CALL_S)
-    return client, newest_api, read_facts(_asked(lambda opened: opened.info(), client, path), podman=podman)
+        api, podman = _asked(_greeting, probe, path)
+    if api_of(api) < OLDEST_API:
+        raise error("SWL-503", detail=f"its API {api} is older than {oldest}")
+    client = client_of(api, CALL_S)
+    return client, api, read_facts(_asked(lambda opened: opened.info(), client, path), podman=podman)
 
 
 def _greeting(client: _Client) -> tuple[str, bool]:
-    """Return an engine's newest API, and whether it is Podman.
+    """Return the newest tested API that an engine speaks, else its oldest; and whether it is Podman.
 
     ``/version`` returns the same, but for it Podman looks up its packages, which takes long on a small board.
     """
     headers = client.get(f"{client.base_url}/_ping", timeout=HELLO_S).headers
-    api_version = headers.get("Api-Version") or client.version(api_version=False)["ApiVersion"]
-    return str(api_version), "Libpod-Api-Version" in headers
+    api = str(headers.get("Api-Version") or client.version(api_version=False)["ApiVersion"])
+    if api_of(api) > NEWEST_API:
+        least = str(client.version(api_version=False).get("MinAPIVersion"))
+        api = api_text(max(NEWEST_API, api_of(least)))
+    return api, "Libpod-Api-Version" in headers
 
 
 def _asked(work: _Work[_T], client: _Client, path: str) -> _T:

@@ -67,8 +67,8 @@ async def watch_pull(stream: Open, name: str, progress: dict[str, tuple[int, int
         async with asyncio.timeout(SILENCE_S) as patience, stream(head_s=SILENCE_S * 2) as lines:
             while line := await lines.readline():
                 step = _read(line)
-                if step.get("error"):
-                    raise _failure(name, str(step["error"]))
+                if message := error_of(step):
+                    raise _failure(name, message)
                 layer = str(step.get("id", ""))
                 sizes[layer] = _arrived(step, sizes.get(layer, (0, 0)))
                 progress[name] = sum(done for done, _ in sizes.values()), sum(of for _, of in sizes.values())
@@ -87,6 +87,14 @@ async def watch_pull(stream: Open, name: str, progress: dict[str, tuple[int, int
         raise error("SWL-503", detail=words(str(failure))) from failure
     finally:
         progress.pop(name, None)
+
+
+def error_of(step: dict[str, Any]) -> str:
+    """Return the message of a line of progress that reports a failure; else an empty text."""
+    match step:
+        case {"errorDetail": {"message": str(message)}} if message:
+            return message
+    return str(step.get("error") or step.get("errorDetail") or "")
 
 
 def _failure(name: str, message: str) -> Exception:

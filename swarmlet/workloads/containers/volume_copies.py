@@ -22,6 +22,7 @@ from swarmlet.transfer.reading import Item, archive_items, directory_items
 from swarmlet.transfer.threads import in_thread
 from swarmlet.transfer.writing import END, Content, tar_members, tar_size
 from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.pulling import error_of
 from swarmlet.workloads.containers.request import image_of
 from swarmlet.workloads.containers.stream import EngineStreamError, Feed, read_output
 from swarmlet.workloads.containers.volumes import EngineVolumes, ask_engine
@@ -171,8 +172,8 @@ class VolumeCopies:
             target = f"/images/create?fromSrc=-&message={quote(name)}"
             async with self._engine.stream(target, "POST", feed=Feed(len(END), nothing)) as answer:
                 last = msgspec.json.decode((await answer.read()).strip().splitlines()[-1])
-        if "error" in last:
-            raise error("SWL-576", detail=f"the container engine says: {last['error']}")
+        if message := error_of(last):
+            raise error("SWL-576", detail=f"the container engine says: {message}")
         try:
             yield last["status"]
         finally:

@@ -151,8 +151,8 @@ async def sizes_of(engine: Engine, names: Collection[str]) -> Mapping[str, int]:
         if place and os.access(place, os.R_OK | os.X_OK):
             by_name[name] = await asyncio.to_thread(used_below, Path(place))
     if len(by_name) < len(names):
-        usage = await ask_engine(engine, "GET", "/system/df?type=volume") or {}
-        for volume in usage.get("Volumes") or ():
+        usage = await ask_engine(engine, "GET", "/system/df?type=volume&verbose=1") or {}
+        for volume in usage.get("Volumes") or (usage.get("VolumeUsage") or {}).get("Items") or ():  # API 1.52
             size = (volume.get("UsageData") or {}).get("Size", -1)
             if volume.get("Name") in names and size >= 0:
                 by_name.setdefault(str(volume["Name"]), int(size))

@@ -16,10 +16,11 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.containers.driver import ContainerDriver
 from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.volumes import sizes_of
 from swarmlet.workloads.driver_protocol import Job, Node, NotYetError
 from swarmlet.workloads.endings import describe
 from swarmlet.workloads.output import LogBuffer
-from tests.fakes.engines import FakeEngine, fake_engine, refusal
+from tests.fakes.engines import Answer, FakeEngine, fake_engine, refusal
 from tests.fakes.waiting import until
 from tests.unit.workloads.samples import assignment
 
@@ -110,6 +111,32 @@ def test_a_container_that_ended_while_the_engine_was_away_has_its_last_words(tmp
         assert [line for line in one.said().splitlines() if not line.startswith("...")] == ["first", "last"]
 
     play(tmp_path, act)
+
+
+@pytest.mark.parametrize(
+    ("oldest", "newest", "spoken"),
+    [("1.12", "1.41", "1.41"), ("1.44", "1.99", "1.51"), ("1.100", "1.110", "1.100")],
+)
+async def test_an_engine_is_spoken_to_in_the_newest_tested_version_that_it_has(
+    tmp_path: Path, oldest: str, newest: str, spoken: str
+) -> None:
+    async with fake_engine(tmp_path / "engine.sock") as fake:
+        fake.version |= {"ApiVersion": newest, "MinAPIVersion": oldest}
+        engine = Engine(fake.path, NODE)
+        await engine.connect()
+        await engine.close()
+        assert engine.place("/info")[1] == f"/v{spoken}/info"
+
+
+async def test_sizes_of_volumes_are_read_in_the_form_of_newer_engines(tmp_path: Path) -> None:
+    async def usage(_method: str, path: str) -> None:
+        if path == "/system/df":
+            raise Answer(200, {"VolumeUsage": {"Items": [{"Name": "a", "UsageData": {"Size": 7}}]}})
+
+    async with fake_engine(tmp_path / "engine.sock") as fake:
+        fake.meddle, engine = usage, Engine(fake.path, NODE)
+        assert await sizes_of(engine, ["a"]) == {"a": 7}
+        await engine.close()
 
 
 def test_an_engine_that_was_updated_is_spoken_to_in_its_new_version(tmp_path: Path) -> None:

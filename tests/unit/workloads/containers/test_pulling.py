@@ -72,3 +72,20 @@ async def test_a_layer_that_the_engine_cannot_unpack_is_final_and_names_the_vers
 
     with pytest.raises(SwarmletError, match="zstd needs Docker 23"):
         await watch_pull(answer, "web")
+
+
+@pytest.mark.parametrize(
+    "line",
+    [b'{"errorDetail": {"message": "denied"}}', b'{"errorDetail": {"message": "denied"}, "error": ""}'],
+)
+async def test_a_refusal_is_final_also_without_the_deprecated_field(line: bytes) -> None:
+    @contextlib.asynccontextmanager
+    async def answer(**_):
+        lines = asyncio.StreamReader()
+        lines.feed_data(line)
+        lines.feed_eof()
+        yield lines
+
+    with pytest.raises(SwarmletError, match="denied") as refused:
+        await watch_pull(answer, "web")
+    assert refused.value.code == "SWL-502"

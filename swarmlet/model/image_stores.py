@@ -1,0 +1,43 @@
+"""Reads an engine's inspection of an image alike for all stores of images. Pure.
+
+The classic store and Podman identify an image by its configuration, and keep the digests that it was pulled
+by. Docker's containerd store identifies it by the digest of its index, which covers all processors, and makes
+``RepoDigests`` up from its present names: an image that lost its tag has none, one that was built here has.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
+from swarmlet.model.digest import sha256_hex
+from swarmlet.model.oci import digests_of
+
+
+def is_containerd(info: Mapping[str, Any]) -> bool:
+    """Return whether an engine has the containerd image store, by its ``/info``."""
+    return "io.containerd.snapshotter" in str(info.get("DriverStatus"))
+
+
+def content_of(inspected: Mapping[str, Any]) -> str:
+    """Return a text that only the same image for the engine's processor has, in whatever index it came."""
+    parts = [inspected.get(field) for field in ("Architecture", "Created", "Config", "RootFS")]
+    return f"sha256:{sha256_hex(msgspec.json.encode(parts, order='sorted'))}"
+
+
+def was_pulled(inspected: Mapping[str, Any]) -> bool | None:
+    """Return whether an image of the containerd store was pulled; ``None`` if the engine does not say.
+
+    Engines say it from API 1.53 on.
+    """
+    origin = inspected.get("Identity") or {}
+    return True if origin.get("Pull") else False if origin.get("Build") else None
+
+
+def registry_digests(inspected: Mapping[str, Any], name: str, *, containerd: bool) -> tuple[str, ...]:
+    """Return the digests by which the registry of ``name`` may give an image that had this name, hex."""
+    if not containerd:
+        return digests_of(inspected.get("RepoDigests") or (), name)
+    return () if was_pulled(inspected) is False else (str(inspected["Id"]).removeprefix("sha256:"),)
