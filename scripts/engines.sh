@@ -4,6 +4,7 @@
 #   scripts/engines.sh bash                      a shell in which `docker` is Docker 28 or newer with the containerd image store
 #   scripts/engines.sh --podman bash             Podman 5 at /run/podman/podman.sock, and no Docker
 #   scripts/engines.sh --suite trixie --classic bash      what Debian 13 has: Docker 26 with the classic store, Podman 5.4
+#   scripts/engines.sh --suite bookworm --classic bash    what Debian 12 has: Docker 20.10, Podman 4.3
 #   scripts/engines.sh --image NAME COMMAND      first copies an image from the machine's Docker, if that has it
 #
 # The engines are unpacked from Debian's packages into /var/cache/swarmlet-engines (or ENGINES_CACHE); remove that to get newer ones.
@@ -124,6 +125,7 @@ start_engine() {
   if [ "$engine" = podman ]; then least=5; elif [ "$containerd" = true ]; then least=28; else least=0; fi
   [ "${version%%.*}" -ge "$least" ] || fail "Debian $suite has $engine $version, not $least or newer" 'add --classic, or leave --suite out'
   [ "$least" != 28 ] || [ -n "$store" ] || fail "docker $version does not use the containerd image store" "remove $root and try again"
+  [ "$least" != 28 ] || [[ $(podman --version) != *' version '[0-4].* ]] || fail "Debian $suite has no Podman 5" 'leave --suite out'
   printf 'engines: %s %s%s\n' "$engine" "$version" "$store" >&2
   export TEST_ENGINE="$engine $version"
 }
@@ -151,13 +153,15 @@ while [ $# -gt 0 ]; do
     --classic) containerd=false ;;
     --suite) suite=${2:?--suite needs the name of a Debian} && shift ;;
     --image) images+=("${2:?--image needs the name of an image}") && shift ;;
-    -*) fail "$1 is no option" "head -n 13 $0" ;;
+    -*) fail "$1 is no option" "head -n 12 $0" ;;
     *) break ;;
   esac
   shift
 done
 [ $# -gt 0 ] || fail 'no command was given' "$0 bash"
 [ "$(id -u)" = 0 ] || fail 'an engine needs root' "sudo $0 ${words[*]}"
+# There the client is part of docker.io, and has no buildx.
+[ "$suite" != bookworm ] || packages=(docker.io "${packages[@]:3}")
 root=$cache/$suite-$(cksum <<<"${packages[*]}" | cut -d ' ' -f 1)
 if [ $$ = 1 ] && [ -n "${ENGINES_RUN:-}" ]; then
   run=$ENGINES_RUN

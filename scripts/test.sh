@@ -2,14 +2,37 @@
 # All Python tests, those with real programs first: they take longest, and wait more than they compute, so there are two
 # workers a core and one more. They share the machine then, and one may miss a deadline: what failed is tried again by
 # itself, and named. What fails twice fails.
+#
+# Tests of containers take the engines of this machine. With ENGINES=debian they take those of scripts/engines.sh, or fail:
+# all run on today's Docker and Podman, and a few again on those of Debian 12.
 set -uo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/.." || exit
 
 # Each worker would compile every test anew: once is enough, and its results are kept.
 unset PYTHONDONTWRITEBYTECODE
 # Sets of texts keep their order from run to run, so that a seed alone decides a simulation.
 export PYTHONHASHSEED=0
 pytest() { .venv/bin/python -m pytest -q "$@"; }
+
+# What differs between engines: the stores of images, and the life of a container.
+on_old_engines=(tests/integration/test_{docker_workloads,own_engines,adopting,fetching,images,compose_projects}.py)
+
+case ${ENGINES:-} in
+  '') ;;
+  debian)
+    export ENGINES=
+    files=$(pytest --collect-only -m engine) || { echo "$files"; exit 2; }
+    mapfile -t files < <(sed -n 's/::.*//p' <<<"$files" | awk '!seen[$0]++')
+    mapfile -t images < <(docker image ls --format '{{.Repository}}:{{.Tag}}' 'stratoswarm/*:latest*' | sed 'i --image')
+    code=0
+    scripts/engines.sh "${images[@]}" scripts/test.sh -m engine "${files[@]}" "$@" || code=1
+    scripts/engines.sh --suite bookworm --classic scripts/test.sh -m engine "${on_old_engines[@]}" "$@" || code=1
+    scripts/test.sh -m 'not engine' "$@" || code=1
+    exit "$code"
+    ;;
+  *) echo "tests: ENGINES is debian or empty, not $ENGINES" >&2 && exit 2 ;;
+esac
+
 [ -d tests/__pycache__ ] || pytest --collect-only "$@" >/dev/null
 
 pytest --cache-clear --numprocesses "$((2 * $(nproc) + 1))" --dist loadfile --no-loadscope-reorder "$@"
