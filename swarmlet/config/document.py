@@ -172,6 +172,9 @@ With `isolation: strict` or `container: {read_only: true}` it may write only to 
 
 If a container fails for lack of rights, `stratoswarm ps` says what helps.
 
+**A 32-bit system on a 64-bit kernel**, such as the 32-bit Raspberry Pi OS on a Pi 4 or 5, runs only 32-bit images (`linux/arm/v7`). `build:` makes those for it, and
+for a container the constraint `arch` means the engine's. `swarmlet doctor` says if a device is one.
+
 **Images**: the cluster gives the node an image that was [pushed](deploying.md#images-without-a-registry). Any other that it does not have it pulls. If the connection or the registry fails, it tries again after pauses of up to five minutes, and `stratoswarm ps` says why.
 If the registry does not have the image or refuses it, the workload fails at once.
 
@@ -230,6 +233,7 @@ _PROFILE = """\
 | `marks` | hashes of other things that are this device's own (network cards, disks, machine id): makers write one serial number on many boards |
 | `gpus` | the model and memory of each graphics processor, and what it lacks where work cannot use it; only on devices that have some |
 | `container_engine` | what answers on the engine's socket |
+| `container_architecture` | the architecture of the engine and so of its containers; only where that is not the agent's |
 | `devices` | what the owner lends to workloads (`SWARM_DEVICES`); `trouble` says why they cannot use it now |
 | `enforcement` | what this kernel really enforces on workloads, or `unenforced` |
 """

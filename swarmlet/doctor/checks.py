@@ -13,7 +13,7 @@ import msgspec
 from swarmlet.agent.connection.reach import ReachView
 from swarmlet.doctor.facts import Facts, Port
 from swarmlet.errors import error
-from swarmlet.hardware.engine import Lack
+from swarmlet.hardware.engine import Lack, narrow_system
 from swarmlet.model.ailments import MEANINGS, Ailment
 from swarmlet.model.devices import name_of
 from swarmlet.model.health import Sample, is_hot
@@ -243,6 +243,8 @@ def engine(facts: Facts) -> Iterator[Finding]:
         yield _finding("container engine", WARNING if is_broken else OK, text, fix if is_broken else "")
         return
     yield _finding("container engine", OK, f"{view.version} at {view.path}")
+    if narrow := narrow_system(view, facts.machine):
+        yield _finding("container images", WARNING, *narrow)
 
 
 def _engine_fix(lack: Lack | None, *, in_container: bool) -> str:

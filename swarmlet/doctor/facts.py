@@ -99,3 +99,4 @@ class Facts(NamedTuple):
     device: Device
     engine: EngineView
     user: User
+    machine: str = ""  # the kernel's processor, as ``uname -m`` names it

@@ -73,6 +73,7 @@ async def gather_facts(config: Config, settings: Resolution, token: _native.Toke
             nameless=agent is not None and _are_nameless(reader, agent.pid),
         ),
         engine=engine.find_engine(config.docker_host),
+        machine=os.uname().machine,
         user=facts.User(os.geteuid(), _CLOCK.wall_ms()),
     )
 

@@ -15,7 +15,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from swarmlet.model.engines import OLDEST_API, usual_sockets
+from swarmlet.hardware.parse_cpu import ARCHITECTURES
+from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, usual_sockets
 
 TIMEOUT_S = 1.0
 _MAX_ANSWER = 262144
@@ -38,12 +39,16 @@ class Lack(Enum):
 
 
 class EngineView(NamedTuple):
-    """The engine found. ``version`` is ``None`` without a usable one; ``lack`` and ``reason`` say why."""
+    """The engine found. ``version`` is ``None`` without a usable one; ``lack`` and ``reason`` say why.
+
+    ``architecture`` is that of its containers, named as a node's; empty when it is unknown.
+    """
 
     version: str | None
     path: str | None
     reason: str
     lack: Lack | None = None
+    architecture: str = ""
 
 
 class _Component(msgspec.Struct):
@@ -53,6 +58,7 @@ class _Component(msgspec.Struct):
 class _Version(msgspec.Struct):
     version: str = msgspec.field(name="Version")
     api: str = msgspec.field(name="ApiVersion", default="")
+    arch: str = msgspec.field(name="Arch", default="")
     components: list[_Component] = msgspec.field(name="Components", default_factory=list)
 
 
@@ -78,7 +84,7 @@ def find_engine(docker_host: str = "auto", timeout_s: float = TIMEOUT_S) -> Engi
         if not os.path.exists(path):  # noqa: PTH110 - pathlib costs milliseconds at every start
             continue
         try:
-            version = who(path, timeout_s)
+            version, arch = who(path, timeout_s)
         except PermissionError:
             lack = Lack.FORBIDDEN
             reason = f"this user may not use {path}; add it to the socket's group, or run as root"
@@ -94,7 +100,7 @@ def find_engine(docker_host: str = "auto", timeout_s: float = TIMEOUT_S) -> Engi
                 oldest = ".".join(map(str, OLDEST_API))
                 reason = f"{version} at {path} is too old: API {oldest} or newer is needed"
             else:
-                return EngineView(version, path, "")
+                return EngineView(version, path, "", architecture=architecture_of(arch, os.uname().machine))
     return EngineView(None, None, reason, lack)
 
 
@@ -115,16 +121,36 @@ def is_too_old(version: str) -> bool:
     return match is not None and (int(match[1]), int(match[2])) < OLDEST_API
 
 
-def who(path: str, timeout_s: float = TIMEOUT_S) -> str | None:
-    """Return the engine that answers at ``path``, as :func:`parse_version` does.
+def architecture_of(arch: str, machine: str) -> str:
+    """Return a node's name for the ``Arch`` of an engine, or an empty text; ``machine`` is ``uname -m``."""
+    arm = "armv6" if machine.startswith("armv6") else "armv7"
+    return {"amd64": "x86_64", "arm64": "arm64", "386": "x86", "arm": arm}.get(arch, "")
+
+
+def narrow_system(view: EngineView, machine: str) -> tuple[str, str] | None:
+    """Return the problem of a 32-bit engine on a 64-bit kernel, and its fix; ``machine`` is ``uname -m``."""
+    kernel = WIDER.get(view.architecture)
+    if kernel is None or kernel != ARCHITECTURES.get(machine):
+        return None
+    own = PLATFORMS[view.architecture]
+    return (
+        f"a 32-bit container engine on a 64-bit kernel cannot run images for {PLATFORMS[kernel]}",
+        f"use images for {own}, or install a 64-bit system",
+    )
+
+
+def who(path: str, timeout_s: float = TIMEOUT_S) -> tuple[str | None, str]:
+    """Return the engine that answers at ``path``, as :func:`parse_version` does, and its ``Arch`` if known.
 
     Raises:
         OSError: No program answers there in time.
     """
     try:
-        return parse_version(request(path, "/version", timeout_s))
+        answer = request(path, "/version", timeout_s)
     except TimeoutError:
-        return parse_greeting(request(path, "/_ping", timeout_s))
+        return parse_greeting(request(path, "/_ping", timeout_s)), ""
+    version = _decoded(answer)
+    return parse_version(answer), "" if version is None else version.arch
 
 
 def request(path: str, target: str, timeout_s: float) -> bytes:
@@ -156,15 +182,21 @@ def request(path: str, target: str, timeout_s: float) -> bytes:
         return b"".join(pieces)
 
 
-def parse_version(answer: bytes) -> str | None:
-    """Return ``docker 27.3.1 (api 1.47)`` from an HTTP response, or ``None`` when no engine sent it."""
+def _decoded(answer: bytes) -> _Version | None:
     head, _, body = answer.partition(b"\r\n\r\n")
     status = head.split(b"\r\n", 1)[0].split(b" ")
     if len(status) < 2 or not status[0].startswith(b"HTTP/1.") or status[1] != b"200":
         return None
     try:
-        version = msgspec.json.decode(body, type=_Version)
+        return msgspec.json.decode(body, type=_Version)
     except (msgspec.DecodeError, UnicodeDecodeError):
+        return None
+
+
+def parse_version(answer: bytes) -> str | None:
+    """Return ``docker 27.3.1 (api 1.47)`` from an HTTP response, or ``None`` when no engine sent it."""
+    version = _decoded(answer)
+    if version is None:
         return None
     name = (
         "podman" if any("podman" in component.name.lower() for component in version.components) else "docker"

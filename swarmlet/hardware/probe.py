@@ -23,8 +23,9 @@ from swarmlet.hardware.marks import read_marks
 from swarmlet.hardware.reader import Reader
 from swarmlet.link.barring import can_bar
 from swarmlet.model.devices import Listed
+from swarmlet.model.engines import EngineReport
 from swarmlet.model.folders import ListedFolder
-from swarmlet.model.profile import UNENFORCED, Enforcement, Profile
+from swarmlet.model.profile import UNENFORCED, Enforcement, Profile, with_engine
 
 
 def probe(  # noqa: PLR0913 - the settings that it needs
@@ -55,16 +56,18 @@ def probe(  # noqa: PLR0913 - the settings that it needs
     if root != "/":
         other_host = Host(reader.text("/proc/sys/kernel/arch") or "", 64)
         return msgspec.structs.replace(assemble(facts, other_host, node_name, Enforcement()), marks=marks)
+    found = found or engine.find_engine(docker_host)
     host = Host(
         machine=os.uname().machine,
         pointer_bits=pointer_bits(),
         storage_bytes=storage_bytes(data_dir),
         gpus=nvidia_gpus(facts),
-        engine=(found or engine.find_engine(docker_host)).version,
+        engine=found.version,
         python=interpreter.own(),
         python_closed=interpreter.closed_at(),
     )
     profile = assemble(facts, host, node_name, enforcement())
+    profile = with_engine(profile, EngineReport(found.version, architecture=found.architecture))
     return msgspec.structs.replace(
         profile, marks=marks, devices=(*devices.lent(listed), *lent_folders(folders, data_dir))
     )

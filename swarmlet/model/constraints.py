@@ -3,7 +3,8 @@
 ``name``, ``id``, ``arch``, ``class``, ``device`` and ``gpu_model`` refer to the node itself; any other key is
 a label, and ``label.KEY`` is a label even when its key is one of those words. Values are compared without
 regard to case. A ``*`` at the end matches any rest. Architectures have one name each (``amd64`` is
-``x86_64``, ``aarch64`` is ``arm64``).
+``x86_64``, ``aarch64`` is ``arm64``); ``arm``, as images say, is ``armv6`` or ``armv7``. For a container
+``arch`` is that of the node's engine.
 """
 
 from __future__ import annotations
@@ -23,6 +24,9 @@ _ARCHITECTURES = {
     "aarch64": "arm64",
     "armv7l": "armv7",
     "armhf": "armv7",
+    "386": "x86",
+    "i386": "x86",
+    "i686": "x86",
 }
 
 
@@ -51,10 +55,11 @@ class Constraint(NamedTuple):
     key: str
     equal: bool
     value: str
+    of_container: bool = False
 
 
-def parse_constraint(text: str) -> Constraint:
-    """Parse one constraint.
+def parse_constraint(text: str, *, of_container: bool = False) -> Constraint:
+    """Parse one constraint; ``of_container`` says that it places a container.
 
     Raises:
         ValueError: The text is no constraint; the message has the valid forms.
@@ -65,7 +70,7 @@ def parse_constraint(text: str) -> Constraint:
     key, operator, value = match.groups()
     if key == _LABEL:
         raise ValueError(f"{text[:80]!r} names no label")
-    return Constraint(text.strip(), key, operator == "==", value)
+    return Constraint(text.strip(), key, operator == "==", value, of_container and key == "arch")
 
 
 def architecture(name: str) -> str:
@@ -87,6 +92,9 @@ def value_of(node: NodeRecord, key: str) -> str | None:
 
 def explain(constraint: Constraint, node: NodeRecord) -> str | None:
     """Return why ``node`` does not meet ``constraint``, or ``None`` when it does."""
+    if constraint.of_container and node.profile.container_architecture:
+        why = _compare(constraint, node.profile.container_architecture)
+        return why and f"{why} for containers"
     return _compare(constraint, value_of(node, constraint.key))
 
 
@@ -108,6 +116,7 @@ def _compare(constraint: Constraint, value: str | None) -> str | None:
 
 def _matches(key: str, value: str, wanted: str) -> bool:
     if key == "arch":
-        return architecture(value) == architecture(wanted)
+        value, wanted = architecture(value), architecture(wanted)
+        return value == wanted or (wanted == "arm" and value.startswith("armv"))
     value, wanted = value.lower(), wanted.lower()
     return value.startswith(wanted[:-1]) if wanted.endswith("*") else value == wanted

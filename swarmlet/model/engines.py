@@ -6,6 +6,13 @@ import msgspec
 
 #: Oldest Engine API with all the settings that containers need (17.06: ``Init``, ``Tmpfs``, ``PidsLimit``).
 OLDEST_API = (1, 30)
+#: The platform of images, by the architecture of a node.
+PLATFORMS = {
+    "x86_64": "linux/amd64", "arm64": "linux/arm64", "armv7": "linux/arm/v7", "armv6": "linux/arm/v6",
+    "x86": "linux/386",
+}  # fmt: skip
+#: The 64-bit architecture whose kernel can also run a 32-bit system. Its engine kills 64-bit containers.
+WIDER = {"armv7": "arm64", "x86": "x86_64"}
 #: Newest Engine API that the tests run on (Docker 28.5). Newer engines are asked in this one.
 NEWEST_API = (1, 51)
 
@@ -27,10 +34,12 @@ class EngineReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     Attributes:
         version: Its name and version; ``None`` while none answers.
         maps_root: Whether it gives containers another root than the machine's.
+        architecture: The architecture of its containers, named as a node's; empty when it is unknown.
     """
 
     version: str | None = None
     maps_root: bool = False
+    architecture: str = ""
 
 
 def usual_sockets(uid: int) -> tuple[str, ...]:

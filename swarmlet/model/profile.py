@@ -95,6 +95,7 @@ class Profile(msgspec.Struct, frozen=True, gc=False):
     ``python_closed`` is the path that keeps workloads from the node's Python, if there is one. ``gpus`` are
     its graphics processors and other accelerators, also those that its token does not allow. ``volumes`` are
     the volumes of a member: the coordinator adds them, and no device prints them.
+    ``container_architecture`` is that of the container engine, where it is not the agent's.
     """
 
     node_id: str
@@ -110,8 +111,16 @@ class Profile(msgspec.Struct, frozen=True, gc=False):
     gpus: tuple[Gpu, ...] | msgspec.UnsetType = msgspec.UNSET
     devices: tuple[Lent, ...] = ()
     volumes: tuple[Kept, ...] | msgspec.UnsetType = msgspec.UNSET
+    container_architecture: str | msgspec.UnsetType = msgspec.UNSET
 
 
 def with_engine(profile: Profile, engine: EngineReport) -> Profile:
-    """Return a profile with the container engine that answers now."""
-    return msgspec.structs.replace(profile, container_engine=engine.version)
+    """Return a profile with the container engine that answers now; an unknown architecture stays."""
+    own = engine.architecture or container_architecture(profile)
+    other = own if own and own != profile.hardware.architecture else msgspec.UNSET
+    return msgspec.structs.replace(profile, container_engine=engine.version, container_architecture=other)
+
+
+def container_architecture(profile: Profile) -> str | None:
+    """Return the architecture for which a node runs containers."""
+    return profile.container_architecture or profile.hardware.architecture

@@ -25,7 +25,7 @@ def _digest(data: bytes) -> str:
     return "sha256:" + hashlib.sha256(data).hexdigest()
 
 
-def _image(
+def image_parts(
     program: Path, processor: str = "amd64", words: Sequence[str] = ()
 ) -> tuple[bytes, dict[str, bytes]]:
     """Return the manifest of the image whose entry point is the program, and its parts by digest."""
@@ -66,7 +66,7 @@ class Registry(ThreadingHTTPServer):
 
     def publish(self, tag: str, *words: str, processor: str = "amd64") -> str:
         """Let a tag mean an image whose program begins with ``words``; return the name to pull."""
-        manifest, parts = _image(self._program, processor, words)
+        manifest, parts = image_parts(self._program, processor, words)
         self.parts |= parts
         self.manifests |= {tag: manifest, _digest(manifest): manifest}
         return f"{self.image.rpartition(':')[0]}:{tag}"
@@ -76,7 +76,7 @@ class Registry(ThreadingHTTPServer):
         own = self.manifests[tag]
         if listed := json.loads(own).get("manifests"):
             own = self.manifests[listed[0]["digest"]]
-        other, parts = _image(self._program, "arm64", words)
+        other, parts = image_parts(self._program, "arm64", words)
         entries = [
             {"mediaType": _MANIFEST, "size": len(data), "digest": _digest(data),
              "platform": {"os": "linux", "architecture": processor}}

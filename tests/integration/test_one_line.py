@@ -182,6 +182,26 @@ def test_the_processor_chooses_the_file(made: dict, device: Device, machine: str
     assert said in done.stderr
 
 
+@pytest.mark.parametrize(
+    ("machine", "tool", "answer", "chosen"),
+    [
+        ("aarch64", "getconf", "32", "armv7"),
+        ("aarch64", "od", "   1", "armv7"),
+        ("aarch64", "getconf", "64", ""),  # this cluster has no agent for arm64
+        ("aarch64", "od", "   2", ""),
+        ("x86_64", "getconf", "32", "x86_64"),
+    ],
+)
+def test_a_32_bit_system_on_a_64_bit_kernel_gets_a_32_bit_agent_if_there_is_one(  # noqa: PLR0913
+    made: dict, device: Device, machine: str, tool: str, answer: str, chosen: str
+) -> None:
+    device.give("curl")
+    device.machine(machine)
+    device.fake(tool, f"echo '{answer}'")
+    device.paste(made["lines"]["curl"])
+    assert (device.started or "").partition(" ")[0] == chosen
+
+
 @pytest.mark.parametrize("allowed", [True, False])
 def test_a_user_becomes_root_where_that_is_allowed(made: dict, device: Device, allowed: bool) -> None:
     device.give("curl")

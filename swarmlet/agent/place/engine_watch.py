@@ -76,7 +76,9 @@ def _is_open(path: str) -> bool:
 
 
 def trouble_of(view: EngineView, docker_host: str) -> str:
-    """Return why an engine with a socket cannot be used, with the fix; else an empty text."""
+    """Return why an engine with a socket cannot be used for all images, with the fix; else an empty text."""
+    if narrow := engine.narrow_system(view, os.uname().machine):
+        return ".  fix: ".join(narrow)
     found = engine_socket(engine.paths(docker_host))
     if view.version is not None or found is None:
         return ""
@@ -108,7 +110,9 @@ class EngineWatch:
 
     def _take(self, view: EngineView) -> None:
         #: What the coordinator gets.
-        self.report = EngineReport(view.version, engine.maps_root(view.path or self._docker_host))
+        self.report = EngineReport(
+            view.version, engine.maps_root(view.path or self._docker_host), view.architecture
+        )
         #: A warning for the device's owner, or an empty text.
         self.warning = trouble_of(view, self._docker_host)
 

@@ -18,18 +18,19 @@ from swarmlet.cli.admin.images import upload
 from swarmlet.cli.admin.local_engine import engine_socket
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import error
+from swarmlet.hardware.engine import find_engine
 from swarmlet.manifests.compose_build import Build
 from swarmlet.model.bringing import ImageList, ImageView
+from swarmlet.model.constraints import architecture
 from swarmlet.model.digest import sha256_hex
+from swarmlet.model.engines import PLATFORMS
 from swarmlet.model.names import to_node_name
+from swarmlet.model.profile import container_architecture
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.views import NodeList
 
-#: Platforms by the processors that nodes report, and by what this machine calls its own.
-_PLATFORMS: Final = {
-    "x86_64": "linux/amd64", "amd64": "linux/amd64", "arm64": "linux/arm64", "aarch64": "linux/arm64",
-    "armv7": "linux/arm/v7", "armv7l": "linux/arm/v7", "armv6": "linux/arm/v6", "x86": "linux/386",
-}  # fmt: skip
+#: Seconds for an engine to name its processor.
+_ANSWER_S: Final = 10.0
 #: Lines of a failed build that are shown.
 _LINES: Final = 20
 #: What a kernel says to a program for another processor.
@@ -61,6 +62,11 @@ class Builder(NamedTuple):
     def is_classic(self) -> bool:
         """Return whether this is Docker without BuildKit, whose cache mixes up platforms."""
         return not self.program.endswith("podman") and self.run("buildx", "version").returncode != 0
+
+    def own_platform(self) -> str:
+        """Return the platform that the engine builds for by itself, which may not be the kernel's."""
+        own = find_engine(self.socket, _ANSWER_S).architecture or architecture(platform.machine())
+        return PLATFORMS.get(own, "linux/amd64")
 
     def platform_of(self, image: str) -> str:
         """Return the platform of an image, such as ``linux/arm64``."""
@@ -141,13 +147,14 @@ def _build_for_all(
     builder = find_builder()
     if builder is None:
         raise error("SWL-539", name=name, detail="no engine runs here any more", hint="start it again")
-    images, failed, wanted = dict[str, str](), dict[str, str](), build.platforms or platforms
+    own = builder.own_platform()
+    images, failed, wanted = dict[str, str](), dict[str, str](), build.platforms or platforms or [own]
     separate = len(wanted) > 1 and builder.is_classic()
     for platform_name in wanted:
         # Under a name, an engine keeps the image when it removes what nobody needs.
-        local = name if platform_name == _own_platform() else f"{name}:{platform_name.replace('/', '-')}"
+        local = name if platform_name == own else f"{name}:{platform_name.replace('/', '-')}"
         options = ["--tag", local, *(("--cache-from", local) if separate else ())]
-        if len(wanted) > 1 or platform_name != _own_platform():
+        if len(wanted) > 1 or platform_name != own:
             options += ["--platform", platform_name]
         image, output = _build(builder, build, folder, options)
         if image and not f"{platform_name}/".startswith(f"{(made := builder.platform_of(image))}/"):
@@ -166,14 +173,10 @@ def _build_for_all(
 
 
 def _platforms(admin: Admin) -> Sequence[str]:
-    """Return the platforms of the nodes that run containers; without any that of this machine."""
-    nodes = admin.get(NodeList, "/v1/nodes").items
-    found = {_PLATFORMS.get(node.arch or "") for node in nodes if node.profile.container_engine is not None}
-    return sorted(filter(None, found)) or [_own_platform()]
-
-
-def _own_platform() -> str:
-    return _PLATFORMS.get(platform.machine().lower(), "linux/amd64")
+    """Return the platforms of the nodes that run containers."""
+    profiles = (node.profile for node in admin.get(NodeList, "/v1/nodes").items)
+    found = {container_architecture(profile) for profile in profiles if profile.container_engine is not None}
+    return sorted(PLATFORMS[name] for name in PLATFORMS if name in found)
 
 
 def _build(builder: Builder, build: Build, folder: Path, options: Sequence[str]) -> tuple[str, str]:

@@ -112,6 +112,7 @@ def _facts(node: NodeView) -> list[tuple[str, str]]:
         ("limits", ", ".join(f"{key}={value:g}" for key, value in sorted(node.limits.items())) or "-"),
         ("allowed", ", ".join(node.capabilities) or "processes, but no docker, gpu or device"),
         ("enforced", _enforced(node)),
+        ("containers", _engine(node)),
         ("gpus", _gpus(node)),
         ("python", _python(node)),
         ("devices", _lent(node, folders=False) or "none for workloads"),
@@ -131,6 +132,11 @@ def _facts(node: NodeView) -> list[tuple[str, str]]:
 def _python(node: NodeView) -> str:
     closed = node.profile.python_closed
     return f"none for workloads: its {explained(closed)}" if closed else words(node.profile.python)
+
+
+def _engine(node: NodeView) -> str:
+    engine, other = node.profile.container_engine, node.profile.container_architecture
+    return f"{engine}, for {other}" if engine and other else engine or "no engine answers"
 
 
 def _gpus(node: NodeView) -> str:

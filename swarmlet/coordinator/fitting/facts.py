@@ -12,7 +12,7 @@ from swarmlet.model.features import MAPS_ROOT, Feature, needs, needs_root, netwo
 from swarmlet.model.health import Health
 from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.membership import RETURNED, Availability, NodeState
-from swarmlet.model.profile import UNENFORCED, gaps
+from swarmlet.model.profile import UNENFORCED, container_architecture, gaps
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.spec import Folder, Isolation, Mode, size_of
 from swarmlet.model.workload import NO_PORTS, Kind, OnPartition, Resources, WorkloadSpec, files_of, own_ports
@@ -135,7 +135,7 @@ class NodeFacts(NamedTuple):
         ails: The reported trouble that keeps new replicas off the node; empty when there is none.
         battery: Whether the node may run on a battery.
         bounds: Whether the kernel enforces the memory and processor limits of processes.
-        architecture: The architecture of the processor.
+        architecture: The architecture for which the node runs containers.
         python: The interpreter of the agent.
         python_closed: The reason why workloads cannot use that interpreter, if any.
         gpu: Whether the node's token allows its graphics processors.
@@ -194,7 +194,9 @@ def demand_of(spec: WorkloadSpec) -> Demand:
         singleton=spec.on_partition is OnPartition.STOP,
         needs=needs(spec),
         node_type=spec.node_type,
-        constraints=tuple(parse_constraint(text) for text in spec.constraints),
+        constraints=tuple(
+            parse_constraint(text, of_container=spec.kind.needs_engine) for text in spec.constraints
+        ),
         resources=spec.resources,
         paced=spec.mode is Mode.BATCH,
         platforms=() if spec.pushed is None else spec.pushed.platforms,
@@ -250,7 +252,7 @@ def facts_of(  # noqa: PLR0913 - one parameter for each source
         ails=idle_for(ailments),
         battery=node.profile.capabilities.battery_powered is True,
         bounds=UNENFORCED not in {node.profile.enforcement.memory, node.profile.enforcement.cpu},
-        architecture=node.profile.hardware.architecture,
+        architecture=container_architecture(node.profile),
         python=node.profile.python,
         python_closed=node.profile.python_closed or "",
         gpu="gpu" in node.capabilities,

@@ -19,6 +19,7 @@ from swarmlet.link.messages import MOST_ASSIGNMENTS
 from swarmlet.model.ailments import MEANINGS, Ailment
 from swarmlet.model.constraints import Constraint, explain
 from swarmlet.model.devices import asked, find_lent
+from swarmlet.model.engines import PLATFORMS, WIDER
 from swarmlet.model.features import SHARES, UNGUARDED, lacking
 from swarmlet.model.health import Health
 from swarmlet.model.interpreter import explained, fits, words
@@ -168,7 +169,11 @@ def _gpu(facts: NodeFacts) -> NodeRefusal | None:
 def _image(demand: Demand, facts: NodeFacts) -> str | None:
     if runs_on(demand.platforms, facts.architecture):
         return None
-    return f"the image is made for {', '.join(demand.platforms)}, and its processor is {facts.architecture}"
+    why = f"the image is made for {', '.join(demand.platforms)}, and its processor is {facts.architecture}"
+    own = facts.architecture or ""
+    if own in WIDER and runs_on(demand.platforms, WIDER[own]):
+        return f"{why} for containers: a 32-bit system needs an image for {PLATFORMS[own]}"
+    return why
 
 
 def _python(demand: Demand, facts: NodeFacts) -> str | None:

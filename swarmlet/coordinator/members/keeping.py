@@ -23,7 +23,12 @@ _MOST_ENGINE = 80
 
 
 def greeted(node: NodeRecord, profile: Profile, hello: Hello, now_ms: int) -> Profile:
-    """Return a node's new profile with its volumes; an agent without volume support keeps its old ones."""
+    """Return a node's new profile with its volumes; an agent without volume support keeps its old ones.
+
+    The architecture of containers stays while no engine answers: constraints must not change with a boot.
+    """
+    if profile.container_engine is None and not profile.container_architecture:
+        profile = with_engine(profile, EngineReport(architecture=node.profile.container_architecture or ""))
     if VOLUMES not in hello.features:
         return replace(profile, volumes=node.profile.volumes)
     return replace(
@@ -40,7 +45,8 @@ def volumes_command(node: NodeRecord, volumes: tuple[Kept, ...], now_ms: int) ->
 def engine_command(node: NodeRecord, engine: EngineReport, now_ms: int) -> UpdateNode:
     """Return the command that records a node's changed container engine."""
     version = engine.version and printable(engine.version, _MOST_ENGINE)
-    return _command(node, with_engine(node.profile, replace(engine, version=version)), now_ms)
+    engine = replace(engine, version=version, architecture=printable(engine.architecture, _MOST_ENGINE))
+    return _command(node, with_engine(node.profile, engine), now_ms)
 
 
 def _command(node: NodeRecord, profile: Profile, now_ms: int) -> UpdateNode:

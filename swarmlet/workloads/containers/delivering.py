@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import tarfile
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from functools import partial
 from pathlib import Path
 from urllib.parse import quote, urlencode
@@ -18,9 +18,10 @@ from weakref import WeakValueDictionary
 import msgspec
 
 from swarmlet.errors import SwarmletError, error
-from swarmlet.model.oci import Manifest, Part, read_manifest
+from swarmlet.model.oci import Manifest, Part, Platform, read_manifest
 from swarmlet.model.spec import Pushed
 from swarmlet.model.workload import WorkloadSpec
+from swarmlet.workloads.containers.ends import Program, may_run
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.pulling import watch_pull
 from swarmlet.workloads.containers.registry import Held, Registry
@@ -51,10 +52,13 @@ class Deliveries:
         name, called = image_of(spec), spec.image or ""
         lock = self._locks.setdefault(name, asyncio.Lock())
         async with lock:
-            if await self._engine.image(name) is not None:
+            processor, present = (await self._engine.connect()).processor, await self._engine.image(name)
+            has_own = any(platform.split("/")[1:2] == [processor] for platform in pushed.platforms)
+            # 32b09f17 gave the name also to the image for another processor.
+            if present is not None and (present.made_for in {"", processor} or not has_own):
                 return
             manifests = await self._manifests(pushed.digest, pushed.size)
-            if not await self._has(manifests, name):
+            if not await self._has(own_image(manifests, processor), name):
                 await self._pull(manifests, pushed, name, called)
             await self._remove_earlier(name)
             # The engine has these files now, and a small board has no room for two copies.
@@ -73,14 +77,12 @@ class Deliveries:
             manifests |= await self._manifests(entry.sha256, entry.size)
         return manifests
 
-    async def _has(self, manifests: dict[str, tuple[int, Manifest]], name: str) -> bool:
+    async def _has(self, manifest: Manifest, name: str) -> bool:
         """Tag the image if the engine has it already, built or pulled here; return whether it does."""
-        for _, manifest in manifests.values():
-            config = manifest.config
-            if config is not None and await self._engine.image(config.digest) is not None:
-                await self._tag(config.digest, name)
-                return True
-        return False
+        if manifest.config is None or await self._engine.image(manifest.config.digest) is None:
+            return False
+        await self._tag(manifest.config.digest, name)
+        return True
 
     async def _pull(
         self, manifests: dict[str, tuple[int, Manifest]], pushed: Pushed, name: str, called: str
@@ -111,19 +113,7 @@ class Deliveries:
 
     async def _load(self, manifests: dict[str, tuple[int, Manifest]], name: str, called: str) -> None:
         """Send the engine the whole image, with all its layers."""
-        processor = (await self._engine.connect()).processor
-        matching = {
-            entry.sha256
-            for _, manifest in manifests.values()
-            for entry in manifest.manifests
-            if entry.platform is not None and entry.platform.architecture == processor
-        }
-        images = [
-            (digest, candidate)
-            for digest, (_, candidate) in manifests.items()
-            if candidate.config is not None
-        ]
-        manifest = next((candidate for digest, candidate in images if digest in matching), images[0][1])
+        manifest = own_image(manifests, (await self._engine.connect()).processor)
         files = {part.digest: await self._contents.get(part.sha256, part.size) for part in manifest.parts()}
         feed = _archive(manifest, files, name)
         await watch_pull(partial(self._engine.stream, "/images/load?quiet=0", "POST", feed=feed), called)
@@ -157,6 +147,19 @@ class Deliveries:
     async def _ask(self, method: str, target: str) -> bytes:
         async with self._engine.stream(target, method, head_s=60.0) as answer:
             return await answer.read()
+
+
+def own_image(manifests: Mapping[str, tuple[int, Manifest]], processor: str) -> Manifest:
+    """Return the image for a processor among the manifests of an index; else one that it may run, or any."""
+    platforms = {entry.sha256: entry.platform for _, index in manifests.values() for entry in index.manifests}
+
+    def rank(digest: str) -> tuple[bool, bool, str]:
+        platform = platforms.get(digest) or Platform("")
+        program = Program("", "", made_for=platform.architecture, processor=processor)
+        return platform.architecture != processor, not may_run(program), platform.variant
+
+    images = (digest for digest, (_, manifest) in manifests.items() if manifest.config is not None)
+    return manifests[min(images, key=rank)][1]
 
 
 # ---- an archive in the format of docker save

@@ -22,6 +22,7 @@ from swarmlet.model.workload import Assignment, OnPartition, host_ports
 from swarmlet.workloads.containers import ends, features, identity, pulled, request, volumes
 from swarmlet.workloads.containers.apart import StrictNetworks
 from swarmlet.workloads.containers.delivering import Deliveries
+from swarmlet.workloads.containers.emulators import is_emulated
 from swarmlet.workloads.containers.end_watcher import EndWatcher, Spawn
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.filling import Filling, uncovered, volumes_with_files
@@ -158,6 +159,8 @@ class ContainerDriver:
             await self._engine.remove(container.container_id)
         places, grant = await self._places(job, image, facts)
         program = self._program(assignment, image, facts, lacks_root=places.wants_root)
+        if program.is_for_kernel_alone and not await asyncio.to_thread(is_emulated, image.made_for):
+            raise ends.other_processor(program)
         async with self.sharing.room(job) as bounds:
             engine = facts._replace(init=facts.init and image.wants_init)
             body = request.create_body(job._replace(bounds=bounds), self._node, engine, places, grant)
@@ -307,7 +310,9 @@ class ContainerDriver:
         name = assignment.spec.image or ""
         command = assignment.spec.command[0] if assignment.spec.command else f"of {name}"
         made_for = "" if image is None else image.made_for
-        return ends.Program(command, self._node.name, name, made_for, facts.processor, lacks_root)
+        return ends.Program(
+            command, self._node.name, name, made_for, facts.processor, lacks_root, facts.kernel
+        )
 
     def _cover(self, assignment: Assignment) -> None:
         """Tell the guard to end the container with the lease, if it may run only under the lease."""

@@ -61,12 +61,15 @@ _PATH = re.compile(r"(?<![\w./])/[^\s\"'`:,;()]+")
 LAST_LINES = 10
 #: Characters shown of a path.
 _SHOWN = 100
+#: The 32-bit processor whose programs a 64-bit one runs.
+_ELDER = {"amd64": "386", "arm64": "arm"}
 
 
 class Program(NamedTuple):
     """The program to run, and its node; ``made_for`` is the image's processor, ``processor`` the node's.
 
     ``lacks_root`` says whether its image expects to begin as root, which the node does not allow.
+    ``kernel`` is the processor of the node's kernel.
     """
 
     command: str
@@ -75,6 +78,12 @@ class Program(NamedTuple):
     made_for: str = ""
     processor: str = ""
     lacks_root: bool = False
+    kernel: str = ""
+
+    @property
+    def is_for_kernel_alone(self) -> bool:
+        """Whether the image has 64 bits like the kernel, and the engine 32: that kills such containers."""
+        return self.made_for == self.kernel and _ELDER.get(self.kernel, "none") == self.processor
 
     def fault(self, code: str, **fields: str) -> SwarmletError:
         """Return an error about the program, which lies in the image and not on the node."""
@@ -143,14 +152,14 @@ def other_processor(program: Program) -> SwarmletError:
         "SWL-514",
         image=program.image,
         made_for=program.made_for,
-        node=program.node,
+        node=program.node + (", a 32-bit system on a 64-bit kernel," if program.is_for_kernel_alone else ""),
         processor=program.processor,
     )
 
 
 def may_run(program: Program) -> bool:
     """Return whether the processor may run the image; some processors also run programs of older ones."""
-    elder = {"amd64": "386", "arm64": "arm"}.get(program.processor)
+    elder = _ELDER.get(program.processor)
     return program.made_for in {"", program.processor, elder} or not program.processor
 
 

@@ -33,7 +33,8 @@ _MOST_THREADS = 32768
 class EngineFeatures(NamedTuple):
     """The capabilities that an engine reports.
 
-    ``processor`` is the machine's, named as in images. ``lack`` says why the engine's init is not used.
+    ``processor`` is that of its containers and ``kernel`` the machine's, both named as in images; they differ
+    on a 32-bit system with a 64-bit kernel. ``lack`` says why the engine's init is not used.
     ``reached`` says whether this machine reaches the addresses of its containers, ``maps_root`` whether a
     container's root is another user of this machine. ``threads`` is the most that the machine can have; 0 if
     that is unknown.
@@ -55,12 +56,20 @@ class EngineFeatures(NamedTuple):
     threads: int = 0
     #: Whether it has the containerd image store.
     containerd: bool = False
+    kernel: str = ""
 
 
-def read_facts(info: Mapping[str, Any], *, podman: bool = False) -> EngineFeatures:
-    """Return the capabilities of an engine from its ``/info``."""
+def read_facts(
+    info: Mapping[str, Any], *, podman: bool = False, arch: str = "", machine: str = ""
+) -> EngineFeatures:
+    """Return the capabilities of an engine from its ``/info``.
+
+    Docker names the kernel's processor there, and its own in ``arch``, of ``/version``. Podman names its own;
+    ``machine`` is ``uname -m``.
+    """
     networks = (info.get("Plugins") or {}).get("Network") or ()
-    machine = str(info.get("Architecture") or "")
+    named = str(info.get("Architecture") or "")
+    kernel = machine if podman and machine else named
     options = [str(option).partition(",")[0] for option in info.get("SecurityOptions") or ()]
     # Containers of a rootless engine are in a network that this machine cannot reach.
     rootless = bool(info.get("Rootless")) or "name=rootless" in options
@@ -76,7 +85,8 @@ def read_facts(info: Mapping[str, Any], *, podman: bool = False) -> EngineFeatur
         pids=bounds and bool(info.get("PidsLimit")),
         bridge="bridge" in networks,
         podman=podman,
-        processor=_PROCESSORS.get(machine, machine),
+        processor=arch or _PROCESSORS.get(named, named),
+        kernel=_PROCESSORS.get(kernel, kernel),
         reached="bridge" in networks and not rootless,
         containerd=is_containerd(info),
         gpus=read_ways(info, podman=podman),

@@ -127,8 +127,10 @@ class Fetcher:
 
     async def _foreign(self, spec: WorkloadSpec, image: Image) -> SwarmletError | None:
         """Return the error for an image that neither this node's processor nor an emulator runs."""
-        processor = (await self._engine.connect()).processor
-        program = Program("", self._node.name, spec.image or "", image.made_for, processor)
+        facts = await self._engine.connect()
+        program = Program(
+            "", self._node.name, spec.image or "", image.made_for, facts.processor, kernel=facts.kernel
+        )
         if may_run(program) or await asyncio.to_thread(is_emulated, image.made_for):
             return None
         return other_processor(program)

@@ -18,6 +18,7 @@ from urllib.parse import quote
 import msgspec
 
 from swarmlet.errors import error
+from swarmlet.model.oci import short_name
 from swarmlet.model.paths import is_in
 from swarmlet.model.spec import File
 from swarmlet.model.workload import Assignment, WorkloadSpec
@@ -144,7 +145,7 @@ class Filling:
         async with self._image_lock:
             with contextlib.suppress(EngineStreamError):
                 for image in await self._ask("GET", f"/images/json?filters={filters}"):
-                    tags = {str(tag).removeprefix("localhost/") for tag in image.get("RepoTags") or ()}
+                    tags = {short_name(tag.removeprefix("localhost/")) for tag in image.get("RepoTags") or ()}
                     if not tags.isdisjoint(self._held.values()):
                         continue
                     with contextlib.suppress(EngineStreamError):  # a container uses it

@@ -6,6 +6,7 @@ The package is imported by the first call, never before: an agent without contai
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Callable, Generator
 from typing import Any, TypeVar
 from urllib.parse import urlencode
@@ -48,7 +49,9 @@ def open_client(path: str) -> tuple[_Client, str, EngineFeatures]:
     if api_of(api) < OLDEST_API:
         raise error("SWL-503", detail=f"its API {api} is older than {oldest}")
     client = client_of(api, CALL_S)
-    return client, api, read_facts(_asked(lambda opened: opened.info(), client, path), podman=podman)
+    info = _asked(lambda opened: opened.info(), client, path)
+    arch = "" if podman else str(_asked(lambda opened: opened.version(), client, path).get("Arch") or "")
+    return client, api, read_facts(info, podman=podman, arch=arch, machine=os.uname().machine)
 
 
 def _greeting(client: _Client) -> tuple[str, bool]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import io
+import itertools
 import os
 import tarfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -139,6 +140,19 @@ class VolumeCopies:
         return name
 
     async def _put(self, helper: str, entries: Callable[[], Iterator[Entry]], content: Content) -> None:
+        if not self._engine.podman:
+            await self._put_archive(helper, entries, content)
+            return
+        # Podman gives a new volume another owner at its first start, even a failed one, and since 5.4 also
+        # after its first archive.
+        with contextlib.suppress(SwarmletError):
+            await self._engine.start(helper)
+        await self._put_archive(helper, entries, content)
+        await self._put_archive(helper, lambda: itertools.islice(entries(), 1), content)
+
+    async def _put_archive(
+        self, helper: str, entries: Callable[[], Iterator[Entry]], content: Content
+    ) -> None:
         # Each engine sets the owner of the volume's own directory only in one of these ways.
         path, root = (f"/{_INSIDE}", ".") if self._engine.podman else ("/", _INSIDE)
         pieces = tar_members(entries(), root, content)
@@ -148,9 +162,6 @@ class VolumeCopies:
                 yield data
             yield END
 
-        if self._engine.podman:  # a volume gets another owner at its first start, even a failed one
-            with contextlib.suppress(SwarmletError):
-                await self._engine.start(helper)
         archive = Feed(await in_thread(lambda: tar_size(entries(), root)) + len(END), feed)
         target = f"/containers/{helper}/archive?path={path}&copyUIDGID=false"
         async with self._engine.stream(target, "PUT", head_s=_WRITE_S, feed=archive):

@@ -80,7 +80,7 @@ def serve(path, *pieces, hold=False):
 def test_an_engine_that_answers_is_found(tmp_path):
     path = str(tmp_path / "engine.sock")
     with serve(path, DOCKER[:20], DOCKER[20:]):
-        assert engine.find_engine(path) == ("docker 27.3.1 (api 1.47)", path, "", None)
+        assert engine.find_engine(path) == ("docker 27.3.1 (api 1.47)", path, "", None, "")
 
 
 def test_a_server_that_says_nothing_costs_a_second_at_most(tmp_path):
@@ -129,6 +129,25 @@ def test_rootless_engines_are_looked_for_where_workloads_use_them():
     assert {f"{own}/docker.sock", f"{own}/podman/podman.sock"} < set(engine.paths())
 
 
+@pytest.mark.parametrize(
+    ("arch", "machine", "architecture", "images"),
+    [
+        ("arm", "aarch64", "armv7", "linux/arm/v7"),
+        ("386", "x86_64", "x86", "linux/386"),
+        ("arm", "armv7l", "armv7", None),
+        ("arm", "armv6l", "armv6", None),
+        ("arm64", "aarch64", "arm64", None),
+        ("riscv64", "riscv64", "", None),
+    ],
+)
+def test_a_32_bit_engine_on_a_64_bit_kernel_is_told_with_the_images_that_it_runs(
+    arch, machine, architecture, images
+):
+    assert engine.architecture_of(arch, machine) == architecture
+    told = engine.narrow_system(engine.EngineView("docker 26", "/s", "", None, architecture), machine)
+    assert (told and told[1]) == (images and f"use images for {images}, or install a 64-bit system")
+
+
 def test_an_engine_that_could_run_nothing_is_called_too_old():
     assert engine.is_too_old("docker 17.05 (api 1.29)")
     assert not engine.is_too_old("docker 17.06 (api 1.30)")
@@ -158,7 +177,7 @@ def test_no_socket_at_all_is_told(tmp_path):
 
 
 def test_an_engine_that_is_turned_off_is_not_asked():
-    assert engine.find_engine("off") == (None, None, "turned off by SWARM_DOCKER_HOST", engine.Lack.OFF)
+    assert engine.find_engine("off") == (None, None, "turned off by SWARM_DOCKER_HOST", engine.Lack.OFF, "")
 
 
 @pytest.mark.docker

@@ -51,17 +51,35 @@ choose_file() {
   machine=$(uname -m)
   case $machine in
   x86_64) processor=x86_64 ;;
-  aarch64 | arm64) processor=arm64 ;;
+  aarch64 | arm64)
+    processor=arm64
+    # The 32-bit Raspberry Pi OS has a 64-bit kernel on newer boards.
+    if is_32_bit && find_agent armv7; then processor=armv7; fi
+    ;;
   armv7l | armv8l) processor=armv7 ;;
   armv6*) fail "there is no agent for ARMv6 (Raspberry Pi 1, Zero and Zero W)" \
     "use a device with ARMv7 or newer, such as a Raspberry Pi 2 or Zero 2 W" ;;
   *) fail "there is no agent for the processor $machine" "use a device with x86_64, arm64 or armv7" ;;
   esac
-  case $processor in
+  find_agent "$processor" || fail "the cluster has no agent for this device's processor, $processor" \
+    "put swarmlet-$processor and its .sig beside the coordinator's other agents, then make a new line"
+}
+
+# find_agent PROCESSOR: sets version, size and sha256, if the cluster has an agent for it.
+find_agent() {
+  case $1 in
   # @AGENTS@
-  *) fail "the cluster has no agent for this device's processor, $processor" \
-    "put swarmlet-$processor and its .sig beside the coordinator's other agents, then make a new line" ;;
+  *) return 1 ;;
   esac
+}
+
+# Asks about the system's programs, and not about its kernel. The fifth byte of a 32-bit program is 1.
+is_32_bit() {
+  if has getconf; then
+    [ "$(getconf LONG_BIT 2>/dev/null)" = 32 ]
+  else
+    od -An -j4 -N1 -tu1 /bin/sh 2>/dev/null | grep -q 1
+  fi
 }
 
 choose_tools() {
