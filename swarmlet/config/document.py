@@ -170,6 +170,10 @@ With `isolation: strict` or `container: {read_only: true}` it may write only to 
 
 **Processes**: a container may have 4096 processes and threads, with `isolation: strict` 256, or the number in `container: {pids: 6000}`. It never gets more than a quarter of what the device can have: 8192, or 2048 with 1 GB of memory.
 
+**SELinux**, as on Fedora and RHEL, lets containers open only files with their label. Volumes and secrets get it by themselves. A lent folder needs
+`sudo chcon -R -t container_file_t -l s0 PATH`, which `swarmlet doctor` names; the agent never changes your labels. Lent devices need
+`sudo setsebool -P container_use_devices on`, and an agent in a container `--security-opt label=disable` to use the engine's socket.
+
 If a container fails for lack of rights, `stratoswarm ps` says what helps.
 
 **A 32-bit system on a 64-bit kernel**, such as the 32-bit Raspberry Pi OS on a Pi 4 or 5, runs only 32-bit images (`linux/arm/v7`). `build:` makes those for it, and

@@ -16,6 +16,7 @@ from swarmlet.errors import error
 from swarmlet.hardware.engine import Lack, narrow_system
 from swarmlet.model.ailments import MEANINGS, Ailment
 from swarmlet.model.devices import name_of
+from swarmlet.model.folders import why_denied
 from swarmlet.model.health import Sample, is_hot
 from swarmlet.model.interpreter import OPENED
 from swarmlet.model.views import View
@@ -351,6 +352,8 @@ def folders(facts: Facts) -> Iterator[Finding]:
         name = f"folder {folder.name}"
         if found.trouble:
             yield _finding(name, WARNING, found.trouble, found.fix)
+        elif closed := why_denied(folder, found.label):
+            yield _finding(name, WARNING, *closed)
         elif found.unseen:
             yield _finding(name, OK, f"{folder.path}, as the engine sees it: this program cannot look there")
         else:

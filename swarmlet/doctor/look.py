@@ -34,6 +34,7 @@ from swarmlet.identity.store import look_at
 from swarmlet.mesh.gossiping import NOT_GRANTED
 from swarmlet.model.address import parse_address
 from swarmlet.model.devices import names
+from swarmlet.model.folders import FoundFolder, ListedFolder
 from swarmlet.model.mounts import mount_of, parse_mounts
 from swarmlet.report.status import StatusView
 
@@ -56,6 +57,7 @@ async def gather_facts(config: Config, settings: Resolution, token: _native.Toke
     reader = Reader()
     device_facts = gather.gather(reader)
     agent = await _agent(config)
+    found = engine.find_engine(config.docker_host)
     return facts.Facts(
         settings=facts.Settings(tuple(map(str, settings.problems)), settings.warnings),
         disk=_disk(config.data_dir),
@@ -66,16 +68,33 @@ async def gather_facts(config: Config, settings: Resolution, token: _native.Toke
             sees_all=device_facts.signs.container and reader.exists(_OF_MACHINES),
             own_memory=device_facts.signs.container and _has_own_memory(reader),
             lent=tuple((name, devices.find_files(config.devices, name)) for name in names(config.devices)),
-            folders=tuple((folder, find_folder(folder, config.data_dir)) for folder in config.folders),
+            folders=_folders(config, reader, found),
             there=devices.there(),
             python_closed=interpreter.closed_at(),
             start_fault="" if agent is None else agent.start_fault,
             nameless=agent is not None and _are_nameless(reader, agent.pid),
         ),
-        engine=engine.find_engine(config.docker_host),
+        engine=found,
         machine=os.uname().machine,
         user=facts.User(os.geteuid(), _CLOCK.wall_ms()),
     )
+
+
+def _folders(
+    config: Config, reader: Reader, found: engine.EngineView
+) -> tuple[tuple[ListedFolder, FoundFolder], ...]:
+    folders = [(folder, find_folder(folder, config.data_dir)) for folder in config.folders]
+    is_enforced = (reader.text("/sys/fs/selinux/enforce") or "").strip() == "1"
+    if folders and is_enforced and engine.uses_selinux(found):
+        return tuple((folder, seen._replace(label=_label(folder.path))) for folder, seen in folders)
+    return tuple(folders)
+
+
+def _label(path: str) -> str:
+    try:
+        return os.getxattr(path, "security.selinux").rstrip(b"\0").decode(errors="replace")
+    except OSError:
+        return ""
 
 
 async def _agent(config: Config) -> StatusView | None:

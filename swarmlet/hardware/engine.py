@@ -115,6 +115,16 @@ def maps_root(docker_host: str = "auto") -> bool:
     return any(owner not in {0, _UNKNOWN} for owner in owners)
 
 
+def uses_selinux(view: EngineView) -> bool:
+    """Return whether an engine confines its containers where SELinux is on; Docker has to be told to."""
+    if view.version is None or view.path is None:
+        return False
+    try:
+        return view.version.startswith("podman") or b'"name=selinux"' in request(view.path, "/info", 5.0)
+    except OSError:
+        return False
+
+
 def is_too_old(version: str) -> bool:
     """Return whether ``docker 1.11.2 (api 1.23)`` is too old to be used; an unknown version is not."""
     match = re.search(r"\(api (\d{1,4})\.(\d{1,4})\)", version)

@@ -6,6 +6,7 @@ nothing else of the device.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
@@ -19,6 +20,11 @@ _ENGINES: Final = (
     "/run/docker.sock", "/run/podman", "/run/containerd", "/run/user", "/var/lib/containerd",
     "/var/lib/containers", "/var/lib/docker", "/var/run",
 )  # fmt: skip
+#: SELinux's types of files that containers may use; those of NFS and FUSE cannot be changed.
+_OPEN_TYPES: Final = frozenset({"container_file_t", "svirt_sandbox_file_t", "nfs_t", "fusefs_t"})
+#: The types of file systems whose files have no labels of their own.
+_UNLABELLED: Final = frozenset({"cifs_t", "dosfs_t", "iso9660_t"})
+_HOME_TYPES: Final = frozenset({"user_home_dir_t", "admin_home_t", "home_root_t"})
 
 
 class ListedFolder(NamedTuple):
@@ -41,12 +47,28 @@ class FoundFolder(NamedTuple):
         fix: The owner's remedy for the trouble.
         group: The group that opens it to containers, if they need one.
         unseen: Whether only the engine can see it.
+        label: Its label, where SELinux confines containers; only the doctor reads it.
     """
 
     trouble: str = ""
     fix: str = ""
     group: int | None = None
     unseen: bool = False
+    label: str = ""
+
+
+def why_denied(folder: ListedFolder, label: str) -> tuple[str, str] | None:
+    """Return why SELinux keeps containers from a folder with ``label``, and the fix; else ``None``."""
+    kind, _, level = label.partition(":")[2].partition(":")[2].partition(":")
+    is_open = kind in _OPEN_TYPES or (folder.read_only and kind == "container_ro_file_t")
+    if not kind or (is_open and ":" not in level):  # with categories it belongs to one container
+        return None
+    why = f"SELinux keeps containers from {folder.path}, whose label is {label}"
+    if kind in _UNLABELLED:
+        return why, "mount it with the option  context=system_u:object_r:container_file_t:s0"
+    if kind in _HOME_TYPES and folder.path.count("/") <= 1 + (kind == "user_home_dir_t"):
+        return why, "lend a folder inside it: another label for a whole home would end logins by ssh"
+    return why, f"sudo chcon -R -t container_file_t -l s0 {shlex.quote(folder.path)}"
 
 
 def why_closed(path: str, own: Iterable[str] = ()) -> str:

@@ -32,6 +32,7 @@ class HostPath(NamedTuple):
         shared: Whether replicas of other users may write there too.
         begin: Puts the first content there, which has to happen before the replica starts.
         is_scratch: Whether it is a scratch directory, which begins empty and is open to all users.
+        relabel: Whether the agent made it for a container alone, so that it may get SELinux's label for that.
     """
 
     source: str
@@ -42,6 +43,7 @@ class HostPath(NamedTuple):
     begin: Begin | None = None
     group: int | None = None
     is_scratch: bool = False
+    relabel: bool = False
 
 
 class Device(NamedTuple):

@@ -97,7 +97,8 @@ class Secrets:
             HostPath(f"{path}/{_name_of(file)}", file.removeprefix("./")) for file in files if "/" in file
         ]
         inside = INSIDE if spec.kind.needs_engine else ""
-        return Grant({VARIABLE: inside or path}, (HostPath(path, inside), *places), secret_env=variables)
+        whole = HostPath(path, inside, relabel=spec.kind.needs_engine)
+        return Grant({VARIABLE: inside or path}, (whole, *places), secret_env=variables)
 
     async def login(self, job: Job) -> str | None:
         """Return the login for the registry of a container's image, as engines accept it; it is not stored.

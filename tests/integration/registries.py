@@ -61,6 +61,8 @@ class Registry(ThreadingHTTPServer):
         self.login = ""
         self.manifests: dict[str, bytes] = {}
         self.parts: dict[str, bytes] = {}
+        #: The method of each request for a manifest.
+        self.questions: list[str] = []
         self._program = program
         self.publish("1")
 
@@ -103,6 +105,7 @@ class _Answer(BaseHTTPRequestHandler):
         if self.path == "/v2/":
             return self._say(200, b"{}")
         if "/manifests/" in self.path:
+            self.server.questions.append(self.command)
             if self.server.refusal:
                 return self._say(self.server.refusal, b"busy")
             if manifest := self.server.manifests.get(self.path.rpartition("/")[2]):

@@ -183,21 +183,21 @@ def test_the_processor_chooses_the_file(made: dict, device: Device, machine: str
 
 
 @pytest.mark.parametrize(
-    ("machine", "tool", "answer", "chosen"),
+    ("machine", "bits", "chosen"),
     [
-        ("aarch64", "getconf", "32", "armv7"),
-        ("aarch64", "od", "   1", "armv7"),
-        ("aarch64", "getconf", "64", ""),  # this cluster has no agent for arm64
-        ("aarch64", "od", "   2", ""),
-        ("x86_64", "getconf", "32", "x86_64"),
+        ("aarch64", ("getconf", "32"), "armv7"),
+        ("aarch64", ("od", "   1"), "armv7"),
+        ("aarch64", ("getconf", "64"), ""),  # this cluster has no agent for arm64
+        ("aarch64", ("od", "   2"), ""),
+        ("x86_64", ("getconf", "32"), "x86_64"),
     ],
 )
-def test_a_32_bit_system_on_a_64_bit_kernel_gets_a_32_bit_agent_if_there_is_one(  # noqa: PLR0913
-    made: dict, device: Device, machine: str, tool: str, answer: str, chosen: str
+def test_a_32_bit_system_on_a_64_bit_kernel_gets_a_32_bit_agent_if_there_is_one(
+    made: dict, device: Device, machine: str, bits: tuple[str, str], chosen: str
 ) -> None:
     device.give("curl")
     device.machine(machine)
-    device.fake(tool, f"echo '{answer}'")
+    device.fake(bits[0], f"echo '{bits[1]}'")
     device.paste(made["lines"]["curl"])
     assert (device.started or "").partition(" ")[0] == chosen
 

@@ -1,4 +1,4 @@
-"""What Podman does otherwise than Docker: owners of new volumes, names of images, and images of an index."""
+"""What Podman does otherwise than Docker: owners of new volumes, names of images, indexes and pulls."""
 
 from __future__ import annotations
 
@@ -7,8 +7,10 @@ import contextlib
 import hashlib
 import json
 import stat
+import threading
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
+from socket import SOCK_STREAM
 
 import pytest
 from msgspec.structs import replace
@@ -27,6 +29,8 @@ from swarmlet.workloads.persistence.contents import Contents
 from tests.fakes.images import build_program
 from tests.integration import own_engines as own
 from tests.integration import registries
+from tests.integration.harness import World, eventually
+from tests.integration.hostile import seen_off
 from tests.integration.test_container_files import Sent
 from tests.integration.test_image_delivery import Kept
 from tests.unit.workloads.samples import assignment
@@ -128,3 +132,60 @@ def test_an_engine_that_has_the_images_of_two_processors_gets_its_own(tmp_path: 
                 assert image.made_for == here
 
     asyncio.run(run())
+
+
+@contextlib.contextmanager
+def registry_in(cell: own.Cell, program: Path) -> Iterator[registries.Registry]:
+    """Serve a registry in the network of a cell."""
+    with registries.Registry(program, 0) as hub:
+        hub.socket.close()
+        hub.socket = cell.new_socket(SOCK_STREAM)
+        hub.server_bind()
+        hub.server_activate()
+        threading.Thread(target=hub.serve_forever, daemon=True).start()
+        try:
+            yield hub
+        finally:
+            hub.shutdown()
+
+
+def test_one_node_asks_the_registry_about_an_unchanged_tag_and_all_get_a_changed_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    own.lacking("podman")
+    with (
+        own.cell() as cell,
+        registry_in(cell, build_program(tmp_path)) as hub,
+        seen_off(World(tmp_path)) as world,
+    ):
+        host = hub.image.partition("/")[0]
+        (tmp_path / "registries.conf").write_text(f'[[registry]]\nlocation = "{host}"\ninsecure = true\n')
+        monkeypatch.setenv("CONTAINERS_REGISTRIES_CONF", str(tmp_path / "registries.conf"))
+        socket = own.podman(cell)
+        own.answering(socket, cell.place / "log").close()
+        world.start_coordinator()
+        for name in "abc":
+            world.device(name, token=world.token("--allow", "docker"), SWARM_DOCKER_HOST=f"unix://{socket}")
+        for name in "abc":
+            world.wait_state(name, "ready")
+        hub.publish("1", "sleep", "forever")
+        hub.add_processor("1")
+        file = tmp_path / "swarm.yaml"
+        web = {"image": hub.image, "mode": "daemon", "network": "none", "stop_grace_s": 0}
+        file.write_text(json.dumps({"workloads": {"web": web}}))
+        world.stratoswarm_ok("deploy", "--detach", str(file))
+        eventually(lambda: world.workload("web")["running"] == 3, "three replicas", 120)
+
+        def pull() -> tuple[int, str]:
+            hub.questions.clear()
+            said = world.stratoswarm_ok("deploy", "--pull", "--dry-run", str(file))
+            return hub.questions.count("GET"), said
+
+        # One pull is a request for the index, and one for the manifest.
+        questions, said = pull()
+        assert (questions, "unchanged" in said) == (2, True)
+        hub.publish("1", "out", "new", "sleep", "forever")
+        hub.add_processor("1")
+        for _ in range(2):  # the second time the first node has the new image already
+            questions, said = pull()
+            assert (questions, "unchanged" in said) == (6, False)

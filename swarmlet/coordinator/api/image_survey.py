@@ -122,8 +122,18 @@ class Survey:
 
     async def _outcome(self, errand: Errand, earlier: Mapping[str, FetchedImage]) -> Outcome:
         spec = replace(errand.spec, pulled=UNSET) if errand.anew else errand.spec
-        answers = await asyncio.gather(*(self._ask(uid, spec, anew=errand.anew) for uid in errand.nodes))
-        return outcome_of(errand, earlier, dict(zip(errand.nodes, answers, strict=True)))
+        nodes = self._services.cluster.nodes
+        engines = {uid: nodes[uid].profile.container_engine or "" for uid in errand.nodes if uid in nodes}
+
+        async def ask(uids: Sequence[str]) -> dict[str, FetchedImage]:
+            asked = (self._ask(uid, spec, anew=errand.anew) for uid in uids)
+            return dict(zip(uids, await asyncio.gather(*asked), strict=True))
+
+        later = asked_later(engines, earlier)
+        answers = await ask([uid for uid in errand.nodes if uid not in later])
+        answers |= {uid: earlier[uid] for uid in later if is_confirmed(earlier[uid], answers.values())}
+        answers |= await ask([uid for uid in later if uid not in answers])
+        return outcome_of(errand, earlier, {uid: answers[uid] for uid in errand.nodes})
 
     def _ask(
         self, node_uid: str, spec: WorkloadSpec, *, anew: bool = False, of: str = ""
@@ -140,6 +150,24 @@ class Survey:
             self._asked[key] = asyncio.create_task(fetch)
             self._asked[key].add_done_callback(lambda _: self._arriving.pop(key, None))
         return self._asked[key]
+
+
+def asked_later(engines: Mapping[str, str], earlier: Mapping[str, FetchedImage]) -> list[str]:
+    """Return the nodes that wait for the answers of others, by their engines and the images that they have.
+
+    A registry counts each question of Podman as a pull. Docker's about an unchanged tag is a free ``HEAD``.
+    """
+    having = [uid for uid in engines if uid in earlier and earlier[uid].digests]
+    podmans = [uid for uid in having if engines[uid].startswith("podman")]
+    if len(podmans) < len(having):
+        return podmans
+    first = {earlier[uid].platform: uid for uid in reversed(podmans)}
+    return [uid for uid in podmans if uid not in first.values()]
+
+
+def is_confirmed(image: FetchedImage, answers: Iterable[FetchedImage]) -> bool:
+    """Return whether a tag still means ``image``: one of the digests in each answer is the tag's own."""
+    return any(answer.digests and set(answer.digests) <= set(image.digests) for answer in answers)
 
 
 def outcome_of(

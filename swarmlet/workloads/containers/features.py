@@ -57,6 +57,8 @@ class EngineFeatures(NamedTuple):
     #: Whether it has the containerd image store.
     containerd: bool = False
     kernel: str = ""
+    #: Whether SELinux confines its containers.
+    selinux: bool = False
 
 
 def read_facts(
@@ -89,6 +91,7 @@ def read_facts(
         kernel=_PROCESSORS.get(kernel, kernel),
         reached="bridge" in networks and not rootless,
         containerd=is_containerd(info),
+        selinux="name=selinux" in options,
         gpus=read_ways(info, podman=podman),
         maps_root=rootless or "name=userns" in options,
         threads=min(int(info.get("MemTotal") or 0) // _BYTES_A_THREAD, _MOST_THREADS),

@@ -113,7 +113,7 @@ def create_body(
         "HostConfig": _host_config(job, facts, places, grant)
         | _options(options)
         | ({"PortBindings": bindings} if bindings else {})
-        | _given(grant)
+        | _given(grant, facts)
         | ({} if spec.network is Network.DEFAULT else {"NetworkMode": spec.network.value}),
         **_start(options, hostname_of(job.assignment)),
         **({"StopSignal": spec.stop_signal} if spec.stop_signal else {}),
@@ -168,7 +168,7 @@ def _target(port: Port) -> str:
     return f"{port.port}/{'udp' if port.is_udp else 'tcp'}"
 
 
-def _given(grant: Grant) -> dict[str, Any]:
+def _given(grant: Grant, facts: EngineFeatures) -> dict[str, Any]:
     """Return the options for the resources that the node grants a container."""
     mounts = [
         {
@@ -181,6 +181,9 @@ def _given(grant: Grant) -> dict[str, Any]:
         }
         for place in grant.places
     ]
+    # Only ``Binds`` can ask for a label, which then holds for all mounts of those files. They cannot replace
+    # the mounts: Docker creates a source that it does not see, and the container would start without it.
+    labelled = [place.source for place in grant.places if place.relabel and facts.selinux]
     devices = [
         {
             "PathOnHost": device.path,
@@ -193,6 +196,7 @@ def _given(grant: Grant) -> dict[str, Any]:
     groups = {str(gid) for gid in granted if gid is not None}
     options = {
         "Mounts": mounts,
+        "Binds": [f"{source}:/dev/.swarmlet-{number}:ro,z" for number, source in enumerate(labelled)],
         "Devices": devices,
         "GroupAdd": sorted(groups),
         "DeviceRequests": list(grant.requests),

@@ -181,6 +181,18 @@ CASES = {
         OK,
         "as the engine sees it",
     ),
+    "a folder that SELinux keeps from containers": (
+        _device(folders=((ListedFolder("films", "/srv/films"), FoundFolder(label="u:r:var_t:s0")),)),
+        "folder films",
+        "warning",
+        "SELinux keeps containers from /srv/films",
+    ),
+    "an engine of 32 bits on a kernel of 64": (
+        GOOD._replace(engine=GOOD.engine._replace(architecture="armv7"), machine="aarch64"),
+        "container images",
+        "warning",
+        "cannot run images for linux/arm64",
+    ),
     "a folder that is missing": (
         _device(
             folders=((ListedFolder("films", "/srv/films"), FoundFolder("there is no folder", "make it")),)

@@ -13,7 +13,7 @@ import pytest
 
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.api import image_survey, pull_loop
-from swarmlet.coordinator.api.image_survey import Errand, outcome_of
+from swarmlet.coordinator.api.image_survey import Errand, asked_later, is_confirmed, outcome_of
 from swarmlet.coordinator.api.pull_rules import is_stale
 from swarmlet.coordinator.members.dispatcher import _assignment
 from swarmlet.coordinator.members.image_requests import FetchedImage
@@ -217,3 +217,15 @@ def test_pull_policy_build_builds_a_service_that_names_an_image() -> None:
     root, _ = read(b"services: {web: {image: web, build: ., pull_policy: build}}")
     converted = compose.convert(root, {}, lambda _: {}, "shop")
     assert (list(converted.builds), converted.lost) == (["web"], [])
+
+
+def test_nodes_with_podman_ask_after_those_with_docker_or_after_one_of_their_processor() -> None:
+    amd, arm = FetchedImage("a", (ONE, TWO), "linux/amd64"), FetchedImage("b", (ONE, THREE), "linux/arm64")
+    earlier = {"a": amd, "b": amd, "c": arm, "new": FetchedImage()}
+    podmans = dict.fromkeys(earlier, "podman 5")
+    assert asked_later(podmans, earlier) == ["b"]
+    assert asked_later(podmans | {"b": "docker 28"}, earlier) == ["a", "c"]
+    assert asked_later(dict.fromkeys(earlier, "docker 28"), earlier) == []
+    assert is_confirmed(arm, [FetchedImage("a", (ONE,))])
+    assert not is_confirmed(arm, [amd])  # either digest may be that of a new index
+    assert not is_confirmed(arm, [FetchedImage(failure=error("SWL-502", image="x", detail="busy"))])

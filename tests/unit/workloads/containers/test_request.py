@@ -306,7 +306,15 @@ def test_facts_are_read_from_what_an_engine_says_and_absence_is_no() -> None:
     said = {"NCPU": 4, "InitBinary": "tini", "MemoryLimit": False, "Plugins": {"Network": ["bridge", "host"]}}
     facts = features.read_facts({**said, "Architecture": "aarch64"})
     assert facts == features.EngineFeatures(
-        cpus=4, init=True, memory=False, swap=False, cpu=True, pids=False, bridge=True, processor="arm64"
+        cpus=4,
+        init=True,
+        memory=False,
+        swap=False,
+        cpu=True,
+        pids=False,
+        bridge=True,
+        processor="arm64",
+        kernel="arm64",
     )
     assert features.read_facts({}).bridge is False
     assert features.read_facts({}).init is False
