@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import signal
 import subprocess
 from pathlib import Path
@@ -41,6 +42,27 @@ def cluster(world: World) -> World:
     for name in ("n1", "n2"):
         world.wait_state(name, "ready")
     return world
+
+
+def test_a_dry_run_of_run_says_what_the_real_one_does_and_changes_nothing(cluster: World) -> None:
+    script = cluster.directory / "hello.py"
+    script.write_text("print('hello')")
+    options = ("--dry-run", "--replicas", "2", "--file", str(script), "-o", "json")
+    (would,) = json.loads(cluster.stratoswarm_ok("run", *options, "--", "id"))["items"]
+    assert (would["change"], would["nodes"]) == ("create", {"n1": 1, "n2": 1})
+    done = cluster.stratoswarm("run", "--dry-run", "--constraint", "zone==x", "--python", str(script))
+    assert (done.returncode, " on n" in done.stdout) == (6, False), done.stderr
+    assert cluster.view("ps", "--all")["items"] == []
+    assert not any(path.is_file() for path in (cluster.cluster_dir / "content").rglob("*"))
+
+    words = ("--name", "nap", "--constraint", "name==n2", "--", "sleep", "600")
+    cluster.stratoswarm_ok("run", *words)
+    for refused in (words, ("--secret", "missing", "--", "id"), ("--name", "No Name", "--", "id")):
+        tried, real = (cluster.stratoswarm("run", *option, *refused) for option in (["--dry-run"], []))
+        assert (tried.returncode, tried.stderr) == (real.returncode, real.stderr)
+        assert tried.returncode != 0
+    cluster.stratoswarm_ok("stop", "nap")
+    assert "1 on n2" in cluster.stratoswarm_ok("run", "--dry-run", "--attach", *words)
 
 
 def test_a_file_is_deployed_updated_taken_back_and_pruned(cluster: World) -> None:

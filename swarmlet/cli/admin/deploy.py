@@ -174,16 +174,9 @@ def _report(
     view: DeploymentView, args: argparse.Namespace, admin: Admin, render: Renderer, limit_s: float | None
 ) -> Exit:
     """Show the changes of a deployment, and follow them unless the user does not want to wait."""
-    _show(view, args.output, render)
-    for item in view.items:
-        if item.change is Change.GONE:
-            render.warn(f"{item.name} {_GONE}")
-    for warning in view.warnings:
-        render.warn(warning)
     if view.dry_run:
-        ports.warn_taken(() if args.adopt else view.items, render)
-        homeless = [item for item in view.items if item.reason and not item.nodes]
-        return Exit.NO_NODE_FITS if homeless else Exit.DONE
+        return report_dry_run(view, args.output, render, tries_ports=not args.adopt)
+    _show(view, args.output, render)
     if args.detach:
         return ports.check_accepted(admin, view.items, render)
     try:
@@ -195,6 +188,14 @@ def _report(
         if failure.code in _AWAY:
             render.say("the deployment was accepted, and goes on as soon as the coordinator is back")
         raise
+
+
+def report_dry_run(view: DeploymentView, output: str, render: Renderer, *, tries_ports: bool = True) -> Exit:
+    """Show what would change and on which nodes; return the exit code, which says whether nodes fit."""
+    _show(view, output, render)
+    ports.warn_taken(view.items if tries_ports else (), render)
+    homeless = [item for item in view.items if item.reason and not item.nodes]
+    return Exit.NO_NODE_FITS if homeless else Exit.DONE
 
 
 def _refuse_contradictions(args: argparse.Namespace) -> None:
@@ -256,6 +257,11 @@ def _show(view: DeploymentView, output: str, render: Renderer) -> None:
         table=lambda _wide: table(view.items, places=view.dry_run),
         names=lambda: [item.name for item in view.items],
     )
+    for item in view.items:
+        if item.change is Change.GONE:
+            render.warn(f"{item.name} {_GONE}")
+    for warning in view.warnings:
+        render.warn(warning)
 
 
 def table(items: Iterable[ChangeView], *, places: bool) -> tuple[list[str], list[list[str]]]:

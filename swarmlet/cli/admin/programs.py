@@ -25,15 +25,17 @@ def with_files(
 ) -> SubmitRequest:
     """Upload the program and the files that the options name, and return the request with them.
 
+    A dry run reads them, and uploads nothing.
+
     Raises:
         SwarmletError: A file cannot be uploaded.
     """
     if args.file or args.source:
         request, uploads = brought(request, args.source, args.file)
-        for upload in uploads:
+        for upload in () if args.dry_run else uploads:
             bring(admin, upload)
     if args.python is not None:
-        request = with_script(admin, request, args.python, args.requirements, say)
+        request = with_script(admin, request, args.python, args.requirements, say, send=not args.dry_run)
     return request
 
 
@@ -54,14 +56,16 @@ def how_to_bring(file: str, *, is_program: bool = False) -> str:
     return f"{file} is a file of this machine; to bring it to the node, into the workload's directory:  {way}"
 
 
-def with_script(
+def with_script(  # noqa: PLR0913 - as packages()
     admin: Admin,
     request: SubmitRequest,
     script: str,
     requirements: Sequence[str],
     say: Callable[[str], None],
+    *,
+    send: bool = True,
 ) -> SubmitRequest:
-    """Return a request that runs a script, whose arguments are the command so far.
+    """Return a request that runs a script, whose arguments are the command so far; with ``send``, upload it.
 
     Raises:
         SwarmletError: ``SWL-400`` when it cannot run, ``SWL-406`` when a package is missing, or the
@@ -72,8 +76,9 @@ def with_script(
     local = _script_at(script) if descriptor_of(script) is None else _piped_script(script)
     program = local.request.path
     request = replace(request, command=(program, *request.command), files=(*request.files, local.request))
-    request = packages(admin, request, requirements, Path(), say)
-    bring(admin, local)
+    request = packages(admin, request, requirements, Path(), say, send=send)
+    if send:
+        bring(admin, local)
     return request
 
 

@@ -14,8 +14,10 @@ from swarmlet.cli.admin.shells import unreplaced
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.errors import Exit, SwarmletError, usage_error
+from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.spec import LogsPolicy
 from swarmlet.model.views import WorkloadState, WorkloadView
+from swarmlet.model.workload_requests import SubmitRequest
 from swarmlet.tokens.durations import length_of_time
 
 #: Only kept output is whole, however fast a workload writes and however slowly the user's pipe reads.
@@ -49,6 +51,9 @@ def add_run(parser: Parser) -> None:
     parser.add_argument(
         "--detach", "-d", action="store_true", help="return as soon as the cluster has accepted it"
     )
+    parser.add_argument(
+        "--dry-run", action="store_true", help="only check the workload, and show on which nodes it would run"
+    )
     add_output(parser, ("table", "json", "name"))
     parser.set_defaults(run=run)
 
@@ -63,6 +68,15 @@ def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
         render.warn(_NO_INPUT)
     request = replace(request, logs=request.logs or _WHILE_ATTACHED) if args.attach else request
     limit = None if args.timeout is None else float(length_of_time(args.timeout))
+    if args.dry_run:
+        return _dry_run(admin, request, args.output, render)
+    return _submit(args, admin, request, render, limit)
+
+
+def _submit(
+    args: argparse.Namespace, admin: Admin, request: SubmitRequest, render: Renderer, limit: float | None
+) -> Exit | int:
+    """Submit a workload, wait as long as the options ask, and return the exit code."""
     item = admin.change(WorkloadView, "POST", "/v1/workloads", request)
     if args.attach or args.wait:  # these end with the exit code of the workload
         ports.check_open(admin, item, render, is_new=False)
@@ -89,6 +103,13 @@ def run(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit | int:
         render.say(_outcome(item) + then)
         return _own_code(item) if args.wait else Exit.FAILED
     return ports.check_open(admin, item, render, is_new=True)
+
+
+def _dry_run(admin: Admin, request: SubmitRequest, output: str, render: Renderer) -> Exit:
+    from swarmlet.cli.admin.deploy import report_dry_run  # noqa: PLC0415 - for this option alone
+
+    view = admin.change(DeploymentView, "POST", "/v1/workloads/dry-run", request)
+    return report_dry_run(view, output, render)
 
 
 def _followed(  # noqa: PLR0913 - as _attached, with the options

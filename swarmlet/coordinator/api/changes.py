@@ -48,6 +48,7 @@ from swarmlet.model.views import (
     TokenView,
     WorkloadView,
 )
+from swarmlet.model.workload import WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
 
 
@@ -178,17 +179,9 @@ async def set_availability(call: Call) -> NodeView:
 
 async def submit(call: Call) -> WorkloadView:
     """``POST /v1/workloads``."""
-    request: SubmitRequest = call.body
     workload_id = secrets.token_hex(8)
     keys = call.services.keys
-    store = call.services.store
-    for fault in sharing_faults((request,), ""):
-        raise invalid_request(fault.detail, "stratoswarm deploy FILE")
-    allowed = call.services.allowed(workload_spec(request, workload_id))
-    spec = await with_secrets(store, await with_image(store, allowed))
-    zones.refuse_unknown([spec])
-    call.services.publishing.refuse_taken([spec])
-    call.services.publishing.refuse_shared([spec])
+    spec = await submitted_spec(call, workload_id)
     await refuse_missing(call.services, [spec])
     result = await call.services.state_writer.apply(
         SubmitWorkload(
@@ -206,6 +199,20 @@ async def submit(call: Call) -> WorkloadView:
     if row is None:
         raise error("SWL-504", name=result.workloads[0])
     return show_workload(call, row)
+
+
+async def submitted_spec(call: Call, workload_id: str) -> WorkloadSpec:
+    """Return the workload of a ``SubmitRequest`` with what the cluster adds to it, or raise its refusal."""
+    request: SubmitRequest = call.body
+    store = call.services.store
+    for fault in sharing_faults((request,), ""):
+        raise invalid_request(fault.detail, "stratoswarm deploy FILE")
+    allowed = call.services.allowed(workload_spec(request, workload_id))
+    spec = await with_secrets(store, await with_image(store, allowed))
+    zones.refuse_unknown([spec])
+    call.services.publishing.refuse_taken([spec])
+    call.services.publishing.refuse_shared([spec])
+    return spec
 
 
 async def stop(call: Call) -> WorkloadView:

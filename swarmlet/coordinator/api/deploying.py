@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.api import pull_rules
 from swarmlet.coordinator.api.applications import in_application, seat_for, why_spread
 from swarmlet.coordinator.api.call import Call
+from swarmlet.coordinator.api.changes import submitted_spec
 from swarmlet.coordinator.api.contents import refuse_missing
 from swarmlet.coordinator.api.deployment_images import NEW, errands_of, fetched, note
 from swarmlet.coordinator.api.differences import Difference, differences
@@ -32,10 +33,10 @@ from swarmlet.coordinator.scheduling.update_window import wait_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.sealing.environment import close
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
 from swarmlet.coordinator.transfers.backups import folder_warnings
-from swarmlet.errors import SwarmletError, invalid_request
+from swarmlet.errors import SwarmletError, error, invalid_request
 from swarmlet.manifests.backups import disagreements
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
@@ -84,6 +85,15 @@ async def deploy(call: Call) -> DeploymentView:
             continue
         return _deployment_view(call, request, diffs, workload_ids)
     raise AssertionError("the last try returns or raises")
+
+
+async def try_workload(call: Call) -> DeploymentView:
+    """``POST /v1/workloads/dry-run``: show where ``POST /v1/workloads`` would run a workload."""
+    spec, whole = await submitted_spec(call, secrets.token_hex(8)), call.services.cluster.whole
+    if any(row.spec.name == spec.name and not is_over(whole, row) for row in whole.workloads.values()):
+        raise error("SWL-505", name=spec.name)
+    request = DeployRequest(workloads=(call.body,), dry_run=True)
+    return await _dry_run_view(call, request, [Difference(Change.CREATE, spec)])
 
 
 async def enact(

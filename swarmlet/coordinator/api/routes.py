@@ -147,6 +147,7 @@ ROUTES: tuple[Route, ...] = (
     _enter("POST", "/v1/workloads/{ref}/exec", exec_stream.execute, requests.ExecRequest),
     _enter("POST", "/v1/workloads/{ref}/files", exec_stream.files, requests.FilesRequest),
     Route("POST", "/v1/workloads", _OPERATOR, changes.submit, SubmitRequest, part=True),
+    Route("POST", "/v1/workloads/dry-run", _OPERATOR, deploying.try_workload, SubmitRequest, part=True),
     Route("POST", "/v1/deployments", _OPERATOR, deploying.deploy, requests.DeployRequest, part=True),
     Route("POST", "/v1/deployments/images", _OPERATOR, deploying.fetch, requests.DeployRequest, part=True),
     Route("GET", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.stored, None, frozenset({"prune"})),

@@ -272,6 +272,7 @@ NEEDED = {
     ("POST", "/v1/workloads/{ref}/rebalance"): Role.OPERATOR,
     ("POST", "/v1/workloads"): Role.OPERATOR,
     ("POST", "/v1/workloads/{ref}/stop"): Role.OPERATOR,
+    ("POST", "/v1/workloads/dry-run"): Role.OPERATOR,
     ("POST", "/v1/deployments"): Role.OPERATOR,
     ("POST", "/v1/deployments/images"): Role.OPERATOR,
     **{(method, "/v1/namespaces/{name}/objects"): Role.OPERATOR for method in ("GET", "POST", "DELETE")},

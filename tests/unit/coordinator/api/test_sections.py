@@ -49,6 +49,7 @@ OPEN = {
     ("POST", "/v1/workloads/{ref}/migrate"),
     ("POST", "/v1/workloads/{ref}/trigger"),
     ("POST", "/v1/workloads/{ref}/stop"),
+    ("POST", "/v1/workloads/dry-run"),
     ("POST", "/v1/deployments"),
     ("POST", "/v1/deployments/images"),
     ("POST", "/v1/interpreters"),
@@ -61,6 +62,7 @@ SERVICE = WORK | {"mode": "service"}
 #: A body that each route takes.
 BODIES: dict[str, Any] = {
     "/v1/workloads": WORK | {"name": "tried"},
+    "/v1/workloads/dry-run": WORK,
     "/v1/interpreters": WORK,
     "/v1/deployments": {"app": "shop", "workloads": [WORK | {"name": "tried"}], "dry_run": True},
     "/v1/deployments/images": {"app": "shop", "workloads": [WORK | {"name": "tried"}]},
