@@ -10,12 +10,16 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator
 from enum import StrEnum
+from heapq import heappop, heappush
+from itertools import count
 from typing import Final, NamedTuple
 
 #: The most bytes of text in one line; longer lines come in parts.
 LONGEST: Final = 16 * 1024
 #: The most bytes of the head of a line.
 _HEAD: Final = 64
+#: The most bytes of lines that wait behind an unfinished one.
+_HELD: Final = 2 * 1024 * 1024
 _LINE: Final = re.compile(rb"([0-9]{1,9}\.[0-9]{1,18}|-) ([0-9]{1,15}) ([oeOEnsa]) (.*)\Z", re.DOTALL)
 _PART: Final = re.compile(rb"\n[^ ]+ [0-9]+ [OE] ")
 
@@ -140,6 +144,43 @@ class Joiner:
     def rest(self, tag: str | None = None) -> list[Line]:
         """Return and forget the unfinished lines of one replica, or of all."""
         return [self._unfinished.pop(key) for key in list(self._unfinished) if tag in {None, key[0]}]
+
+    def end(self) -> Iterator[Line]:
+        """Yield all lines that are left."""
+        return iter(self.rest())
+
+
+class OrderedJoiner(Joiner):
+    """Joins the parts of stored lines, and keeps a line that never ends at the place of its time.
+
+    Later lines wait until it is known whether the line ends, as long as they have at most ``_HELD`` bytes.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        #: A heap of the lines that wait, by their time and their arrival.
+        self._held: list[tuple[int, int, Line]] = []
+        self._arrivals = count()
+        self._size = 0
+
+    def feed(self, lines: Iterable[Line]) -> Iterator[Line]:
+        """Yield the whole lines that no unfinished one can come before."""
+        self._hold(super().feed(lines))
+        oldest_ms = min((line.at_ms for line in self._unfinished.values()), default=None)
+        while self._held and (oldest_ms is None or self._held[0][0] <= oldest_ms or self._size > _HELD):
+            line = heappop(self._held)[-1]
+            self._size -= len(line.text) + _HEAD
+            yield line
+
+    def end(self) -> Iterator[Line]:
+        """Yield all lines that are left."""
+        self._hold(self.rest())
+        return self.feed(())
+
+    def _hold(self, lines: Iterable[Line]) -> None:
+        for line in lines:
+            heappush(self._held, (line.at_ms, next(self._arrivals), line))
+            self._size += len(line.text) + _HEAD
 
 
 class UnreadableError(ValueError):

@@ -15,6 +15,8 @@ from swarmlet.coordinator.logbook import Logbook
 from tests.integration.harness import TODAY, World, eventually
 
 SAY = 'for n in 1 2 3; do echo "line $n of $SWARM_INDEX"; sleep 0.05; done; printf rest; exec sleep 600'
+#: One replica writes its whole lines after the unfinished lines of the others.
+LATE = "[ $SWARM_INDEX != 2 ] || sleep 1; "
 
 
 @pytest.fixture
@@ -32,7 +34,7 @@ def world(tmp_path: Path) -> Iterator[World]:
 
 
 def test_all_replicas_are_shown_together_by_whole_lines(world: World) -> None:
-    world.stratoswarm_ok("run", "--name", "talk", "--replicas", "3", "--", "sh", "-c", SAY)
+    world.stratoswarm_ok("run", "--name", "talk", "--replicas", "3", "--", "sh", "-c", LATE + SAY)
 
     def written() -> list[str]:
         lines = world.stratoswarm_ok("logs", "talk").splitlines()

@@ -24,6 +24,7 @@ from swarmlet.model.lines import (
     Joiner,
     Line,
     LineKind,
+    OrderedJoiner,
     Range,
     Reader,
     Seen,
@@ -54,20 +55,22 @@ class _NodeSource(NamedTuple):
 
 async def lines(call: Call) -> AsyncGenerator[bytes, None]:
     """``GET /v1/workloads/{ref}/lines``: output of all replicas, or one, with times (``model/lines.py``)."""
-    return _in_parts(call) if call.flag("parts") else _joined(_in_parts(call))
+    chunks = _in_parts(call)
+    if call.flag("parts"):
+        return chunks
+    return _joined(chunks, Joiner() if range_of(call).follow else OrderedJoiner())
 
 
-async def _joined(chunks: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+async def _joined(chunks: AsyncGenerator[bytes, None], joiner: Joiner) -> AsyncGenerator[bytes, None]:
     """Yield encoded lines, and hold unfinished ones back until their ends."""
-    joiner = Joiner()
     async with aclosing(chunks):
         async for chunk in chunks:
             if joiner.is_empty and not has_parts(chunk):
                 yield chunk
             elif whole := b"".join(map(encode, joiner.feed(Reader().feed(chunk)))):
                 yield whole
-    if rest := joiner.rest():
-        yield b"".join(map(encode, rest))
+    if rest := b"".join(map(encode, joiner.end())):
+        yield rest
 
 
 def _in_parts(call: Call) -> AsyncGenerator[bytes, None]:

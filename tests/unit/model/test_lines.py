@@ -6,7 +6,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.model.lines import LONGEST, Line, LineKind, Reader, Seen, UnreadableError, encode, split
+from swarmlet.model.lines import (
+    LONGEST,
+    Line,
+    LineKind,
+    OrderedJoiner,
+    Reader,
+    Seen,
+    UnreadableError,
+    encode,
+    split,
+)
 
 LINES = st.builds(
     Line,
@@ -58,3 +68,30 @@ def test_text_becomes_lines_and_long_lines_parts() -> None:
     assert pieces == [(b"one", True), (b"", True), (b"x" * LONGEST, False), (b"x", True)]
     assert rest == b"end"
     assert split(b"") == ([], b"")
+
+
+@given(
+    st.lists(st.tuples(st.sampled_from(["0.1", "1.1", "2.1"]), st.booleans()), max_size=12), st.integers(1, 5)
+)
+def test_stored_lines_are_whole_and_in_the_order_of_their_times_also_without_an_end(
+    writes: list[tuple[str, bool]], batch: int
+) -> None:
+    parts = [
+        Line(tag, at_ms, LineKind.OUT if ends else LineKind.OUT_PART, b"x")
+        for at_ms, (tag, ends) in enumerate(writes)
+    ]
+    joiner = OrderedJoiner()
+    shown = [line for at in range(0, len(parts), batch) for line in joiner.feed(parts[at : at + batch])]
+    shown += joiner.end()
+    assert shown == sorted(shown, key=lambda line: line.at_ms)
+    for tag in {tag for tag, _ in writes}:
+        written = b"".join(b"x\n" if ends else b"x" for writer, ends in writes if writer == tag)
+        assert [line.text for line in shown if line.tag == tag] == written.splitlines()
+
+
+def test_an_unfinished_line_holds_only_so_much_output_back() -> None:
+    joiner = OrderedJoiner()
+    assert not list(joiner.feed([Line("0.1", 1, LineKind.OUT_PART, b"password: ")]))
+    shown = list(joiner.feed(Line("1.1", 2, LineKind.OUT, bytes(LONGEST)) for _ in range(1000)))
+    assert 800 < len(shown) < 1000
+    assert len(shown) + len(list(joiner.end())) == 1001
