@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import contextlib
 import http.client
+import json
 import os
+import signal
 import socket
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -28,6 +30,12 @@ class Home(World):
         self._network = network
         self._hosts: dict[str, Host] = {}
         self.desk = self.host("desk")
+
+    @property
+    def own_node(self) -> str:
+        """The name of the node of ``up``."""
+        done = self.swarmlet("status", "--data-dir", str(self.cluster_dir / "node"), "-o", "json")
+        return str(json.loads(done.stdout)["node"])
 
     def host(self, name: str) -> Host | None:
         """Return the machine with a name."""
@@ -52,7 +60,7 @@ class Home(World):
         processes = Record(str(self.cluster_dir))._read()
         for process in processes:
             with contextlib.suppress(ProcessLookupError):
-                os.kill(process.pid, 9)
+                os.kill(process.pid, signal.SIGKILL)
         assert self.coordinator is not None
         self.coordinator.process.wait(10)
         eventually(lambda: not any(process.alive for process in processes), "the end of all that up kept")

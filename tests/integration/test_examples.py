@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.harness import World, eventually
-from tests.integration.hostile import seen_off
+from tests.integration.home import home_in
 from tests.integration.interpreters import use_open_python
 
 pytestmark = pytest.mark.timeout(180)
@@ -21,10 +21,10 @@ THERMAL = Path("/sys/class/thermal/thermal_zone0/temp")
 
 @pytest.fixture(scope="module")
 def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
-    """A cluster with one device."""
-    with seen_off(World(tmp_path_factory.mktemp("examples"))) as made:
+    """A cluster of ``up`` with one device."""
+    with home_in(tmp_path_factory.mktemp("examples")) as made:
         use_open_python(made)
-        made.start_coordinator()
+        made.up()
         made.device("pi", token=made.token())
         made.wait_state("pi", "ready")
         yield made
@@ -42,10 +42,11 @@ def test_each_task_of_the_batch_is_told_its_number(world: World) -> None:
     assert sorted(written(world, "thumbs")) == sorted(f"picture {number} of 20" for number in range(20))
 
 
-def test_the_daemon_runs_on_the_node(world: World) -> None:
+def test_the_daemon_runs_on_each_node(world: World) -> None:
     world.stratoswarm_ok("deploy", str(EXAMPLES / "everywhere.yaml"))
-    (replica,) = world.workload("load")["assignments"]
-    assert (replica["node"], replica["state"]) == ("pi", "running")
+    replicas = {replica["node"]: replica["state"] for replica in world.workload("load")["assignments"]}
+    assert replicas == {node["name"]: "running" for node in world.ask("/v1/nodes")["items"]}
+    assert len(replicas) == 2
 
 
 def test_the_program_is_brought_with_its_words(world: World) -> None:
@@ -75,7 +76,7 @@ def test_the_python_program_finds_its_package(
     shutil.copytree(EXAMPLES, folder)
     text = (folder / "climate.yaml").read_text()
     assert "    constraints: [device==raspberry_pi*]\n" in text
-    (folder / "here.yaml").write_text(text.replace("    constraints: [device==raspberry_pi*]\n", ""))
+    (folder / "here.yaml").write_text(text.replace("device==raspberry_pi*", "name==pi"))
     world.stratoswarm_ok("deploy", "--detach", str(folder / "here.yaml"))
     # A machine without a sensor tells which one it lacks: the package was found before that.
     told = " C" if THERMAL.exists() else str(THERMAL)

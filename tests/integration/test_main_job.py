@@ -6,18 +6,21 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.harness import World, eventually
+from tests.integration.harness import eventually
+from tests.integration.home import Home
 
-pytestmark = pytest.mark.installed
+pytestmark = [pytest.mark.installed, pytest.mark.timeout(120)]
+#: Keeps work from the node of ``up``.
+ON_PI = ("--constraint", "name==pi-1")
 
 
 @pytest.fixture
-def cluster(world: World) -> World:
-    world.start_coordinator()
-    return world
+def cluster(home: Home) -> Home:
+    home.up()
+    return home
 
 
-def test_a_device_joins_and_is_shown_ready(cluster: World) -> None:
+def test_a_device_joins_and_is_shown_ready(cluster: Home) -> None:
     agent = cluster.device("pi-1", token=cluster.token())
     node = cluster.wait_state("pi-1", "ready")
     eventually(lambda: "accepting work" in agent.output, "the sixth step")
@@ -26,14 +29,14 @@ def test_a_device_joins_and_is_shown_ready(cluster: World) -> None:
     assert node["node_class"]
     assert node["profile"]["hardware"]["cpu_cores"] > 0
     assert "pi-1" in cluster.stratoswarm_ok("nodes", "ls")
-    assert cluster.stratoswarm_ok("nodes", "ls", "-o", "name").split() == ["pi-1"]
+    assert cluster.stratoswarm_ok("nodes", "ls", "-o", "name").split() == sorted(["pi-1", cluster.own_node])
 
 
-def test_a_process_runs_and_its_output_is_shown(cluster: World) -> None:
+def test_a_process_runs_and_its_output_is_shown(cluster: Home) -> None:
     cluster.device("pi-1", token=cluster.token())
     cluster.wait_state("pi-1", "ready")
     done = cluster.stratoswarm(
-        "run", "--name", "hello", "--", "sh", "-c", "echo hello from $SWARM_NODE_NAME; sleep 60"
+        "run", "--name", "hello", *ON_PI, "--", "sh", "-c", "echo hello from $SWARM_NODE_NAME; sleep 60"
     )
     assert done.returncode == 0, done.stderr
     eventually(lambda: "hello from pi-1" in cluster.stratoswarm_ok("logs", "hello"), "the output")
@@ -44,25 +47,21 @@ def test_a_process_runs_and_its_output_is_shown(cluster: World) -> None:
     assert cluster.view("ps")["items"] == []
 
 
-def test_waiting_passes_on_the_workloads_own_exit_code(cluster: World) -> None:
-    cluster.device("pi-1", token=cluster.token())
-    cluster.wait_state("pi-1", "ready")
+def test_waiting_passes_on_the_workloads_own_exit_code(cluster: Home) -> None:
     assert cluster.stratoswarm("run", "--wait", "--", "sh", "-c", "exit 0").returncode == 0
     done = cluster.stratoswarm("run", "--wait", "--", "sh", "-c", "exit 23")
     assert done.returncode == 23
     assert "exit code 23" in done.stderr
 
 
-def test_a_command_that_does_not_exist_says_so(cluster: World) -> None:
-    cluster.device("pi-1", token=cluster.token())
-    cluster.wait_state("pi-1", "ready")
+def test_a_command_that_does_not_exist_says_so(cluster: Home) -> None:
     done = cluster.stratoswarm("run", "--name", "nope", "--", "/bin/nope")
     assert done.returncode == 1
     assert "/bin/nope" in done.stderr
     assert "Traceback" not in done.stderr
 
 
-def test_work_that_fits_no_node_waits_and_says_why(cluster: World) -> None:
+def test_work_that_fits_no_node_waits_and_says_why(cluster: Home) -> None:
     cluster.device("pi-1", token=cluster.token())
     cluster.wait_state("pi-1", "ready")
     done = cluster.stratoswarm("run", "--name", "picky", "--constraint", "zone==garden", "--", "sleep", "60")
@@ -73,15 +72,16 @@ def test_work_that_fits_no_node_waits_and_says_why(cluster: World) -> None:
     eventually(lambda: cluster.workload("picky").get("state") == "running", "picky running")
 
 
-def test_a_killed_coordinator_has_every_node_back(cluster: World) -> None:
+def test_a_killed_coordinator_has_every_node_back(cluster: Home) -> None:
     for name in ("pi-1", "pi-2"):
         cluster.device(name, token=cluster.token())
         cluster.wait_state(name, "ready")
-    cluster.stratoswarm_ok("run", "--name", "steady", "--replicas", "2", "--", "sleep", "600")
+    cluster.stratoswarm_ok(
+        "run", "--name", "steady", "--replicas", "2", "--constraint", "name==pi-*", "--", "sleep", "600"
+    )
     before = {one["assignment_id"] for one in cluster.workload("steady")["assignments"]}
-    assert cluster.coordinator is not None
-    cluster.coordinator.kill()
-    cluster.start_coordinator()
+    cluster.cut_power()
+    cluster.up()
     for name in ("pi-1", "pi-2"):
         cluster.wait_state(name, "ready")
     after = cluster.workload("steady")
@@ -89,10 +89,10 @@ def test_a_killed_coordinator_has_every_node_back(cluster: World) -> None:
     assert {one["assignment_id"] for one in after["assignments"]} == before
 
 
-def test_a_killed_agent_comes_back_by_its_identity_and_starts_its_work_again(cluster: World) -> None:
+def test_a_killed_agent_comes_back_by_its_identity_and_starts_its_work_again(cluster: Home) -> None:
     agent = cluster.device("pi-1", token=cluster.token())
     node = cluster.wait_state("pi-1", "ready")
-    cluster.stratoswarm_ok("run", "--name", "again", "--", "sh", "-c", "echo started; sleep 600")
+    cluster.stratoswarm_ok("run", "--name", "again", *ON_PI, "--", "sh", "-c", "echo started; sleep 600")
     agent.kill()
     cluster.device("pi-1")
     eventually(lambda: (cluster.node("pi-1") or {}).get("boot_id") is not None, "a node")
@@ -102,13 +102,12 @@ def test_a_killed_agent_comes_back_by_its_identity_and_starts_its_work_again(clu
     assert len(cluster.workload("again")["assignments"]) == 1
 
 
-def test_work_starts_after_a_reboot_without_any_coordinator(cluster: World) -> None:
+def test_work_starts_after_a_reboot_without_any_coordinator(cluster: Home) -> None:
     agent = cluster.device("pi-1", token=cluster.token())
     cluster.wait_state("pi-1", "ready")
-    cluster.stratoswarm_ok("run", "--name", "offline", "--", "sleep", "600")
+    cluster.stratoswarm_ok("run", "--name", "offline", *ON_PI, "--", "sleep", "600")
     (first,) = eventually(lambda: sleepers(cluster), "the first start")
-    assert cluster.coordinator is not None
-    cluster.coordinator.kill()
+    cluster.cut_power()
     agent.kill()
     eventually(lambda: not sleepers(cluster), "the death of the process with its agent")
     cluster.device("pi-1")
@@ -116,7 +115,7 @@ def test_work_starts_after_a_reboot_without_any_coordinator(cluster: World) -> N
     assert second != first
 
 
-def sleepers(cluster: World) -> list[int]:
+def sleepers(cluster: Home) -> list[int]:
     """Return the processes that run in the private directories of this world's assignments."""
     found = []
     for entry in Path("/proc").iterdir():
@@ -129,7 +128,7 @@ def sleepers(cluster: World) -> list[int]:
     return found
 
 
-def test_a_removed_node_is_refused_at_once(cluster: World) -> None:
+def test_a_removed_node_is_refused_at_once(cluster: Home) -> None:
     agent = cluster.device("pi-1", token=cluster.token())
     cluster.wait_state("pi-1", "ready")
     cluster.stratoswarm_ok("nodes", "rm", "pi-1")
@@ -139,7 +138,7 @@ def test_a_removed_node_is_refused_at_once(cluster: World) -> None:
     assert eventually(again.process.poll, "the second try ending") == 4
 
 
-def test_blocked_hardware_stays_out_until_it_is_allowed(cluster: World) -> None:
+def test_blocked_hardware_stays_out_until_it_is_allowed(cluster: Home) -> None:
     cluster.device("pi-1", token=cluster.token())
     node = cluster.wait_state("pi-1", "ready")
     cluster.stratoswarm_ok("nodes", "rm", "--block", "pi-1")
@@ -151,7 +150,7 @@ def test_blocked_hardware_stays_out_until_it_is_allowed(cluster: World) -> None:
     cluster.wait_state("pi-3", "ready")
 
 
-def test_leaving_tells_the_cluster_and_forgets_the_identity(cluster: World) -> None:
+def test_leaving_tells_the_cluster_and_forgets_the_identity(cluster: Home) -> None:
     agent = cluster.device("pi-1", token=cluster.token())
     cluster.wait_state("pi-1", "ready")
     place = str(cluster.directory / "pi-1")
@@ -164,7 +163,7 @@ def test_leaving_tells_the_cluster_and_forgets_the_identity(cluster: World) -> N
     assert "SWL-112" in again.stderr
 
 
-def test_two_devices_of_one_name_both_get_in(cluster: World) -> None:
+def test_two_devices_of_one_name_both_get_in(cluster: Home) -> None:
     for place in ("a", "b"):
         cluster.device(place, token=cluster.token(), SWARM_NODE_NAME="twin")
     cluster.wait_state("twin", "ready")

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 import re
+import socket
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.integration.harness import eventually
+from tests.integration import own_engines as own
+from tests.integration.harness import TODAY, World, eventually
 from tests.integration.home import Home, socket_on
 
 pytestmark = [pytest.mark.netns, pytest.mark.timeout(120)]
@@ -68,6 +70,29 @@ def test_the_agent_of_up_gives_8080_to_a_published_port_and_says_where_it_went(h
     home.up()
     assert page(home) == name
     assert "8080 is used by a workload that Swarmlet's coordinator" in asked(home, "status")["notes"][-1]
+
+
+@pytest.mark.docker
+def test_a_compose_file_with_8080_answers_there_after_a_plain_up(world: World) -> None:
+    own.lacking("dockerd")
+    with own.cell() as cell:
+        engine = own.dockerd(cell, bridges=True)
+        site = {"image": own.with_shell(cell, engine), "ports": ["8080:80"], "stop_grace_period": "0s"}
+        site |= {"command": "sh -c 'echo open >/tmp/index.html; httpd -f -p 80 -h /tmp'"}
+        file = world.directory / "compose.json"
+        file.write_text(
+            json.dumps({"services": {"web": {**site, "deploy": {"update_config": {"monitor": "0s"}}}}})
+        )
+        words = cell.in_network([*TODAY.stratoswarm, "up", "--data-dir", str(world.cluster_dir)])
+        up = world.start(words, "up.log", SWARM_DOCKER_HOST=f"unix://{engine}")
+        eventually(lambda: "the cluster is up" in up.output, "the cluster")
+        assert "warning" not in world.stratoswarm("deploy", str(file)).stderr
+        with cell.new_socket(socket.SOCK_STREAM) as browser:
+            browser.settimeout(20)
+            browser.connect(("127.0.0.1", 8080))
+            browser.sendall(b"GET / HTTP/1.0\r\n\r\n")
+            assert b"".join(iter(lambda: browser.recv(4096), b"")).endswith(b"\r\nopen\n")
+        assert up.stop() == 0
 
 
 def test_the_agent_of_up_gives_8080_to_a_process_that_insists_on_it(home: Home) -> None:
