@@ -99,11 +99,11 @@ coordinator stops until there is room: give their data directories a subvolume w
 ## Stored formats
 
 A newer version opens everything that an older one stored. An older version refuses a newer database (`SWL-609`) and a newer backup (`SWL-620`).
-Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call themselves 0.1.0.
+Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call themselves 0.1.0, and `32b09f17` is 0.2.0.
 
 | what | format | since |
 |---|---|---|
-| the cluster's database | 1, 2, 5, 12, 15 | `34040a0`, `c0fc4cf`, `789812e`, `83b5fb21`, 0.2.0 |
+| the cluster's database | 1, 2, 5, 12, 15 | `34040a0`, `c0fc4cf`, `789812e`, `83b5fb21`, `32b09f17` |
 | backup of a cluster | 1 | `83b5fb21` |
 | what coordinators keep together: `group.json`, `group.keys`, `group/` | 1 | `83b5fb21`; an older coordinator refuses the database beside it |
 | API tokens, invitations of people and of coordinators | 1 | `83b5fb21` |
@@ -113,14 +113,14 @@ Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call the
 | removed nodes that a node knows of: `identity/removals`; its key for secrets: `secrets/key` | 1 | `83b5fb21` |
 | a node's journal while work has an environment: encrypted with `secrets/key` | 2 | `83b5fb21`; an older agent sets it aside and asks the cluster |
 | reserve of a node's journal: `reserve-a`, `reserve-b` | 1 | `83b5fb21`; an older agent does not read them |
-| that a node's cluster removed or replaced it: the empty file `identity/removed` | 1 | 0.2.0; an older agent does not read it |
-| which restore copied a node's identity, and whether this is the copy: `identity/copied` | 1 | 0.2.0; an older agent does not read it |
-| why a coordinator ended for good: `ended.json` | 1 | 0.2.0; an older version does not read it |
-| the volumes that a node knows of: `volumes-known/` | 1 | 0.2.0; an older agent does not read it |
-| a service of `--at-boot`: its file of settings, and the first comment of its unit or script | 1 | 0.2.0 |
-| updates of a program: `programs/state.json`; the signed description of a program: `FILE.sig` | 1 | 0.2.0; an older version does not read them |
-| which restore a cluster comes from, which one outranks it, and whether it is a trial: `restores.json` | 1 | 0.2.0; an older coordinator does not read it |
-| backup of an application's volumes | 1 | 0.2.0; a newer format is refused (`SWL-574`) |
+| that a node's cluster removed or replaced it: the empty file `identity/removed` | 1 | `32b09f17`; an older agent does not read it |
+| which restore copied a node's identity, and whether this is the copy: `identity/copied` | 1 | `32b09f17`; an older agent does not read it |
+| why a coordinator ended for good: `ended.json` | 1 | `32b09f17`; an older version does not read it |
+| the volumes that a node knows of: `volumes-known/` | 1 | `32b09f17`; an older agent does not read it |
+| a service of `--at-boot`: its file of settings, and the first comment of its unit or script | 1 | `32b09f17` |
+| updates of a program: `programs/state.json`; the signed description of a program: `FILE.sig` | 1 | `32b09f17`; an older version does not read them |
+| which restore a cluster comes from, which one outranks it, and whether it is a trial: `restores.json` | 1 | `32b09f17`; an older coordinator does not read it |
+| backup of an application's volumes | 1 | `32b09f17`; a newer format is refused (`SWL-574`) |
 
 ## In a container
 

@@ -30,9 +30,9 @@ def released(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
     return programs(request.param, tmp_path_factory.mktemp("released"))
 
 
-def with_release(commit: str) -> pytest.MarkDecorator:
-    """Run a test with one release only, where others would show nothing new."""
-    return pytest.mark.parametrize("released", [commit], indirect=True)
+def with_release(*commits: str) -> pytest.MarkDecorator:
+    """Run a test with some releases only, where others would show nothing new."""
+    return pytest.mark.parametrize("released", commits, indirect=True)
 
 
 @pytest.fixture
@@ -104,7 +104,7 @@ def test_a_released_version_and_todays_do_all_their_work_together(
     assert world.ask("/v1/nodes")["items"] == []
 
 
-@with_release("c0fc4cf")  # the packets of 83b5fb21 are the same
+@with_release("c0fc4cf")  # the packets of later ones are the same
 def test_released_and_todays_members_probe_each_other_by_gossip(world: Dated, released: Programs) -> None:
     world.start_coordinator()
     world.device("new", token=world.token())
@@ -186,7 +186,7 @@ def test_an_update_is_taken_back_by_the_copy_that_was_made_before_it(
     assert [one["name"] for one in world.view("ps", "--all")["items"]] == ["before"]
 
 
-@with_release("83b5fb21")  # the one before it has a single coordinator
+@with_release("83b5fb21", "32b09f17")  # the one before them has a single coordinator
 def test_several_coordinators_are_updated_one_after_the_other(tmp_path: Path, released: Programs) -> None:
     """``docs/upgrade.md``: the one that leads comes last, and the cluster decides all the while."""
     with seen_off(Three(tmp_path)) as group:

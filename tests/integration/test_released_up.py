@@ -1,0 +1,93 @@
+"""All that ``stratoswarm up`` of ``32b09f17`` stored opens with today's programs, as its README.txt says."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from tests.integration.harness import eventually
+from tests.integration.home import Home
+from tests.integration.hostile import seen_off
+from tests.integration.namespaces import Network
+from tests.integration.released import FAKETIME, KEPT, Dated, unpack
+
+pytestmark = [
+    pytest.mark.netns,
+    pytest.mark.timeout(240),
+    pytest.mark.skipif(FAKETIME is None, reason="libfaketime (Debian: faketime) is not installed"),
+]
+
+#: Soon after the sample was made: its finished work and its output are forgotten a week later.
+MADE = datetime(2026, 12, 26, 20, tzinfo=UTC)
+CLUSTER_ID = "d47f24d8aa7dcd1134f73b989d0fc269"
+PAGE = "begun at 1798301119, sesame, good day, hello\n"
+WORK = {
+    "web": "running",
+    "night": "scheduled",
+    "report": "succeeded",
+    "done-bad": "failed",
+    "waits": "pending",
+}
+
+
+class DatedHome(Home, Dated):
+    """A home at the date of the sample."""
+
+    def start_both(self) -> None:
+        """Start the coordinator and the node as ``up`` does, whose own sleeps fail under libfaketime."""
+        self.port = 7946
+        self.start_coordinator(host=self.desk, STRATOSWARM_API="127.0.0.1")
+        words = [*self.of_devices.swarmlet, "run", "--data-dir", str(self.cluster_dir / "node")]
+        self.start(words, "node.log", self.desk)
+
+
+@pytest.fixture
+def home(tmp_path: Path) -> Iterator[DatedHome]:
+    unpack(KEPT / "store-32b09f17.tar.gz", tmp_path / "sample")
+    with Network() as network, seen_off(DatedHome(tmp_path / "sample", network)) as made:
+        made.turn_to(MADE)
+        yield made
+
+
+def serves_its_page(home: Home) -> None:
+    assert eventually(lambda: home.get(home.desk, "127.0.0.1", 8080, "/index.html") == PAGE, "the page")
+
+
+@pytest.mark.parametrize("end", ["killed", "clean"])
+def test_the_cluster_goes_on_with_its_node_work_data_and_people(home: DatedHome, end: str) -> None:
+    home.cluster_dir = home.directory / end / "cluster"
+    home.start_both()
+    assert home.ask("/v1/cluster")["cluster_id"] == CLUSTER_ID
+    assert home.wait_state("keeper", "ready")["labels"] == {"zone": "garden"}
+    serves_its_page(home)
+
+    def work() -> dict[str, str]:
+        return {item["name"]: item["state"] for item in home.ask("/v1/workloads?all=true")["items"]}
+
+    eventually(lambda: work() == WORK, "all work being as it was")
+    assert home.workload("done-bad")["exit_code"] == 3
+    assert home.stratoswarm_ok("logs", "report") == "the report is done\n"
+    assert "the audit log is intact" in home.stratoswarm("audit").stderr
+    words = [*home.of_cluster.stratoswarm, "nodes", "ls", "-o", "name"]
+    anna = home.start(words, "anna.log", home.desk, XDG_CONFIG_HOME=str(home.directory / "home/.config"))
+    assert (anna.process.wait(60), anna.output) == (0, "keeper\n")
+    home.device("newcomer", token=(home.directory / "token-open.txt").read_text(), host=home.desk)
+    home.wait_state("newcomer", "ready")
+
+
+def test_its_backups_bring_the_cluster_and_the_application_back(home: DatedHome) -> None:
+    passphrase = home.directory / "passphrase"
+    passphrase.touch(mode=0o600)
+    passphrase.write_text("a made-up sample")
+    words = [*home.of_cluster.stratoswarm, "cluster", "restore", str(home.directory / "cluster.backup")]
+    words += ["--passphrase-file", str(passphrase), "--data-dir", str(home.cluster_dir)]
+    restoring = home.start(words, "restore.log", home.desk)
+    assert restoring.process.wait(60) == 0, restoring.output
+    home.start_both()
+    assert home.ask("/v1/cluster")["cluster_id"] == CLUSTER_ID
+    home.wait_state("keeper", "ready")
+    home.stratoswarm_ok("volume", "restore", str(home.directory / "shop.tar"), "--replace")
+    serves_its_page(home)
