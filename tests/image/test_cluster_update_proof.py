@@ -135,13 +135,13 @@ def three() -> Iterator[Three]:
 
 def test_three_coordinators_go_back_from_broken_versions_and_take_a_good_one(three: Three) -> None:
     leader = three.leader()
-    code, said = update(three, release(three, "0.3.0", signer=Signer()))
+    code, said = update(three, release(three, "9.3.0", signer=Signer()))
     assert (code, "signed by a key that is not trusted" in said) == (4, True)
     assert not any((place / "programs").exists() for place in three.places.values())
 
     for version, fault, why in (
-        ("0.3.0", "crashes", "exit code 3"),
-        ("0.4.0", MIGRATES_AND_CRASHES, "signal 6"),
+        ("9.3.0", "crashes", "exit code 3"),
+        ("9.4.0", MIGRATES_AND_CRASHES, "signal 6"),
     ):
         with writing(three):
             code, said = update(three, release(three, version, fault))
@@ -153,30 +153,30 @@ def test_three_coordinators_go_back_from_broken_versions_and_take_a_good_one(thr
 
     name = three.named(leader)
     with writing(three):
-        code, said = update(three, release(three, "0.5.0", MIGRATES))
+        code, said = update(three, release(three, "9.5.0", MIGRATES))
     assert code == 0
     assert [line for line in said.splitlines() if "restarting with" in line][2:] == [
-        f"{name}: restarting with 0.5.0"
+        f"{name}: restarting with 9.5.0"
     ]
     three.settle()
-    assert versions(three) == ["0.5.0"] * 3
+    assert versions(three) == ["9.5.0"] * 3
     assert {format_of(place) for place in three.places.values()} == {FORM + 1}
     assert len(three.heads()) == 1
-    assert three.wait_state("lamp", "ready")["version"] == "0.5.0"
+    assert three.wait_state("lamp", "ready")["version"] == "9.5.0"
     audit = three.ask("/v1/audit?limit=1000")["items"]
     assert name in {record["subject"] for record in audit if record["action"] == "update-coordinator"}
 
     for member in three.members.values():
         member.stop()
     three.settle()
-    assert versions(three) == ["0.5.0"] * 3
+    assert versions(three) == ["9.5.0"] * 3
 
 
 def test_it_ends_where_fewer_than_most_would_be_left_and_keeps_a_leader_that_can_lead(three: Three) -> None:
     leader = three.leader()
     away = next(name for name in three.names if name != leader)
     three.members[away].kill()
-    archive = release(three, "0.3.0", CANNOT_LEAD)
+    archive = release(three, "9.3.0", CANNOT_LEAD)
     code, said = update(three, archive)
     assert (code, "only 1 of the 3 that vote would be left" in said) == (1, True)
     assert versions(three) == [__version__] * 2
@@ -195,21 +195,21 @@ def test_one_coordinator_under_up_goes_back_with_its_database_or_stays_and_loses
         up = world.start(words, "up.log", **settings)
         world.wait_state("here", "ready", 120)
 
-        code, said = update(world, release(world, "0.3.0", MIGRATES_AND_CRASHES))
+        code, said = update(world, release(world, "9.3.0", MIGRATES_AND_CRASHES))
         assert (code, f"it went back to {__version__}" in said) == (1, True)
         assert (versions(world), format_of(world.cluster_dir)) == ([__version__], FORM)
 
         with writing(world):
-            code, said = update(world, release(world, "0.4.0", FAULTS["crashes later"]))
+            code, said = update(world, release(world, "9.4.0", FAULTS["crashes later"]))
         assert (code, versions(world)) == (1, [__version__])
 
         with writing(world):
-            code, said = update(world, release(world, "0.5.0", MIGRATES_AND_CRASHES_AFTER_A_CHANGE))
-        assert (code, "SWL-747" in said, versions(world)) == (1, True, ["0.5.0"])
+            code, said = update(world, release(world, "9.5.0", MIGRATES_AND_CRASHES_AFTER_A_CHANGE))
+        assert (code, "SWL-747" in said, versions(world)) == (1, True, ["9.5.0"])
 
         world.wait_state("here", "ready", 120)
-        assert update(world, release(world, "0.6.0", MIGRATES))[0] == 0
-        assert (versions(world), world.wait_state("here", "ready")["version"]) == (["0.6.0"], "0.6.0")
+        assert update(world, release(world, "9.6.0", MIGRATES))[0] == 0
+        assert (versions(world), world.wait_state("here", "ready")["version"]) == (["9.6.0"], "9.6.0")
 
         passphrase, backup = world.directory / "passphrase", world.directory / "backup.tar"
         passphrase.write_text("a made-up passphrase")
@@ -220,7 +220,7 @@ def test_one_coordinator_under_up_goes_back_with_its_database_or_stays_and_loses
 
         assert up.stop(60) == 0
         world.start(words, "up.log", **settings)
-        assert (versions(world), world.wait_state("here", "ready", 120)["version"]) == (["0.6.0"], "0.6.0")
+        assert (versions(world), world.wait_state("here", "ready", 120)["version"]) == (["9.6.0"], "9.6.0")
 
 
 def test_a_node_that_votes_waits_for_a_spare_vote_and_another_leader_finishes_its_update() -> None:
@@ -245,7 +245,7 @@ def test_a_node_that_votes_waits_for_a_spare_vote_and_another_leader_finishes_it
             nodes = (two.ask("/v1/agents/update") or {}).get("nodes", ())
             return next((node for node in nodes if node["progress"] == progress), None)
 
-        programs.offer(two.directory / "agents", SIGNER, "0.3.0")
+        programs.offer(two.directory / "agents", SIGNER, "9.3.0")
         two.stratoswarm_ok("nodes", "update", "--detach")
         assert "can spare its vote" in eventually(lambda: lamp("ready"), "its download", 120)["reason"]
 
@@ -253,4 +253,4 @@ def test_a_node_that_votes_waits_for_a_spare_vote_and_another_leader_finishes_it
         eventually(lambda: lamp("restarting") or lamp("updated"), "its restart", 120)
         two.stratoswarm_ok("cluster", "members", "handover")
         assert two.leader(leader) == other
-        assert eventually(lambda: lamp("updated"), "its update", 120)["version"] == "0.3.0"
+        assert eventually(lambda: lamp("updated"), "its update", 120)["version"] == "9.3.0"
