@@ -15,7 +15,7 @@ concurrency:
 
 jobs:
   version:
-    name: the tag says the version
+    name: the tag can be released
     runs-on: ubuntu-24.04
     timeout-minutes: 5
     permissions:
@@ -26,6 +26,16 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - name: Check that attestations can be made
+        env:
+          PRIVATE: ${{ github.event.repository.private }}
+          ENTERPRISE_CLOUD: ${{ vars.ENTERPRISE_CLOUD }}
+        run: |
+          if [ "$PRIVATE" = true ] && [ "$ENTERPRISE_CLOUD" != true ]; then
+            echo "::error::a private repository can make attestations only with GitHub Enterprise Cloud: nothing was published." \
+              "Make the repository public, or, with that plan, set its variable ENTERPRISE_CLOUD to true"
+            exit 1
+          fi
       - id: version
         run: |
           version=$(python3 -c 'import tomllib; print(tomllib.load(open("pyproject.toml", "rb"))["project"]["version"])')

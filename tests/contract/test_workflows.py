@@ -176,6 +176,23 @@ def test_what_a_workflow_installs_is_pinned_with_hashes(path: Path) -> None:
     assert any(used in script for _, script in scripts()), f"nothing installs {used}"
 
 
+@pytest.mark.parametrize(
+    ("private", "plan", "code"), [("false", "", 0), ("true", "", 1), ("true", "true", 0)]
+)
+def test_a_release_that_could_not_be_attested_ends_in_its_first_job(
+    private: str, plan: str, code: int
+) -> None:
+    release = load("release.yml")["jobs"]
+    assert [name for name, job in release.items() if "needs" not in job] == ["version"]
+    (step,) = (step for step in steps(release["version"]) if "attestations" in step.get("name", ""))
+    given = {"PRIVATE": private, "ENTERPRISE_CLOUD": plan}
+    assert set(given) == set(step["env"])
+    done = subprocess.run(
+        ["/bin/bash", "-ec", step["run"]], env=given, capture_output=True, text=True, check=False
+    )
+    assert (done.returncode, "nothing was published" in done.stdout) == (code, bool(code))
+
+
 # ---- Docker Hub, where recipes and documents say that the image is
 
 
