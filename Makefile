@@ -12,7 +12,7 @@ all: lint test ## Everything CI runs: lint, then all tests
 setup: ## Make the virtual environment, install dependencies, build the native extension
 	@scripts/setup.sh
 
-demo: setup ## The main job end to end: a cluster, two devices, a process and a container workload
+demo: setup ## A short story: a cluster, two devices, a web server that moves, and a container
 	@$(VENV)/python scripts/demo.py
 
 test: test-rust test-python ## All tests, Rust and Python

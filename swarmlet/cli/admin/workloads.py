@@ -42,14 +42,19 @@ def inspect(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     if any(replica.runs for replica in item.assignments):
         render.out("")
         render.table(*tables.runs(item))
+    is_wide = args.output == "wide"
+    if item.placement:
+        render.out("")
     for decision in item.placement:
-        _show_placement(decision, render)
+        _show_placement(decision, render, with_points=is_wide)
     if item.placement_note:
         render.out("")
         render.out(item.placement_note)
     words = tables.words_in(item.reason, *(replica.reason for replica in item.assignments))
     words += ["EPOCH", "VERSION"] if item.assignments else []
-    legends.explain(render, [*words, "points"] if item.placement else words)
+    legends.explain(render, [*words, "points"] if item.placement and is_wide else words)
+    if not is_wide and any(decision.scores for decision in item.placement):
+        render.say(f"why these nodes:  stratoswarm why {item.name};  the points of each node:  -o wide")
     return Exit.DONE
 
 
@@ -114,12 +119,11 @@ def _exit(item: WorkloadView) -> str:
     return "none, it failed to start" if never_ran else "-"
 
 
-def _show_placement(decision: PlacementView, render: Renderer) -> None:
-    render.out("")
+def _show_placement(decision: PlacementView, render: Renderer, *, with_points: bool) -> None:
     render.out(
         f"replica {decision.replica}: {'on ' + decision.node if decision.node else 'waits, no node fits'}"
     )
-    for score in decision.scores:
+    for score in decision.scores if with_points else ():
         parts = ", ".join(f"{legends.score_part(key)} {value:+.2f}" for key, value in score.parts.items())
         render.out(f"  {score.node}: {score.total:.2f} ({parts})")
     for refusal in decision.refused:
