@@ -32,7 +32,7 @@ jobs:
           ENTERPRISE_CLOUD: ${{ vars.ENTERPRISE_CLOUD }}
         run: |
           if [ "$PRIVATE" = true ] && [ "$ENTERPRISE_CLOUD" != true ]; then
-            echo "::error::a private repository can make attestations only with GitHub Enterprise Cloud: nothing was published." \
+            echo "::error::attestations of a private repository need GitHub Enterprise Cloud: nothing was published." \
               "Make the repository public, or, with that plan, set its variable ENTERPRISE_CLOUD to true"
             exit 1
           fi
