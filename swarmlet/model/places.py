@@ -14,7 +14,7 @@ DATA_KEYS = "secrets/data.key"
 IDENTITY = "identity"
 #: The data directory of the node that ``stratoswarm up`` runs beside its coordinator.
 NODE = "node"
-#: The control socket, in the data directory of an agent.
+#: The control socket, in the data directory of an agent (``report/local.py``).
 AGENT_SOCKET = "agent.sock"
 CONTENT = "content"
 #: The updates of the program itself, in the data directory of a coordinator or a node.

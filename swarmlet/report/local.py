@@ -13,9 +13,8 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from swarmlet.errors import error
-from swarmlet.model.places import AGENT_SOCKET
 
-SOCKET_NAME = AGENT_SOCKET
+SOCKET_NAME = "agent.sock"
 LOCK_NAME = "agent.lock"
 #: The most bytes of a response.
 MOST_ANSWER = 262_144
