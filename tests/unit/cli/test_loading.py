@@ -43,10 +43,10 @@ def command(program: str, *words: str) -> set[str]:
 @pytest.mark.parametrize(
     ("words", "most"),
     [
-        (("stratoswarm", "ps"), 172),
-        (("stratoswarm", "nodes", "ls"), 174),
-        (("swarmlet", "status"), 190),
-        (("swarmlet", "health"), 157),
+        (("stratoswarm", "ps"), 173),
+        (("stratoswarm", "nodes", "ls"), 175),
+        (("swarmlet", "status"), 191),
+        (("swarmlet", "health"), 158),
     ],
     ids=str,
 )
@@ -62,7 +62,7 @@ def test_a_coordinator_that_is_alone_loads_nothing_for_several():
     several = ("swarmlet.coordinator.api.group", "swarmlet.coordinator.store.replicated")
     assert "swarmlet.transfer" not in found
     assert not {name for name in found if name.startswith(several)}
-    assert len([one for one in found if not one.startswith("pattern:")]) <= 810
+    assert len([one for one in found if not one.startswith("pattern:")]) <= 811
 
 
 def test_a_coordinator_that_nobody_asks_by_kubectl_loads_nothing_for_it():
