@@ -180,6 +180,7 @@ def extend(layer: Layer, folder: str, modules: Path) -> None:
 
 def rest(known: Mapping[str, Source], found: set[str], left_out: Iterable[str]) -> tuple[set[str], set[str]]:
     """Return the modules beside ``found``: those of its packages, which stay with them, and the others."""
+    left_out = [name for pattern in left_out for name in fnmatch.filter(known, pattern) or [pattern]]
     more = {name for name in known if name not in found and not without(name, left_out)}
     inside = {name for name in more if name.partition(".")[0] in found}
     return inside, more - inside
@@ -263,6 +264,7 @@ def main(target: str, given: Path, out: Path) -> None:
     parts, others = rest(whole, library, manifest["left_out_of_library"])
     first.zip(REST, members(others, whole) | SETTINGS)
     first.put(f"{PEOPLE}/library.pth", f"../{Path(REST).name}\n".encode())
+    first.put("usr/lib/libz.so.1", given / "modules/lib/libz.so.1")
     first.put("etc/ssl/cert.pem", given / "modules/cert.pem")
     # The coordinator needs these modules itself, and the agent shall not load them.
     extend(first, PEOPLE if target == "agent" else "usr/lib/python3.13/lib-dynload", given / "modules")

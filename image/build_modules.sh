@@ -30,12 +30,33 @@ unpacked() { # NAME PATCHES : goes into a library's source, mended by those of D
 
 build_unicodedata() { module unicodedata "$modules/unicodedata.c"; }
 build__zoneinfo() { module _zoneinfo "$modules/_zoneinfo.c"; }
+build__multibytecodec() { module _multibytecodec "$modules/cjkcodecs/multibytecodec.c"; }
 build__lsprof() { module _lsprof "$modules/_lsprof.c" "$modules/rotatingtree.c"; }
 
 build__bz2() {
   unpacked bzip2 ''
   module _bz2 -I. "$modules/_bz2module.c" blocksort.c huffman.c crctable.c randtable.c compress.c decompress.c bzlib.c
   cp LICENSE "$out/licenses/bzip2"
+}
+
+# Without threads, which Python does not ask for. What configure would find out is the same on every target.
+build__lzma() {
+  unpacked xz-utils liblzma
+  local from=src/liblzma
+  rm "$from"/*/*_{tablegen,small,mt}.c "$from"/common/{outqueue,hardware_*}.c
+  module _lzma -Isrc/common $(printf -- '-I%s ' "$from"/*/) \
+    $(printf -- '-DHAVE_%s ' {STDBOOL,STDINT,INTTYPES}_H CHECK_{CRC32,CRC64,SHA256} MF_{HC3,HC4,BT2,BT3,BT4} {EN,DE}CODERS \
+      {EN,DE}CODER_{LZMA1,LZMA2,DELTA,X86,POWERPC,IA64,ARM,ARMTHUMB,ARM64,SPARC,RISCV} LZIP_DECODER) \
+    "$modules/_lzmamodule.c" "$from"/*/*.c
+  cp COPYING.0BSD "$out/licenses/liblzma"
+}
+
+# The one library beside libc that a wheel for musl may expect of the system: OUT/lib/libz.so.1.
+build_libz() {
+  unpacked zlib ''
+  mkdir -p "$out/lib"
+  "$CC" -shared ${small/-fvisibility=hidden/} -DHAVE_HIDDEN -DHAVE_UNISTD_H -D_LARGEFILE64_SOURCE=1 ./*.c \
+    -Wl,-soname,libz.so.1 -s -o "$out/lib/libz.so.1"
 }
 
 # What libffi's configure would find out for these three processors on Linux is written here: it would need autotools and a minute.

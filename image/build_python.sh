@@ -39,7 +39,8 @@ ZLIB_CFLAGS="-I$work/prefix/include" ZLIB_LIBS="-L$work/prefix/lib -lz" \
 # Modules inside the interpreter need no columns either: nobody has the source to point into.
 PYTHONOPTIMIZE=2 PYTHONNODEBUGRANGES=1 ZIG_VERBOSE_LINK=1 make -s -j"$(nproc)" python >"$work/make.log" 2>&1 || { tail -n 60 "$work/make.log" >&2; exit 1; }
 
-relink python "$work/make.log"
+# Wheels find libz.so.1 in the interpreter's own folder of libraries, wherever a one-file program was unpacked.
+relink python "$work/make.log" --rpath '$ORIGIN/../lib'
 install -D python "$out/bin/python3"
 mkdir -p "$out/include" && cp -r Include/. pyconfig.h "$out/include/"
 sed -n 's/^ *{"\([^"]*\)", .*/\1/p' Modules/config.c | sort >"$out/builtin.txt"

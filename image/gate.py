@@ -33,7 +33,7 @@ class Budget:
 
 
 BUDGETS = {
-    "agent": Budget(fail=17 * MB, fail_gzip=9_500_000, warn=16_500_000, warn_gzip=9 * MB),
+    "agent": Budget(fail=19 * MB, fail_gzip=11 * MB, warn=18_500_000, warn_gzip=10_500_000),
     "coordinator": Budget(fail=60 * MB, fail_gzip=40 * MB, warn=50 * MB, warn_gzip=25 * MB),
 }
 
