@@ -91,7 +91,7 @@ add_unit() {
 }
 add_unit swarmlet
 [ -z "$coordinator" ] || add_unit stratoswarm
-if [ -n "$docker" ]; then
+if [ -n "$docker" ] || grep -qsx User=root "$root$units/swarmlet.service.d/containers.conf"; then # as 0.2.0 wrote it
   mkdir -p "$root$units/swarmlet.service.d"
   cp "$here/containers.conf" "$root$units/swarmlet.service.d/"
   say "wrote $units/swarmlet.service.d/containers.conf: the agent runs as root and may use Docker"

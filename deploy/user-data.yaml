@@ -29,6 +29,7 @@ write_files:
       SetCredential=token:there-is-none
       EnvironmentFile=-/etc/swarmlet/swarmlet.env
       Environment=SWARM_DATA_DIR=%S/swarmlet
+      ExecPaths=%S/swarmlet
 
       Restart=always
       RestartSec=5

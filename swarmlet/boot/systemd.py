@@ -20,6 +20,8 @@ from swarmlet.errors import error
 _LINGERS: Final = "# It turned on lingering, which ends with the last such unit.\n"
 #: Seconds for a user's systemd to start.
 _USERS_S: Final = 30.0
+#: Exists while SELinux is on, enforcing or not.
+_SELINUX: Final = Path("/sys/fs/selinux/enforce")
 
 
 def is_running() -> bool:
@@ -103,14 +105,16 @@ class Systemd(Manager):
             changes.on_failure(lambda: self._systemctl("disable", self._unit))
 
     def _write(self, service: Service, changes: Changes) -> None:
-        changes.write(self.file, units.system_unit(service))
-        if self.program == AGENT and service.needs.containers is not None:
-            if service.needs.containers:
-                changes.write(Path(units.DROP_IN_FILE), units.CONTAINERS_UNIT)
-            elif text_of(Path(units.DROP_IN_FILE)) == units.CONTAINERS_UNIT:
-                changes.delete(Path(units.DROP_IN_FILE))
-        written = text_of(self.file) + text_of(Path(units.DROP_IN_FILE))
-        if self.program == AGENT and "User=root" not in written:
+        changes.write(self.file, units.system_unit(service, selinux=_SELINUX.exists()))
+        if self.program != AGENT:
+            return
+        drop_in, containers = Path(units.DROP_IN_FILE), service.needs.containers
+        is_ours = units.is_containers_unit(text_of(drop_in))
+        if containers or (containers is None and is_ours):
+            changes.write(drop_in, units.CONTAINERS_UNIT)
+        elif is_ours:
+            changes.delete(drop_in)
+        if not units.runs_as_root(text_of(self.file) + text_of(drop_in)):
             account.add(changes)
 
     def uninstall(self) -> None:

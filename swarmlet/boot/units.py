@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from swarmlet.boot.service import AGENT, KEPT, Needs, Service, heading
+from swarmlet.config import capabilities
 
 #: The token's file on the device, and the virtual environment of the pip form. Neither is in
 #: ``/opt/swarmlet``, which is the data directory of the container form.
@@ -125,6 +126,8 @@ SetCredential=token:there-is-none
 # Settings, one SWARM_NAME=value a line (docs/operations.md).
 EnvironmentFile=-/etc/swarmlet/swarmlet.env
 Environment=SWARM_DATA_DIR=%S/swarmlet
+# Workloads bring programs. Without this line systemd 257 mounts the directory noexec.
+ExecPaths=%S/swarmlet
 
 {_RESTARTS}
 {_OWN_USER}
@@ -133,10 +136,11 @@ Environment=SWARM_DATA_DIR=%S/swarmlet
 WantedBy=multi-user.target
 """
 
-_AS_ROOT: Final = """\
+_AS_ROOT: Final = f"""\
 DynamicUser=no
-User=root
-CapabilityBoundingSet=CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_KILL CAP_SETGID CAP_SETUID
+# Empty is root. If root is named, systemd 257 takes CAP_SETUID away, and no process workload starts.
+User=
+CapabilityBoundingSet={" ".join(capabilities.NEEDED)}
 """
 
 #: The addition to the unit where the agent may use Docker.
@@ -164,11 +168,32 @@ def is_of_pip_form(program: str, unit: str) -> bool:
     return f"\nExecStart={VENV}/bin/{program} " in unit and f"_DATA_DIR=%S/{program}\n" in unit
 
 
-def system_unit(service: Service) -> str:
-    """Return the unit of root's service: hardened like :data:`AGENT_UNIT`, but for what it has to reach."""
+def is_containers_unit(text: str) -> bool:
+    """Return whether a file is :data:`CONTAINERS_UNIT`, as this version or an earlier one wrote it."""
+    return _directives(text.replace("\nUser=root\n", "\nUser=\n")) == _directives(CONTAINERS_UNIT)
+
+
+def runs_as_root(text: str) -> bool:
+    """Return whether a unit of the system, followed by its additions, runs its program as root."""
+    users = [line for line in _directives(text) if line.startswith("User=")]
+    return not users or users[-1] in {"User=", "User=root"}
+
+
+def _directives(text: str) -> list[str]:
+    return [line for line in text.splitlines() if line and not line.startswith("#")]
+
+
+def system_unit(service: Service, *, selinux: bool = False) -> str:
+    """Return the unit of root's service: hardened like :data:`AGENT_UNIT`, but for what it has to reach.
+
+    With ``selinux`` it begins with a program that is labelled ``bin_t``: one in ``lib``, ``/var`` or a home
+    would stay in systemd's own domain, which may do little.
+    """
+    labelled = service._replace(start=("/usr/bin/env", *service.start)) if selinux else service
     own_user = _OWN_USER.replace("=swarmlet", f"={service.program}")
     parts = [
-        _start(service, f"/etc/swarmlet/{service.program}.env", "systemctl"),
+        _start(labelled, f"/etc/swarmlet/{service.program}.env", "systemctl")
+        + (f"SyslogIdentifier={service.program}\n" if selinux else ""),
         _RESTARTS,
         own_user if service.has_usual_directory else "UMask=0077\n",
         _SYSTEM + _CALLS,

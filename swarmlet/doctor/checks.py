@@ -89,7 +89,9 @@ def starts(facts: Facts) -> Iterator[Finding]:
     if facts.disk.noexec:
         why = f"{facts.disk.path} is mounted noexec: programs that work brings cannot run"
         yield _finding("programs", WARNING, why, MEANINGS[Ailment.NOEXEC].help)
-    if fault := facts.device.start_fault:
+    if lack := facts.device.lack:
+        yield _finding("work", FAILED, *lack)
+    elif fault := facts.device.start_fault:
         fix = "remove that cause; the node gets work again when work has started, or after 10 minutes"
         yield _finding("work", WARNING, f"it did not start: {fault}", fix)
     if facts.device.nameless:

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from swarmlet.agent.connection.reach import ReachView
 from swarmlet.agent.place.mounts import Fleeting
+from swarmlet.config.capabilities import Lack
 from swarmlet.hardware.engine import EngineView
 from swarmlet.model.devices import Found
 from swarmlet.model.folders import FoundFolder, ListedFolder
@@ -78,6 +79,7 @@ class Device(NamedTuple):
     there: tuple[str, ...] = ()  # the known devices of this machine, by path
     python_closed: str = ""  # the path that keeps workloads from this program's Python
     start_fault: str = ""  # why the running agent lately could not start work
+    lack: Lack | None = None  # the rights that the running agent lacks
     nameless: bool = False  # processes get users whose names no program can look up
 
 

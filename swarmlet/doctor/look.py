@@ -18,6 +18,7 @@ from swarmlet.agent.place.lasting import how_fleeting
 from swarmlet.boot import account, systemd
 from swarmlet.clock import SystemClock
 from swarmlet.config import devices, interpreter, node_settings
+from swarmlet.config.capabilities import lack_of
 from swarmlet.config.folders import find_folder
 from swarmlet.config.holders import holder_of
 from swarmlet.config.node_settings import Config
@@ -72,6 +73,7 @@ async def gather_facts(config: Config, settings: Resolution, token: _native.Toke
             there=devices.there(),
             python_closed=interpreter.closed_at(),
             start_fault="" if agent is None else agent.start_fault,
+            lack=None if agent is None else lack_of(agent.pid),
             nameless=agent is not None and _are_nameless(reader, agent.pid),
         ),
         engine=found,

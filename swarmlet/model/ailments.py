@@ -75,7 +75,7 @@ MEANINGS = {
     ),
     Ailment.NOEXEC: Meaning(
         "its data directory is mounted noexec",
-        "mount it without noexec, or set SWARM_DATA_DIR",
+        "mount it without noexec, or set SWARM_DATA_DIR; in a unit of systemd name it in ExecPaths=",
         reaction="it gets no work that brings its own program",
     ),
     Ailment.BATTERY: Meaning("its battery is nearly empty", "plug it in", idle=True, leaves_s=60),

@@ -16,7 +16,9 @@ NO_ENGINE = "SWL-503"
 class StartFaults:
     """The last fault of processes, and that of containers."""
 
-    def __init__(self) -> None:
+    def __init__(self, lasting: str = "") -> None:
+        """Begin with the reason, if there is one, for which starts will fail as long as the agent runs."""
+        self._lasting = lasting
         self._faults: dict[bool, tuple[str, float]] = {}
 
     def failed(self, kind: Kind, reason: str, now: float) -> None:
@@ -36,4 +38,4 @@ class StartFaults:
 
     def current(self, now: float) -> str:
         """Return the reason of a fault that counts at ``now``; empty when there is none."""
-        return next((reason for reason, until in self._faults.values() if now < until), "")
+        return self._lasting or next((reason for reason, until in self._faults.values() if now < until), "")

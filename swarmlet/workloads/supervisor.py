@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from swarmlet.clock import Clock
+from swarmlet.config.capabilities import lack_of
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Desired
 from swarmlet.link.stream_descriptors import StreamDescriptors
@@ -107,7 +108,7 @@ class Supervisor:
         self._recorded = JournalState()
         self._applied = 0
         self._damage: SwarmletError | None = None
-        self._start_faults = StartFaults()
+        self._start_faults = StartFaults(str(lack_of() or ""))
         self._containers_seen = False
         self._lease = False
         self._snapshot_since_lapse = False

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.harness import World, eventually
+from tests.integration.harness import TODAY, World, eventually
 from tests.integration.hostile import remount, seen_off, small_disk
 
 pytestmark = [pytest.mark.timeout(90), pytest.mark.skipif(os.geteuid() != 0, reason="mounts need root")]
@@ -54,3 +54,17 @@ def test_a_node_that_cannot_make_directories_says_so(world: World) -> None:
     world.stratoswarm_ok("run", "-d", "--name", "a", "--restart", "always", "--", "sleep", "600")
     eventually(lambda: "cannot-start" in world.stratoswarm_ok("nodes", "ls"), "the report")
     assert "SWL-301" in doctor(world)
+
+
+def test_an_agent_of_root_that_may_not_change_the_user_says_so_before_any_work(world: World) -> None:
+    world.of_devices = TODAY._replace(swarmlet=("setpriv", "--bounding-set", "-setuid", *TODAY.swarmlet))
+    agent = world.device("bad", token=world.token())
+    world.of_devices = TODAY
+    eventually(lambda: "cannot-start" in world.stratoswarm_ok("nodes", "ls"), "the report")
+    line = "runs as root without CAP_SETUID, so it can start no process"
+    assert f"{line}.  fix: " in agent.output
+    assert line in doctor(world)
+    world.stratoswarm_ok("run", "-d", "--name", "a", "--", "sleep", "600")
+    eventually(lambda: f"{line}.  fix: " in world.stratoswarm_ok("why", "a"), "the reason")
+    join(world, "good")
+    eventually(lambda: running_on(world, "a") == ["good"], "the work on the other node", 60)

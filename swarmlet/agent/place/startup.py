@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from swarmlet.agent.place.lasting import how_fleeting
 from swarmlet.agent.place.ownership import own
-from swarmlet.config import devices
+from swarmlet.config import capabilities, devices
 from swarmlet.config.becoming import become, engine_socket
 from swarmlet.config.folders import find_folder
 from swarmlet.config.node_settings import Config
@@ -63,6 +63,7 @@ def shortcomings(config: Config) -> tuple[str, ...]:
     """Return problems of the agent's environment, each with its fix. Blocks."""
     troubles = (
         how_fleeting(config.data_dir),
+        capabilities.lack_of(),
         *_not_lent(config.readable_dirs, config.data_dir),
         *_devices(config.devices),
         *_folders(config),

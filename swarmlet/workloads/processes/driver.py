@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from swarmlet import _native
+from swarmlet.config.capabilities import lack_of
 from swarmlet.errors import SwarmletError, error, from_native
 from swarmlet.link.barring import bar, can_bar
 from swarmlet.model.spec import File, Network
@@ -85,6 +86,7 @@ class ProcessDriver:
         self._full: str | None = None
         #: The user id of each assignment whose directory was created.
         self._uids: dict[str, int | None] = {}
+        self._lack = lack_of()
         self._ports = Ports()
         self._user_names = UserNames()
         #: The job of each running replica, by its first process.
@@ -106,6 +108,8 @@ class ProcessDriver:
     async def prepare(self, job: Job) -> None:
         """Check for free space, and create the private directory if it needs content before the start."""
         assignment = job.assignment
+        if self._lack is not None:
+            raise error("SWL-508", node=self._node.name, detail=str(self._lack))
         problem = bad_environment(assignment.spec.env) or _bad_command(assignment.spec.command)
         if problem is not None:
             raise error("SWL-510", node=self._node.name, detail=problem)

@@ -34,6 +34,7 @@ def test_the_agents_unit_keeps_all_hardening_of_the_pip_form_and_has_no_token():
         "SetCredential",
         "Environment",
         "EnvironmentFile",
+        "ExecPaths",
     }
     assert (last(unit, "DynamicUser"), last(unit, "ExecStart")) == ("yes", "/bin/true run")
     assert last(unit, "ExecPaths") == "/var/lib/swarmlet"
@@ -43,7 +44,7 @@ def test_the_agents_unit_keeps_all_hardening_of_the_pip_form_and_has_no_token():
     ("changed", "name", "value"),
     [
         ({"data_dir": "/srv/node"}, "ReadWritePaths", "/srv/node"),
-        ({"data_dir": "/srv/node"}, "User", "root"),
+        ({"data_dir": "/srv/node"}, "User", ""),
         ({"needs": Needs(paths=("/root/node",))}, "ProtectHome", "read-only"),
         ({"needs": Needs(paths=("/rooted",))}, "ProtectHome", "yes"),
         ({"needs": Needs(paths=("/var/tmp/models",))}, "PrivateTmp", "no"),
@@ -84,6 +85,30 @@ def test_only_our_own_files_are_known_and_give_their_options_back():
     for program in (AGENT, CLUSTER):
         assert units.is_of_pip_form(program, (ROOT / f"deploy/{program}.service").read_text())
     assert not units.is_of_pip_form(AGENT, "[Service]\nExecStart=/usr/local/bin/swarmlet run\n")
+
+
+def test_no_unit_names_root_as_its_user_and_each_lets_the_programs_of_work_start():
+    of_root = units.system_unit(NODE._replace(needs=Needs(root=True)))
+    for text in (of_root, units.AGENT_UNIT + units.CONTAINERS_UNIT):
+        assert (last(text, "User"), units.runs_as_root(text)) == ("", True)
+        assert last(text, "ExecPaths").endswith("/swarmlet")
+    assert not units.runs_as_root(units.system_unit(NODE))
+
+
+def test_the_addition_for_containers_is_known_as_releases_wrote_it_and_not_after_an_edit():
+    released = (
+        "# For containers\n[Service]\nDynamicUser=no\nUser=root\n"
+        "CapabilityBoundingSet=CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_KILL CAP_SETGID CAP_SETUID\n"
+    )
+    texts = (released, units.CONTAINERS_UNIT, f"{released}MemoryMax=1G\n", "")
+    assert [units.is_containers_unit(text) for text in texts] == [True, True, False, False]
+
+
+def test_under_selinux_a_unit_begins_with_a_program_of_the_system():
+    service = Service(CLUSTER, ("/usr/local/lib/stratoswarm/stratoswarm",), ("--no-node",), "/srv")
+    unit = units.system_unit(service, selinux=True)
+    assert last(unit, "ExecStart") == "/usr/bin/env /usr/local/lib/stratoswarm/stratoswarm up --no-node"
+    assert (last(unit, "SyslogIdentifier"), options_in(CLUSTER, unit)) == (CLUSTER, ("--no-node",))
 
 
 def test_the_service_of_a_release_is_known():

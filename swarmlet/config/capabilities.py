@@ -1,0 +1,60 @@
+"""Finds the capabilities that an agent which runs as root lacks for process workloads, and the fix."""
+
+from __future__ import annotations
+
+import re
+from typing import Final, NamedTuple
+
+#: What root needs to give each process a user of its own, with the bits of capabilities(7).
+NEEDED: Final = {
+    "CAP_CHOWN": 0,
+    "CAP_DAC_OVERRIDE": 1,
+    "CAP_FOWNER": 3,
+    "CAP_KILL": 5,
+    "CAP_SETGID": 6,
+    "CAP_SETUID": 7,
+}
+
+
+class Lack(NamedTuple):
+    """Why an agent can start no process, and the fix."""
+
+    why: str
+    fix: str
+
+    def __str__(self) -> str:
+        """Return both in one line."""
+        return f"{self.why}.  fix: {self.fix}"
+
+
+def lack_in(status: str, cgroups: str) -> Lack | None:
+    """Return what a process lacks, by its files ``status`` and ``cgroup`` in ``/proc``. Pure."""
+    if not re.search(r"(?m)^Uid:\t\d+\t0\t", status):
+        return None
+    missing = _missing(status, "CapEff")
+    if not missing:
+        return None
+    why = f"the agent runs as root without {' and '.join(missing)}, so it can start no process"
+    unit = re.search(r"(?m)/system\.slice/((?:swarmlet|stratoswarm)[^/\n]*)\.service\b", cgroups)
+    if unit is None:
+        added = " ".join(f"--cap-add {name.removeprefix('CAP_')}" for name in missing)
+        return Lack(why, f"start it with them (a container with  {added}),  or as another user")
+    # With User=root and a filter of system calls, systemd 257 takes CAP_SETUID although the bounds allow it.
+    bounded = _missing(status, "CapBnd")
+    line = f"CapabilityBoundingSet={' '.join(bounded)}" if bounded else "User="
+    name = unit[1]
+    return Lack(why, f"sudo systemctl edit {name},  add  {line}  below [Service], and restart {name}")
+
+
+def lack_of(pid: int | str = "self") -> Lack | None:
+    """Return what a running agent lacks; ``None`` also if that cannot be read."""
+    try:
+        with open(f"/proc/{pid}/status", "rb") as status, open(f"/proc/{pid}/cgroup", "rb") as cgroups:  # noqa: PTH123
+            return lack_in(status.read().decode("latin-1"), cgroups.read().decode("latin-1"))
+    except OSError:
+        return None
+
+
+def _missing(status: str, field: str) -> list[str]:
+    found = re.search(rf"(?m)^{field}:\t([0-9a-f]+)$", status)
+    return [name for name, bit in NEEDED.items() if found and not int(found[1], 16) >> bit & 1]
