@@ -767,7 +767,8 @@ CATALOGUE: dict[str, CatalogueEntry] = {
     "SWL-548": CatalogueEntry(
         "disk-noexec", WorkError, Exit.FAILED,
         "the node {node} cannot run programs that work brings: its data directory is mounted noexec",
-        "nothing was started", "on {node}: mount it without noexec, or set SWARM_DATA_DIR",
+        "nothing was started",
+        "on {node}: mount it without noexec, or set SWARM_DATA_DIR; in a unit of systemd name it in ExecPaths=",
     ),
     "SWL-555": CatalogueEntry(
         "device-missing", WorkError, Exit.FAILED,
@@ -1198,7 +1199,9 @@ CATALOGUE: dict[str, CatalogueEntry] = {
     "SWL-709": CatalogueEntry(
         "api-off", UsageError, Exit.USAGE,
         "the cluster does not answer other machines",
-        NOTHING, "start the coordinator with  STRATOSWARM_API=0.0.0.0  (port 7947), then invite again",
+        NOTHING,
+        "start the coordinator with  STRATOSWARM_API=0.0.0.0  (port 7947), then invite again; a service by"
+        "  sudo stratoswarm up --at-boot --api 0.0.0.0",
     ),
     "SWL-710": CatalogueEntry(
         "invitation-over", RefusedError, Exit.REFUSED,

@@ -46,6 +46,10 @@ def _run(words: list[str]) -> int:
     except SwarmletError as failure:
         if args.debug:
             raise
+        if failure.code == "SWL-700" and failure.fields.get("path", "").startswith("127.0.0.1:"):
+            from swarmlet.cli.admin.other_clusters import with_roots_service  # noqa: PLC0415 - as below
+
+            return render.fail(with_roots_service(failure))
         if failure.code != "SWL-700" or "first" in failure.fields:
             return render.fail(failure)
         from swarmlet.cli.admin.admin_socket import with_end  # noqa: PLC0415 - only when no coordinator answers

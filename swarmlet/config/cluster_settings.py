@@ -24,6 +24,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
     api_key: str | None = None
     api_proxy: tuple[str, ...] = ()
     api_proxy_header: str = "X-Forwarded-User"
+    local_logins: bool = False
     max_unproven: int = 256
     max_per_address: int = 32
     announce: bool = True
@@ -115,6 +116,13 @@ SETTINGS: tuple[Setting, ...] = (
         "the header in which such a proxy names the person",
         "the proxy has to set it in each request, in place of one that the browser sent",
         related="from all other addresses it counts nothing",
+    ),
+    Setting(
+        "local_logins", parse.truth(), "false",
+        "whether users of this machine can use their logins on 127.0.0.1:7947 while STRATOSWARM_API is off",
+        "sudo stratoswarm up --at-boot  turns it on and logs in the user who typed it, unless you set it to "
+        "false. Everybody needs a token there, too",
+        related="the cluster runs without it if another program has that port",
     ),
     Setting(
         "max_unproven", parse.whole(1, 65_536, "connections"), "256",

@@ -74,6 +74,7 @@ _PLACES = """\
 | 9090 | TCP | the agent on loopback: `/metrics` alone | with `SWARM_METRICS_PORT=9090` |
 | 7947 | UDP | several coordinators: a new address of another one, by broadcast | while one of them is missing |
 | 7947 | TCP | the coordinator: people and programs on other machines, over HTTPS | with `STRATOSWARM_API=0.0.0.0` |
+| 7947 | TCP | the coordinator on loopback: logins of this machine's users | after `sudo stratoswarm up --at-boot` |
 | 443 | TCP | the coordinator: the same service as on 7946 | with `STRATOSWARM_SECOND_PORT=443` |
 
 If a default port is taken, the program uses a free one and says which. A port that you chose must be free (`SWL-304`).

@@ -76,6 +76,7 @@ def run_coordinator(loaded: Loaded[ClusterConfig], *, accept_clock: bool = False
         gossip_ms=config.gossip_ms,
         logs_bytes=config.max_logs_mb * 1_000_000,
         api=_api(config),
+        local_logins=config.local_logins,
         agents_dir=_agents_dir(config),
         program=program,
     )

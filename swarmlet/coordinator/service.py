@@ -104,6 +104,7 @@ class CoordinatorConfig(NamedTuple):
     gossip_ms: int | None = None
     logs_bytes: int = 1_000_000_000
     api: ApiWish | None = None
+    local_logins: bool = False
     agents_dir: Path | None = None
     program: OwnProgram = UNCHANGING
     rank: Rank | None = None
@@ -275,8 +276,9 @@ class Coordinator:
             self._members.on_lent = self._planning.wake
             self._planning.wake()
             self._publishing.begin()
+            api = self._config.api or (opening.LOCAL if self._config.local_logins else None)
             services, outside = await opening.open_outside(
-                self._config.api, self._services(), self._api_authority, self._api_hosts
+                api, self._services(), self._api_authority, self._api_hosts
             )
             loops += [start(PullLoop(services).run()), start(self._transfers.run())]
             loops += [start(self._node_updates.run()), start(pending_objects.run(services))]

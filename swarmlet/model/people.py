@@ -13,11 +13,12 @@ from swarmlet.model.views import View
 _NAMED = {"takes": "a name of small letters, digits and inner . _ @ + -, at most 63 characters"}
 _HASH = {"takes": "base64 of the 32 bytes of a SHA-256"}
 _PART = {"flag": "--on", "takes": "a label as KEY=VALUE, or nothing for the whole cluster"}
-_LONGEST_S = 10 * 365 * 86_400
 _LIFE = {"flag": "--expires", "takes": "60 to 315360000 seconds (1m to 3650d)"}
 
 #: Seconds until an invitation expires.
 INVITED_S = 3600
+#: The longest life of a token, in seconds.
+LONGEST_S = 10 * 365 * 86_400
 
 Called = Annotated[
     str, Meta(pattern=r"\A[a-z0-9]([a-z0-9._@+-]{0,61}[a-z0-9])?\Z", extra={"flag": "NAME", **_NAMED})
@@ -31,7 +32,7 @@ Scope = Annotated[
     ),
 ]
 Digest = Annotated[bytes, Meta(min_length=32, max_length=32, extra=_HASH)]
-Life = Annotated[int, Meta(ge=60, le=_LONGEST_S, extra=_LIFE)]
+Life = Annotated[int, Meta(ge=60, le=LONGEST_S, extra=_LIFE)]
 
 
 class Granted(enum.StrEnum):

@@ -269,6 +269,7 @@ def test_the_cluster_of_root_comes_back_and_can_be_stopped_and_removed(boot, fil
     assert typed.last_line == "systemd keeps stratoswarm running, and starts it at every boot"
     device.power_cycle()
     device.until(CONNECTED)
+    assert device.run("stratoswarm nodes ls -o name", user=USER).text.split() == ["device"]
     assert "0.0.0.0:443" in device.run("stratoswarm cluster status").text
     assert "join.sh" in device.run("stratoswarm cluster create-join-token --output curl").text
     device.run("stratoswarm run --name work --memory 64m -- /bin/sleep 86399")

@@ -54,6 +54,8 @@ class Steps(NamedTuple):
 
 def install(args: argparse.Namespace, render: Renderer, steps: Steps) -> int:
     """Make the machine start its cluster at boot, and start it now."""
+    from swarmlet.cli.admin import sudo_login  # noqa: PLC0415 - loads OpenSSL
+
     found, typed = at_boot.what_is_there(CLUSTER, args), at_boot.typed(CLUSTER, args)
     if found.uid != os.geteuid():
         return at_boot.as_owner(CLUSTER, found, typed, render)
@@ -62,7 +64,9 @@ def install(args: argparse.Namespace, render: Renderer, steps: Steps) -> int:
         installation = Installation(CLUSTER, directory, changes, render)
         running = None if installation.was_running else _process_of(directory)
         earlier = Given({}) if running is None else at_boot.of_process(CLUSTER, running)
-        given = _stored(installation.manager).then(earlier).then(typed)
+        caller = sudo_login.caller()
+        given = Given(sudo_login.SETTINGS if caller else {})
+        given = given.then(_stored(installation.manager)).then(earlier).then(typed)
         loaded = load(CLUSTER, {"data_dir": directory}, given.config_file, given.variables)
         needs = _needs(loaded.config, given)
         if not present.has_data(STRATOSWARM, directory):
@@ -82,6 +86,11 @@ def install(args: argparse.Namespace, render: Renderer, steps: Steps) -> int:
         if code := installation.start(start.is_over, _START_S):
             return code
     start.announce(installation.manager, render, steps, founded=founded)
+    if caller and start.cluster and loaded.config.local_logins:
+        try:
+            render.say(sudo_login.log_in(caller, start.cluster, Admin(socket_of(directory))))
+        except SwarmletError as failure:
+            render.warn(f"commands need sudo, as {caller.pw_name} could not be logged in: {failure.what}")
     installation.report(_UNDO)
     return Exit.DONE
 
@@ -125,7 +134,7 @@ class _Start:
 
     def __init__(self, directory: str, *, has_node: bool) -> None:
         self._directory, self._has_node = directory, has_node
-        self._cluster: ClusterView | None = None
+        self.cluster: ClusterView | None = None
         self._answered: float | None = None
 
     def is_over(self) -> bool:
@@ -133,12 +142,12 @@ class _Start:
         if not present.is_cluster(self._directory):
             return self._is_node_up()
         try:
-            self._cluster = Admin(socket_of(self._directory)).get(ClusterView, "/v1/cluster")
+            self.cluster = Admin(socket_of(self._directory)).get(ClusterView, "/v1/cluster")
         except SwarmletError as failure:
             if failure.code not in ELECTING:
                 return False
         self._answered = self._answered or time.monotonic()
-        is_up = self._cluster is not None and (not self._has_node or self._is_node_up())
+        is_up = self.cluster is not None and (not self._has_node or self._is_node_up())
         return is_up or time.monotonic() > self._answered + _REST_S
 
     def _is_node_up(self) -> bool:
@@ -149,13 +158,13 @@ class _Start:
 
     def announce(self, manager: Manager, render: Renderer, steps: Steps, *, founded: bool) -> None:
         """Print what came up."""
-        if self._cluster is None:
+        if self.cluster is None:
             late = f"the coordinator does not answer yet; to see why:  {manager.log_command}"
             render.warn(
                 up.WAITS if self._answered else late if present.is_cluster(self._directory) else up.ALONE
             )
             return
-        steps.announce(self._cluster, Admin(socket_of(self._directory)), founded)
+        steps.announce(self.cluster, Admin(socket_of(self._directory)), founded)
         if self._has_node and not self._is_node_up():
             render.warn(f"the local node is not ready; to see why:  {manager.log_command}")
 
@@ -197,7 +206,16 @@ def uninstall(manager: Manager, directory: str, render: Renderer) -> None:
     remove(manager.settings)
     remove_if_empty(manager.settings.parent)
     present.take_back(directory)
+    log_out(render)
     os.sync()
     render.say("it does not start at boot any more: its service is removed, its data and the program stay")
     if settings := " ".join(f"{name}={text}" for name, text in variables.items()):
         render.say(f"its settings were: {settings}")
+
+
+def log_out(render: Renderer) -> None:
+    """Remove the login that ``up --at-boot`` gave the user who called ``sudo``: nothing answers it now."""
+    from swarmlet.cli.admin import sudo_login  # noqa: PLC0415 - loads OpenSSL
+
+    if (caller := sudo_login.caller()) and sudo_login.log_out(caller):
+        render.say(f"{caller.pw_name} is logged out; commands need sudo again")

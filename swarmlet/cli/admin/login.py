@@ -75,7 +75,7 @@ def _by_token(args: argparse.Namespace, render: Renderer) -> tuple[str, Granted,
             raise
         raise error(failure.code, **failure.fields, instead=f"add --pin: {WHOLE_COMMAND}") from None
     cluster = "cluster" if me.role is Granted.SCRAPER else admin.get(ClusterView, "/v1/cluster").name
-    name, facts = args.name or _free_name(cluster, authority), ContextInfo(endpoints, cluster, me.name, 0)
+    name, facts = args.name or free_name(cluster, authority), ContextInfo(endpoints, cluster, me.name, 0)
     with context_files.drafted(authority, token) as draft:
         context_files.keep(draft, name, facts)
     return name, me.role, facts
@@ -93,7 +93,7 @@ def _by_invitation(args: argparse.Namespace, render: Renderer) -> tuple[str, Gra
     with context_files.drafted(authority, token_text(secret)) as draft:
         request = LoginRequest(code=invitation.code, digest=digest_of(secret))
         account = admin.change(LoginView, "POST", "/v1/login", request)
-        name = args.name or _free_name(account.cluster, authority)
+        name = args.name or free_name(account.cluster, authority)
         facts = ContextInfo(invitation.endpoints, account.cluster, account.user.name, account.expires_ms)
         context_files.keep(draft, name, facts)
     return name, account.user.role, facts
@@ -171,7 +171,7 @@ def _authority(invitation: Invitation) -> str:
     return text
 
 
-def _free_name(cluster: str, authority: str) -> str:
+def free_name(cluster: str, authority: str) -> str:
     """Return the context name for a cluster: its present one if it is known, or else an unused one."""
     wanted = to_node_name(cluster) or "cluster"
     known = {name: context_files.authority_of(name) for name in context_files.names()}

@@ -33,9 +33,23 @@ def with_others(failure: SwarmletError, *, is_named: bool = False) -> SwarmletEr
         first = (
             (of_roots_service() or of_root()) if os.geteuid() else of_caller(foreign_variable("SUDO_USER"))
         )
-        if not first and not os.path.exists(f"{os.path.dirname(path)}/{DATABASE}"):  # noqa: PTH110, PTH120
-            first = of_others() or "for a cluster on another machine  stratoswarm login INVITATION"
+        if not os.path.exists(f"{os.path.dirname(path)}/{DATABASE}"):  # noqa: PTH110, PTH120
+            if other := first or of_others():  # up  would make a second cluster
+                return error(failure.code, **{**failure.fields, "instead": other})
+            first = "for a cluster on another machine  stratoswarm login INVITATION"
     return failure if not first else error(failure.code, **{**failure.fields, "first": f"{first};  or  "})
+
+
+def with_roots_service(failure: SwarmletError) -> SwarmletError:
+    """Return the failure to reach a context on this machine, with the advice for root's service."""
+    manager = managers.installed(_PROGRAM, None)
+    if manager is None:
+        return failure
+    advice = (
+        f"sudo stratoswarm up --at-boot  starts its service and renews your login;"
+        f"  sudo {manager.log_command}  says why it does not answer"
+    )
+    return error(failure.code, **{**failure.fields, "instead": advice})
 
 
 def of_service(socket: str) -> str:

@@ -11,6 +11,7 @@ from swarmlet.boot.changes import remove, remove_if_empty
 from swarmlet.boot.manager import Manager
 from swarmlet.boot.present import Found
 from swarmlet.boot.service import AGENT, CLUSTER
+from swarmlet.cli.admin.at_boot import log_out
 from swarmlet.cli.at_boot import deletion
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import home, sudo
@@ -32,6 +33,7 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
     if manager is not None:
         manager.uninstall()
         present.take_back(directory)
+        log_out(render)
         removed.append(f"the service of {manager.name}")
     others = [
         one for one in present.find(CLUSTER) if not _is_same(one.directory, directory) and _is_used(one)

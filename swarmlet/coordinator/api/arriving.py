@@ -16,7 +16,7 @@ from swarmlet.tokens.access import digest_of, id_of
 async def authority(call: Call) -> AsyncGenerator[bytes, None]:
     """``GET /v1/ca``: the certificate that verifies the port's own; empty if its owner brought one."""
     reach = call.services.reach()
-    text = "" if reach is None else reach.certificate
+    text = call.services.local_authority if reach is None else reach.certificate
 
     async def once() -> AsyncGenerator[bytes, None]:
         yield text.encode()

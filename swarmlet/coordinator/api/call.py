@@ -94,6 +94,8 @@ class Services:
     take_company: Callable[[], None] = lambda: None
     #: Returns the addresses for other machines; ``None`` if the API is not open to them.
     reach: Callable[[], Reach | None] = lambda: None
+    #: The certificate that identifies the port for this machine's users, if only they have one.
+    local_authority: str = ""
     #: Returns a workload as its user may run it, or refuses the workload.
     allowed: Callable[[WorkloadSpec], WorkloadSpec] = lambda spec: spec
 

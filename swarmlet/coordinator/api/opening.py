@@ -27,9 +27,10 @@ from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import AnyCommand, FoundApiAuthority
 from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.sqlite import Store
-from swarmlet.errors import error
+from swarmlet.errors import SwarmletError, error
 from swarmlet.model import places
 from swarmlet.model.address import Address
+from swarmlet.model.coordinators import API_PORT
 
 logger = logging.getLogger(__name__)
 
@@ -47,6 +48,10 @@ class ApiWish(NamedTuple):
     own: Own | None = None
     outside: Outside | None = None
     proxies: Proxies = Proxies()
+
+
+#: The port for the logins of this machine's users, while there is none for other machines.
+LOCAL: Final = ApiWish(Address("127.0.0.1", API_PORT))
 
 
 async def open_outside(
@@ -84,6 +89,14 @@ async def open_outside(
             gate.changed()
 
     services.state_writer.on_changed(changed)
+    if options is LOCAL:
+        try:
+            listener = bind(options.address)
+        except SwarmletError as failure:
+            logger.warning("users of this machine cannot use their logins: %s", failure.what)
+            return services, contextlib.nullcontext()
+        services = replace(services, local_authority=papers.reach.certificate)
+        return services, _open(services, gate, Outside(papers, flood), listener)
     services = replace(services, reach=lambda: papers.reach)
     if any(map(options.proxies.has, ("127.0.0.1", "::1"))):
         logger.warning("each program on this machine can be any person: STRATOSWARM_API_PROXY names it")

@@ -32,7 +32,5 @@ def test_a_cluster_of_the_caller_is_reached_without_sudo(
     directory.mkdir(parents=True)
     (directory / "cluster.db").touch()
     told = other_clusters.with_others(AWAY).next
-    assert told.startswith(
-        f"the same command without sudo, as there is a cluster in {directory};  or  stratoswarm up"
-    )
+    assert told == f"the same command without sudo, as there is a cluster in {directory}"
     assert AWAY.next.startswith("stratoswarm up")
