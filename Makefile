@@ -5,7 +5,7 @@ VENV := .venv/bin
 export PYTHON
 
 .DEFAULT_GOAL := all
-.PHONY: all setup demo test test-rust test-python lint format docs bench sim explore storm storm-coordinators proof-programs proof-boot proof-life proof-ports proof-kubectl proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
+.PHONY: all setup demo test test-rust test-python lint format docs bench sim explore storm storm-coordinators proof-programs proof-boot proof-today proof-packages proof-life proof-ports proof-kubectl proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
 
 all: lint test ## Everything CI runs: lint, then all tests
 
@@ -58,6 +58,12 @@ proof-programs: setup ## Deploy databases and web servers from Compose files, an
 
 proof-boot: setup ## Install nodes and clusters in virtual machines with systemd, OpenRC and cron, and cut their power (root)
 	PROOF_BOOT=1 $(VENV)/python -m pytest -q -s tests/integration/test_at_boot.py
+
+proof-today: setup ## Type the README on Debian 13 with Docker and Podman, and cut the power (root, after make programs) [ONLY=docker-ana]
+	PROOF_TODAY=1 $(VENV)/python -m pytest -q -s tests/integration/test_today.py -k '$(ONLY)'
+
+proof-packages: setup ## Import the most used packages of PyPI with the Python of both programs (after make programs)
+	PROOF_PACKAGES=1 $(VENV)/python -m pytest -q tests/image/test_popular_packages.py
 
 proof-life: setup ## Update, move, wipe and restore an application under steady writes, and count them (root)
 	PROOF_PROGRAMS=1 $(VENV)/python -m pytest -q -s tests/integration/test_application_life.py

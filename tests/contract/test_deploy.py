@@ -42,7 +42,7 @@ def run(*words: str, **options: object) -> subprocess.CompletedProcess[str]:
 def shown(document: str) -> list[str]:
     blocks = re.findall(r"```sh\n(.*?)```", (ROOT / document).read_text(), re.DOTALL)
     lines = [line.split(" #")[0].strip() for block in blocks for line in block.splitlines()]
-    lines = [line.removeprefix("dist/programs/") for line in lines]
+    lines = [line.replace("dist/programs/stratoswarm", "stratoswarm") for line in lines]
     return [line for line in lines if line and not line.startswith("#")]
 
 

@@ -10,15 +10,11 @@ import pytest
 
 from swarmlet.cli import cluster, node
 from swarmlet.cli.parser import parse
+from tests import readme
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()
-LINES = [
-    line.split("#")[0].strip().removeprefix("dist/programs/")
-    for block in re.findall(r"```sh\n(.*?)```", README, re.DOTALL)
-    for line in block.splitlines()
-    if line.split("#")[0].strip()
-]
+LINES = [line.removeprefix("sudo ").removeprefix("dist/programs/") for line in readme.commands()]
 BUILDERS = {"stratoswarm": cluster.build, "swarmlet": node.build}
 
 
@@ -35,8 +31,13 @@ def test_a_shown_make_target_exists_with_its_help_line(line: str) -> None:
     assert re.search(rf"^{target}:.*## ", (ROOT / "Makefile").read_text(), re.MULTILINE)
 
 
-def test_a_fresh_checkout_is_told_how_to_get_a_cluster_that_stays_and_then_demo_and_tests() -> None:
-    assert LINES[:4] == ["make programs", "stratoswarm up --at-boot", "make demo", "make test"]
+def test_a_fresh_checkout_is_told_demo_and_tests_and_then_how_to_get_a_cluster_that_stays() -> None:
+    assert LINES[:4] == [
+        "make demo",
+        "make test",
+        "make programs PROCESSORS=here",
+        "stratoswarm up --at-boot",
+    ]
 
 
 def test_every_shown_line_is_of_a_kind_that_is_tested() -> None:

@@ -29,6 +29,17 @@ import multiprocessing.sharedctypes, xml.dom.minidom
 print(bz2.decompress(bz2.compress(b"packed")).decode(), datetime.datetime.strptime("2026", "%Y").year)
 print(zoneinfo.ZoneInfo.__name__, sysconfig.get_path("stdlib"))
 """
+POPULAR = """
+import ctypes, doctest, io, lzma, pdb, pydoc, unicodedata, unittest.mock, _multibytecodec
+class Case(unittest.TestCase):
+    def test(self): self.assertIs(pydoc.locate("lzma.open"), lzma.open)
+passed = unittest.TextTestRunner(io.StringIO()).run(Case("test")).wasSuccessful()
+version = ctypes.CDLL("libz.so.1").zlibVersion
+version.restype = ctypes.c_char_p
+packed = lzma.compress(b"xz", check=lzma.CHECK_SHA256)
+print(lzma.decompress(packed), unicodedata.name("\\xe9"), "\\u0434".encode("cp1251"), end=" ")
+print(passed, version()[:3].decode())
+"""
 
 TABLE = """
 import sqlite3
@@ -46,6 +57,10 @@ def test_a_library_of_c_is_called_and_calls_back(platform: str) -> None:
 
 def test_what_a_one_line_program_imports_is_there(platform: str) -> None:
     assert rootfs.python(platform, SMALL) == "packed 2026\nZoneInfo /usr/lib/python3.13\n"
+
+
+def test_what_popular_packages_import_is_there(platform: str) -> None:
+    assert rootfs.python(platform, POPULAR) == "b'xz' LATIN SMALL LETTER E WITH ACUTE b'\\xe4' True 1.3\n"
 
 
 def test_a_table_is_made_and_asked(platform: str) -> None:

@@ -30,6 +30,21 @@ class Done(NamedTuple):
         return self.text.strip().splitlines()[-1]
 
 
+class Lan(NamedTuple):
+    """One end of a cable between two machines: this machine's name and address, and the two sockets."""
+
+    name: str
+    address: str
+    own: Path
+    other: Path
+
+
+def cable(directory: Path, *names: str) -> tuple[Lan, Lan]:
+    """Return the ends of a network of two machines, which leads nowhere else."""
+    one, other = (directory / f"{name}.lan" for name in names)
+    return Lan(names[0], "192.0.2.10", one, other), Lan(names[1], "192.0.2.20", other, one)
+
+
 class Machine:
     """A machine with a copy of ``disk`` in ``directory``. It runs for the length of a ``with`` block.
 
@@ -38,6 +53,7 @@ class Machine:
         directory: Gets that copy, and ``console.log``.
         kernel: By default that of Debian 12.
         reaches: TCP ports of this host's loopback, which the machine finds at :data:`HOST`.
+        lan: Its place in a network with another machine; its default route leads there.
         options: More arguments for qemu, such as ``("-rtc", "base=1970-01-02")``.
     """
 
@@ -48,8 +64,10 @@ class Machine:
         *,
         kernel: roots.Kernel | None = None,
         reaches: Sequence[int] = (),
+        lan: Lan | None = None,
         options: Sequence[str] = (),
     ) -> None:
+        self.lan = lan
         self._kernel, self._reaches, self._options = kernel or roots.kernel(), reaches, options
         directory.mkdir(parents=True, exist_ok=True)
         self._disk, self.console = directory / "disk", directory / "console.log"
@@ -76,17 +94,28 @@ class Machine:
         network = f"user,model=virtio,restrict=on,hostfwd=tcp:127.0.0.1:{self._port}-:22" + "".join(
             f",guestfwd=tcp:{HOST}:{port}-cmd:busybox nc 127.0.0.1 {port}" for port in self._reaches
         )
-        words = [
-            *_qemu(self._kernel),
+        words = _qemu(self._kernel)
+        if self.lan:
+            words[-1] += f" lan={self.lan.address} systemd.hostname={self.lan.name}"
+        words += [
             "-drive",
             f"file={self._disk},if=virtio,format=raw,cache=unsafe",
             "-nic",
             network,
+            *self._second_card(),
             *self._options,
         ]
         with self.console.open("ab") as console:
             self._qemu = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=console, stderr=console)
         self.until("true", _BOOT_S)
+
+    def _second_card(self) -> tuple[str, ...]:
+        if self.lan is None:
+            return ()
+        self.lan.own.unlink(missing_ok=True)
+        ends = f"local.type=unix,local.path={self.lan.own},remote.type=unix,remote.path={self.lan.other}"
+        card = f"virtio-net-pci,netdev=lan,mac=52:54:00:00:00:{self.lan.address.rpartition('.')[2]}"
+        return "-netdev", f"dgram,id=lan,{ends}", "-device", card
 
     def cut_power(self) -> None:
         """Kill qemu, so that the machine loses all that it has not written to its disk."""
@@ -107,6 +136,7 @@ class Machine:
         stdin: str | bytes = b"",
         check: bool = True,
         seconds: float = 600,
+        terminal: bool = False,
     ) -> Done:
         """Run a line of shell in a login of its own; with ``check`` it has to end with 0."""
         options = (
@@ -116,6 +146,7 @@ class Machine:
             "LogLevel=ERROR",
         )
         ssh = ["ssh", "-F", "/dev/null", "-i", str(roots.key()), "-p", str(self._port), "-oConnectTimeout=10"]
+        ssh += ["-tt"] if terminal else []
         ran = subprocess.run(
             [*ssh, *(f"-o{option}" for option in options), f"{user}@127.0.0.1", f"exec 2>&1\n{command}"],
             input=os.fsencode(stdin),
@@ -124,7 +155,7 @@ class Machine:
             timeout=seconds,
             check=False,
         )
-        done = Done(ran.returncode, ran.stdout.decode(errors="replace"))
+        done = Done(ran.returncode, ran.stdout.decode(errors="replace").replace("\r\n", "\n"))
         assert not (check and done.code), f"{command}  ended with {done.code}:\n{done.text}"
         return done
 

@@ -27,7 +27,7 @@ SUITES = {11: "bullseye", 12: "bookworm", 13: "trixie"}
 
 _PACKAGES = "systemd,systemd-sysv,dbus,libpam-systemd,sudo,curl,cron,openssh-server,procps,busybox"
 _MODULES = ("virtio_pci", "virtio_blk", "virtio_net", "crc32c_generic", "ext4")
-#: Mounts the disk, and gives the machine the address that qemu expects.
+#: Mounts the disk, and gives the machine the address that qemu expects and the one in ``lan``, if it has one.
 _INIT = """\
 #!/busybox sh
 /busybox mkdir -p /dev /proc /root
@@ -38,7 +38,13 @@ until /busybox mount -t ext4 /dev/vda /root; do /busybox sleep 0.1; done
 /busybox ip link set lo up
 /busybox ip link set eth0 up
 /busybox ip address add 10.0.2.15/24 dev eth0
-/busybox ip route add default via 10.0.2.2
+if [ -n "$lan" ]; then
+  /busybox ip link set eth1 up
+  /busybox ip address add "$lan/24" dev eth1
+  /busybox ip route add default via "${lan%.*}.1"
+else
+  /busybox ip route add default via 10.0.2.2
+fi
 /busybox umount /proc
 /busybox mount --move /dev /root/dev
 exec /busybox switch_root /root /sbin/init
@@ -76,6 +82,19 @@ def debian(version: int = 12, *packages: str) -> Path:
     return _disk(f"debian-{version}", version, packages, _with_systemd)
 
 
+def with_engine(*packages: str) -> Path:
+    """Return the disk of a Debian 13 with its kernel's modules, pip, and ``packages`` as apt brings them."""
+
+    def fit(root: Path) -> None:
+        _with_systemd(root)
+        _install(root, "--install-recommends", *packages)
+        _unpack(_kernel_package(13), root)
+        _run("chroot", root, "depmod", next(root.glob("usr/lib/modules/*")).name)
+
+    name = "-".join(("debian-13", *packages))
+    return _disk(name, 13, ("kmod", "libnss-myhostname", "python3-pip", "python3-venv"), fit)
+
+
 def cron_only() -> Path:
     """Return the disk of a Debian 12 whose init starts nothing but cron and ssh."""
 
@@ -93,16 +112,30 @@ def alpine() -> Path:
     return _disk("alpine", 12, (), _like_alpine)
 
 
+def nginx() -> Path:
+    """Return a tar file of Debian 13's nginx with its libraries and busybox, to import as an image."""
+
+    def make(tar: Path) -> None:
+        with tempfile.TemporaryDirectory(dir=CACHE) as work:
+            root = Path(work, "root")
+            _run("cp", "-a", _tree(13), root)
+            _install(root, "--no-install-recommends", "nginx")
+            programs = ("/usr/sbin/nginx", "/usr/bin/busybox")
+            libraries = re.findall(r"(/\S+) \(0x", _run("chroot", root, "ldd", *programs))
+            files = {f".{path}" for path in (*programs, *libraries, "/etc/passwd", "/etc/group")}
+            _run("tar", "--dereference", "-cf", tar, *files, cwd=root)
+            _run("tar", "-rf", tar, "etc/nginx", "var/log/nginx", "var/lib/nginx", "var/www", "run", cwd=root)
+
+    return _cached("nginx-1.tar", make)
+
+
 def kernel(version: int = 12) -> Kernel:
     """Return the kernel of a Debian, with an initrd that mounts the disk."""
 
     def make(directory: Path) -> None:
         with tempfile.TemporaryDirectory(dir=CACHE) as name:
             work = Path(name)
-            index = _index(version)
-            package = re.search(r"Depends: (linux-image-\S+)", index["linux-image-cloud-amd64"])
-            assert package
-            _unpack(index[package[1]], work)
+            _unpack(_kernel_package(version), work)
             directory.mkdir()
             next(work.glob("boot/vmlinuz-*")).rename(directory / "vmlinuz")
             _initrd(work, directory / "initrd")
@@ -129,16 +162,23 @@ def _disk(name: str, version: int, packages: tuple[str, ...], fit: Callable[[Pat
             root = Path(work, "root")
             _run("cp", "-a", tree, root)
             if packages:
-                (root / "usr/sbin/policy-rc.d").write_text("#!/bin/sh\nexit 101\n")  # starts no service
-                (root / "usr/sbin/policy-rc.d").chmod(0o755)
-                install = ("apt-get", "install", "-y", "--no-install-recommends", *packages)
-                _run("chroot", root, "env", "DEBIAN_FRONTEND=noninteractive", *install)
-            shutil.rmtree(root / "var/cache/apt")
+                _install(root, "--no-install-recommends", *packages)
             _add_users(root, public)
             fit(root)
-            _run("mke2fs", "-q", "-t", "ext4", "-d", root, disk, "3G")
+            shutil.rmtree(root / "var/cache/apt", ignore_errors=True)
+            _run("mke2fs", "-q", "-t", "ext4", "-d", root, disk, "8G")
 
     return _cached(f"{name}-{_digest(Path(__file__).read_text(), public, *packages)}.disk", make)
+
+
+def _install(root: Path, *words: str) -> None:
+    policy = root / "usr/sbin/policy-rc.d"
+    policy.write_text("#!/bin/sh\nexit 101\n")  # starts no service
+    policy.chmod(0o755)
+    shutil.copy("/etc/resolv.conf", root / "etc")
+    _run("chroot", root, "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "install", "-y", *words)
+    (root / "etc/resolv.conf").write_text("")
+    policy.unlink()
 
 
 def _add_users(root: Path, public: str) -> None:
@@ -215,6 +255,13 @@ def _index(version: int) -> dict[str, str]:
     """Return the description of each package of a Debian, from the list that debootstrap checked."""
     (listed,) = _tree(version).glob("var/lib/apt/lists/*_Packages")
     return {text.split()[1]: text for text in listed.read_text().strip().split("\n\n")}
+
+
+def _kernel_package(version: int) -> str:
+    index = _index(version)
+    package = re.search(r"Depends: .*?(linux-image-\S+)", index["linux-image-cloud-amd64"])
+    assert package
+    return index[package[1]]
 
 
 def _unpack(description: str, root: Path) -> None:
