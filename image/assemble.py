@@ -1,8 +1,8 @@
 """Lays out the root file system of an image as three layers, the one that changes least first.
 
 Usage: assemble.py agent|coordinator INPUT OUT, where INPUT holds what the stages before made:
-python/ (bin, library, builtin.txt), packages/, app/swarmlet, native.so, musl/ (as unpacked), launcher; for
-the agent also shell/, for the coordinator coordinator/ (packages); modules/ of its interpreter for both.
+python/ (bin, library, builtin.txt, triplet.txt), packages/, app/swarmlet, native.so, musl/ (as unpacked),
+launcher and modules/ of the interpreter; for the agent also shell/, for the coordinator coordinator/.
 """
 
 from __future__ import annotations
@@ -60,10 +60,6 @@ BOOTSTRAP = ("importlib._bootstrap", "importlib._bootstrap_external")
 # What stands in for modules that the interpreter itself asks for is beside its library.
 OWN = ("encodings", "_pyrepl")
 REST = "usr/lib/python3.13/library.zip"
-# What sysconfig reads, by the name it looks for: without a compiler in the image there is little to say.
-SETTINGS = {
-    "_sysconfigdata__linux_.py": b'build_time_vars = {"EXT_SUFFIX": ".so", "TZPATH": "/usr/share/zoneinfo"}\n'
-}
 USER = 10001
 
 
@@ -96,6 +92,13 @@ def member(name: str, source: Source) -> str:
 def members(names: Iterable[str], known: Mapping[str, Source]) -> dict[str, bytes]:
     """Return the sources of ``names`` by their paths inside a zip."""
     return {member(name, known[name]): known[name].path.read_bytes() for name in names}
+
+
+def settings(triplet: str) -> dict[str, bytes]:
+    """Return the module that sysconfig reads: without a compiler in the image there is little to say."""
+    abi = f"cpython-313-{triplet}"
+    values = {"EXT_SUFFIX": f".{abi}.so", "SOABI": abi, "MULTIARCH": triplet, "TZPATH": "/usr/share/zoneinfo"}
+    return {f"_sysconfigdata__linux_{triplet}.py": f"build_time_vars = {values!r}\n".encode()}
 
 
 def nothing_lacks(lacking: Mapping[str, str]) -> None:
@@ -262,7 +265,8 @@ def main(target: str, given: Path, out: Path) -> None:
     whole = sources([given / "python/library"])
     whole = {name: source for name, source in whole.items() if name not in inside}
     parts, others = rest(whole, library, manifest["left_out_of_library"])
-    first.zip(REST, members(others, whole) | SETTINGS)
+    sysconfig = settings((given / "python/triplet.txt").read_text(encoding="ascii").strip())
+    first.zip(REST, members(others, whole) | sysconfig)
     first.put(f"{PEOPLE}/library.pth", f"../{Path(REST).name}\n".encode())
     first.put("usr/lib/libz.so.1", given / "modules/lib/libz.so.1")
     first.put("etc/ssl/cert.pem", given / "modules/cert.pem")
@@ -270,7 +274,7 @@ def main(target: str, given: Path, out: Path) -> None:
     extend(first, PEOPLE if target == "agent" else "usr/lib/python3.13/lib-dynload", given / "modules")
     if target == "agent":
         shell(first, given / "shell")
-    shipped = members(((library | parts) - inside) | own, known) | ({} if target == "agent" else SETTINGS)
+    shipped = members(((library | parts) - inside) | own, known) | ({} if target == "agent" else sysconfig)
     base(first, given, shipped, image["program"])
 
     second, content = Layer(out / "packages"), members(of(*folders) | (standins - own), known)

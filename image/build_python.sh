@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # build_python.sh SOURCES OUT: CPython with every wanted extension module built in, for the target of TARGETARCH.
 # Leaves OUT/bin/python3, OUT/library (the standard library's source), OUT/include (for the extensions of others),
-# OUT/builtin.txt (the modules built in) and OUT/licenses.
+# OUT/builtin.txt (the modules built in), OUT/triplet.txt (the platform in the names of extensions) and OUT/licenses.
 here=$(dirname "$(readlink -f "$0")")
 . "$here/target.sh"
 . "$here/relink.sh"
@@ -24,6 +24,9 @@ grep -E '^(CVE-|dict-use-after-free|traverse-managed-dicts|gchead-alignment)' "$
 # A program that names the minute of its build is never built twice the same.
 sed -i 's/define DATE __DATE__/define DATE "Jan  1 2026"/; s/define TIME __TIME__/define TIME "00:00:00"/' Modules/getbuildinfo.c
 
+# configure does not know musl by zig's headers, and the interpreter would not load what wheels name *.cpython-313-HOST.so.
+printf '#undef linux\nPLATFORM_TRIPLET=%s\n' "$host" >Misc/platform_triplet.c
+
 # TLS and its hashes are the native extension's, SQLite the coordinator's; the rest is for desktops or other systems.
 without='_ssl _hashlib _sqlite3 _bz2 _lzma _ctypes _tkinter _curses _curses_panel _dbm _gdbm readline nis
   unicodedata _zoneinfo _interpreters _interpchannels _interpqueues _multibytecodec _codecs_cn _codecs_hk _codecs_iso2022 _codecs_jp _codecs_kr _codecs_tw _uuid _lsprof'
@@ -36,6 +39,7 @@ ZLIB_CFLAGS="-I$work/prefix/include" ZLIB_LIBS="-L$work/prefix/lib -lz" \
 ./configure --quiet --prefix=/usr --host="$host" --build="$(gcc -dumpmachine)" --with-build-python=python3.13 --enable-ipv6 \
   --without-doc-strings --without-ensurepip --disable-test-modules --without-mimalloc --without-readline \
   --with-system-libmpdec=no --with-builtin-hashlib-hashes=md5,sha1,sha2,sha3,blake2
+grep -q "^SOABI=.*-$host\$" Makefile || { printf 'image: the interpreter would not be one for %s\n' "$host" >&2; exit 1; }
 # Modules inside the interpreter need no columns either: nobody has the source to point into.
 PYTHONOPTIMIZE=2 PYTHONNODEBUGRANGES=1 ZIG_VERBOSE_LINK=1 make -s -j"$(nproc)" python >"$work/make.log" 2>&1 || { tail -n 60 "$work/make.log" >&2; exit 1; }
 
@@ -44,6 +48,7 @@ relink python "$work/make.log" --rpath '$ORIGIN/../lib'
 install -D python "$out/bin/python3"
 mkdir -p "$out/include" && cp -r Include/. pyconfig.h "$out/include/"
 sed -n 's/^ *{"\([^"]*\)", .*/\1/p' Modules/config.c | sort >"$out/builtin.txt"
+echo "$host" >"$out/triplet.txt"
 cp -r Lib "$out/library"
 rm -rf "$out"/library/{test,idlelib,turtledemo,ensurepip,lib2to3,tkinter}
 install -D -m 644 LICENSE "$out/licenses/cpython"

@@ -63,6 +63,15 @@ def test_what_popular_packages_import_is_there(platform: str) -> None:
     assert rootfs.python(platform, POPULAR) == "b'xz' LATIN SMALL LETTER E WITH ACUTE b'\\xe4' True 1.3\n"
 
 
+def test_extensions_are_found_by_the_names_that_wheels_for_musl_give_them(platform: str) -> None:
+    triplets = {"amd64": "x86_64-linux-musl", "arm64": "aarch64-linux-musl", "v7": "arm-linux-musleabihf"}
+    program = (
+        "import _imp, sysconfig as s; print(_imp.extension_suffixes()[0], s.get_config_var('EXT_SUFFIX'))"
+    )
+    suffix = f".cpython-313-{triplets[platform.rpartition('/')[2]]}.so"
+    assert rootfs.python(platform, program).split() == [suffix, suffix]
+
+
 def test_a_table_is_made_and_asked(platform: str) -> None:
     assert rootfs.python(platform, TABLE) == "[('a', 4.5), ('b', 2.0)]\n(2,)\n"
 

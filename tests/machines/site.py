@@ -26,15 +26,15 @@ _NGINX = """import -c 'CMD ["/usr/sbin/nginx", "-g", "daemon off;"]' /mnt/nginx.
 
 
 def downloads(directory: Path, programs: Path) -> Path:
-    """Return a disk with the programs, ``deploy/``, the agent's image, nginx and the wheels of joblib."""
+    """Return a disk with the programs, ``deploy/``, the agent's image, nginx and some wheels."""
     files, disk = directory / "files", directory / "downloads.disk"
     shutil.copytree(programs, files / "dist/programs", symlinks=True)
     shutil.copytree(_ROOT / "deploy", files / "deploy")
     shutil.copy(roots.nginx(), files / "nginx.tar")
-    pip = (sys.executable, "-m", "pip", "download", "--quiet", "--only-binary", ":all:")
+    pip = (sys.executable, "-m", "pip", "download", "--quiet", "--only-binary=:all:", "--python-version=3.13")
     for words in (
         ("docker", "save", "--output", files / "agent.tar", IMAGE),
-        (*pip, "--python-version", "3.13", "--dest", files / "wheels", "joblib"),
+        (*pip, "--platform", "musllinux_1_2_x86_64", "--dest", files / "wheels", "joblib", "regex"),
         ("chmod", "-R", "a+rX", files),
         ("mke2fs", "-q", "-t", "ext4", "-d", files, disk, "400M"),
     ):
