@@ -72,7 +72,7 @@ def test_the_login_is_the_users_own_lasts_through_changes_and_ends_as_its_line_s
     server.start()
     line = server.step("in")
     person = line.split()[-1]
-    assert line.startswith(f"Ana is logged in as {person} and needs no sudo, but")
+    assert line.startswith(f"Ana is logged in as {person}, so the next commands need no sudo;")
     assert {path.stat().st_uid for path in server.home.rglob("*")} == {UID}
     assert server.typed("users", "ls", "-o", "name").split() == [person]
 

@@ -182,7 +182,8 @@ def _qemu(kernel: roots.Kernel, accelerator: str = "") -> list[str]:
         *("qemu-system-x86_64", "-accel", accelerator, "-cpu", "host" if accelerator == "kvm" else "qemu64"),
         *("-m", "1024", "-nodefaults", "-display", "none", "-serial", "stdio", "-no-reboot"),
         *("-kernel", str(kernel.image), "-initrd", str(kernel.initrd)),
-        *("-append", "console=ttyS0 quiet panic=-1 net.ifnames=0 mitigations=off"),
+        # Without udev, systemd would wait 90 s for the console's device.
+        *("-append", "console=ttyS0 quiet panic=-1 net.ifnames=0 mitigations=off systemd.mask=getty.target"),
     ]
 
 

@@ -19,7 +19,7 @@ _PACKAGES = {"docker": ("docker.io", "docker-compose"), "podman": ("podman",)}
 _ROOT = Path(__file__).parents[2]
 #: What a machine with internet would fetch: the image ``nginx``, and packages from an index.
 _INSTEAD_OF_INTERNET = """
-echo '/dev/vdb /mnt ext4 ro 0 0' >>/etc/fstab; mount /mnt
+mount -o ro /dev/vdb /media && cp -a /media/. /mnt && umount /media
 printf '[global]\\nno-index = true\\nfind-links = /mnt/wheels\\n' >/etc/pip.conf
 """
 _NGINX = """import -c 'CMD ["/usr/sbin/nginx", "-g", "daemon off;"]' /mnt/nginx.tar docker.io/library/nginx"""

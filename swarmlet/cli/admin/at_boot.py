@@ -158,15 +158,16 @@ class _Start:
 
     def announce(self, manager: Manager, render: Renderer, steps: Steps, *, founded: bool) -> None:
         """Print what came up."""
+        log = sudo(os.geteuid()) + manager.log_command
         if self.cluster is None:
-            late = f"the coordinator does not answer yet; to see why:  {manager.log_command}"
+            late = f"the coordinator does not answer yet; to see why:  {log}"
             render.warn(
                 up.WAITS if self._answered else late if present.is_cluster(self._directory) else up.ALONE
             )
             return
         steps.announce(self.cluster, Admin(socket_of(self._directory)), founded)
         if self._has_node and not self._is_node_up():
-            render.warn(f"the local node is not ready; to see why:  {manager.log_command}")
+            render.warn(f"the local node is not ready; to see why:  {log}")
 
 
 def start(manager: Manager, directory: str, args: argparse.Namespace, render: Renderer, steps: Steps) -> int:

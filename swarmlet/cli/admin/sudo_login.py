@@ -90,7 +90,7 @@ def log_in(user: pwd.struct_passwd, cluster: ClusterView, admin: Admin) -> str:
     with _acting_as(user):
         when = "" if context_files.chosen() == name else f" after  stratoswarm context use {name}"
     return (
-        f"{user.pw_name} is logged in as {person} and needs no sudo{when}, but for  up  and  down;"
+        f"{user.pw_name} is logged in as {person}, so the next commands need no sudo{when};"
         f"  to end that:  sudo stratoswarm users rm {person}"
     )
 
