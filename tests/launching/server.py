@@ -75,6 +75,8 @@ def serve(control: socket.socket) -> Callable[[], NoReturn] | None:
                     return None
                 pid = os.fork()
                 if pid == 0:
+                    # A collection of the selector would close its numbers after the program has taken them.
+                    gc.freeze()
                     return lambda: _become(descriptors)
                 answers = socket.socket(fileno=descriptors[1])
                 for one in (descriptors[0], *descriptors[2:]):
