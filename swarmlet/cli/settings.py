@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 from collections.abc import Iterable, Mapping
 
@@ -11,6 +12,7 @@ from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.config.load import CLUSTER, NODE, Loaded, find_place, load
 from swarmlet.config.node_settings import Config, Setting
 from swarmlet.config.show import add_flags, taken_flags
+from swarmlet.errors import SwarmletError
 
 
 def add_settings(
@@ -44,10 +46,14 @@ def load_cluster_settings(args: argparse.Namespace) -> Loaded[ClusterConfig]:
 
 
 def node_to_show(args: argparse.Namespace) -> Config:
-    """Return the node's settings; those of a cluster's service if its node is the only one."""
+    """Return the node's settings; those of the node of ``stratoswarm up`` if that is the only one."""
     loaded, place = load_node_settings(args), find_place(os.environ)
+    if loaded.chosen("data_dir") or os.path.exists(f"{loaded.config.data_dir}/identity"):  # noqa: PTH110
+        return loaded.config
     service = service_settings.read(CLUSTER.name, None if place.is_root else place.home)
-    if service and not loaded.chosen("data_dir") and not os.path.exists(f"{loaded.config.data_dir}/identity"):  # noqa: PTH110
-        args.data_dir = f"{load(CLUSTER, environ=service).config.data_dir}/node"
-        return load_node_settings(args).config
+    with contextlib.suppress(SwarmletError):  # wrong settings of a cluster are not a node's
+        directory = f"{load(CLUSTER, environ=service or None).config.data_dir}/node"
+        if service or os.path.exists(f"{directory}/identity"):  # noqa: PTH110
+            args.data_dir = directory
+            return load_node_settings(args).config
     return loaded.config

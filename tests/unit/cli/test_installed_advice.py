@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import argparse
 import os
 import sys
+from copy import copy
 from types import SimpleNamespace
 
 import pytest
@@ -13,6 +15,7 @@ from swarmlet.cli import node, services
 from swarmlet.cli.admin import legends, programs, tables
 from swarmlet.cli.main import guarded
 from swarmlet.cli.render import Renderer
+from swarmlet.cli.settings import node_to_show
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -56,6 +59,15 @@ def test_the_settings_shown_are_those_of_the_service(home, monkeypatch, capfd):
     said = capfd.readouterr()
     assert "nas.example:7000" in said.out
     assert f"{settings}, with which systemd runs the agent" in said.err
+
+
+def test_the_node_of_a_plain_up_is_shown_while_the_user_has_no_other(home):
+    args = argparse.Namespace(data_dir=None, config_file=None)
+    of_up, own = home / ".local/state/stratoswarm/node", home / ".local/state/swarmlet"
+    assert node_to_show(copy(args)).data_dir == str(own)
+    for directory in (of_up, own):
+        (directory / "identity").mkdir(parents=True)
+        assert node_to_show(copy(args)).data_dir == str(directory)
 
 
 @pytest.mark.parametrize("words", [["test-connection"], ["identity", "show"], ["status"]])
