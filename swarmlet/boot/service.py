@@ -24,6 +24,7 @@ class Needs(NamedTuple):
         groups: The groups of those files.
         low_port: It listens on a port below 1024.
         paths: The files and directories that it has to see.
+        processor: That of a one-file program, which may be another than the system's.
     """
 
     node: bool = True
@@ -33,6 +34,7 @@ class Needs(NamedTuple):
     groups: tuple[int, ...] = ()
     low_port: bool = False
     paths: tuple[str, ...] = ()
+    processor: str = ""
 
 
 class Service(NamedTuple):

@@ -158,6 +158,8 @@ MemoryDenyWriteExecute=yes
 SystemCallFilter=~@privileged
 OOMScoreAdjust=-500
 """
+#: systemd's names for the processors of the one-file programs.
+_ARCHITECTURES: Final = {"x86_64": "x86-64", "arm64": "arm64", "armv7": "arm"}
 # ruff: noqa: S108 - places that a unit hides
 _HOMES: Final = ("/home/", "/root/", "/run/user/")
 _TEMPORARY: Final = ("/tmp/", "/var/tmp/")
@@ -196,7 +198,7 @@ def system_unit(service: Service, *, selinux: bool = False) -> str:
         + (f"SyslogIdentifier={service.program}\n" if selinux else ""),
         _RESTARTS,
         own_user if service.has_usual_directory else "UMask=0077\n",
-        _SYSTEM + _CALLS,
+        _SYSTEM + _calls(service),
         "".join(_exceptions(service)),
         f"[Unit]\nRequiresMountsFor={' '.join(map(_quoted, (service.command[0], service.data_dir)))}\n",
         "[Install]\nWantedBy=multi-user.target\n",
@@ -208,8 +210,14 @@ def user_unit(service: Service, note: str = "") -> str:
     """Return the unit of another user's service, with ``note`` as its second line."""
     start = _start(service, f"%h/.config/swarmlet/{service.program}.env", "systemctl --user", note)
     start = re.sub(r"(?m)^(# The coordinator gives|(Wants|After)=network).*\n", "", start)  # of the system
-    hardening = f"UMask=0077\nNoNewPrivileges=yes\n{_CALLS}"
+    hardening = f"UMask=0077\nNoNewPrivileges=yes\n{_calls(service)}"
     return f"{start}\n{_RESTARTS}\n{hardening}\n[Install]\nWantedBy=default.target\n"
+
+
+def _calls(service: Service) -> str:
+    """Return the filter of system calls, which must not end a 64-bit program on a 32-bit system."""
+    own = _ARCHITECTURES.get(service.needs.processor)
+    return _CALLS.replace("Architectures=native", f"Architectures=native {own}") if own else _CALLS
 
 
 def _start(service: Service, settings: str, systemctl: str, note: str = "") -> str:

@@ -268,6 +268,7 @@ class Installation:
         # A link may lead into a home, as the Python of a virtual environment often does.
         paths = (*needs.paths, *code, self._directory)
         needs = needs._replace(root=needs.root or is_hidden, paths=(*paths, *map(os.path.realpath, paths)))
+        needs = needs._replace(processor=installation.processor() if installation.is_one_file() else "")
         service = Service(self._program.name, self._start, self._options, self._directory, needs)
         self.manager.install(service, self._changes)
         self.is_changed = self._changes.count > self._before or self._is_behind()

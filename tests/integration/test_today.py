@@ -5,7 +5,6 @@ The machines get the one-file programs of ``dist/programs`` (or of ``PROOF_PROGR
 
 from __future__ import annotations
 
-import json
 import os
 import re
 from collections.abc import Callable, Iterator
@@ -24,23 +23,19 @@ pytestmark = [
 ]
 
 INSTALL = next(line for line in readme.commands() if "up --at-boot" in line)
-#: The README's application: built here, and at the port that most Compose files publish.
-PROJECT = {
-    "docker-compose.yml": """\
-services:
-  web:
-    build: .
-    ports: ["8080:80"]
-    restart: unless-stopped
-    volumes: ["data:/data"]
-    deploy: {placement: {constraints: ["node.hostname == ${NODE:-server}"]}}
-volumes: {data: {}}
-""",
+#: Built here, and at the port that most Compose files publish.
+WEB = 'services:\n  web:\n    build: .\n    ports: ["8080:80"]\n    restart: unless-stopped\n'
+#: The Compose files of the main job, which chooses its node, and of the README's application, which has data.
+PROJECTS = {
+    "shop": WEB + '    deploy: {placement: {constraints: ["node.hostname == ${NODE}"]}}\n',
+    "nextcloud": WEB + '    volumes: ["data:/data"]\nvolumes: {data: {}}\n',
+}
+BUILD = {
     "Dockerfile": "FROM nginx\nCOPY index.html /var/www/html/\n",
     "index.html": "built from the folder\n",
 }
 SCRIPT = """\
-import joblib
+import joblib, regex
 print("sum", sum(joblib.Parallel(n_jobs=2)(joblib.delayed(abs)(-number) for number in range(5))))
 """
 PAGE = "curl -fsS -m 20 http://127.0.0.1:8080 | grep 'built from the folder'"
@@ -51,8 +46,9 @@ class Cluster:
 
     def __init__(self, site: Site, server: Machine) -> None:
         self.site, self.server = site, server
-        for name, text in PROJECT.items():
-            server.run(f"mkdir -p nextcloud; cat >nextcloud/{name}", user=site.user, stdin=text)
+        for folder, project in PROJECTS.items():
+            for name, text in {"docker-compose.yml": project, **BUILD}.items():
+                server.run(f"mkdir -p {folder}; cat >{folder}/{name}", user=site.user, stdin=text)
         server.run("cat >sum.py", user=site.user, stdin=SCRIPT)
         server.run("cat >own.sh; chmod +x own.sh", user=site.user, stdin="#!/bin/sh\necho its own program\n")
         self.said = self.type(INSTALL, terminal=True)
@@ -82,20 +78,15 @@ class Cluster:
     def runs_processes(self, node: str) -> None:
         assert re.search(r"uid=[1-9]", self.output_of(node, "-- id"))
         assert "its own program" in self.output_of(node, "--source own.sh")
-        assert "sum 10" in self.output_of(node, "--python sum.py --requirements joblib")
+        assert "sum 10" in self.output_of(node, "--python sum.py --requirements joblib --requirements regex")
 
     def runs_containers(self, node: str) -> None:
         assert "nginx version" in self.output_of(node, "nginx -- /usr/sbin/nginx -v")
-        self.type(f"NODE={node} stratoswarm deploy nextcloud")
+        assert f"web runs: replica 0 on {node}" in self.type(f"NODE={node} stratoswarm deploy shop")
         self.type(PAGE)
-        assert self.node_of_application() == node
 
-    def node_of_application(self) -> str:
-        (web,) = json.loads(self.until("stratoswarm ps --app nextcloud -o json 2>/dev/null"))["items"]
-        return web["assignments"][0]["node"]
-
-    def remove_application(self) -> None:
-        self.type("stratoswarm stop --app nextcloud && stratoswarm volume rm --yes data")
+    def stop(self, application: str = "shop") -> None:
+        self.type(f"stratoswarm stop --app {application}")
 
 
 @pytest.fixture(scope="module")
@@ -175,7 +166,7 @@ def test_the_main_job_runs_on_both_nodes_before_and_after_a_power_cut(cluster, d
         cluster.wait_for(node)
         cluster.runs_processes(node)
     cluster.runs_containers(SERVER)
-    cluster.remove_application()
+    cluster.stop()
     cluster.runs_containers(DEVICE)
 
     for machine in (cluster.server, device):
@@ -184,10 +175,11 @@ def test_the_main_job_runs_on_both_nodes_before_and_after_a_power_cut(cluster, d
         machine.boot()
     cluster.until(PAGE)
     for node in (DEVICE, SERVER):
+        cluster.stop()
         cluster.wait_for(node)
         cluster.runs_processes(node)
         cluster.runs_containers(node)
-        cluster.remove_application()
+    cluster.stop()
     for machine in (cluster.server, device):
         assert "FAILED" not in cluster.site.type(machine, "sudo swarmlet doctor").text
 
@@ -207,8 +199,9 @@ def test_a_device_runs_work_before_and_after_a_power_cut(cluster, device, instal
     cluster.runs_processes(DEVICE)
     if has_containers:
         cluster.until(PAGE)
+        cluster.stop()
         cluster.runs_containers(DEVICE)
-        cluster.remove_application()
+        cluster.stop()
 
 
 # ---- every command of the README
@@ -221,7 +214,8 @@ def follows(cluster: Cluster, _device: Machine, line: str) -> None:
 
 def adopts(cluster: Cluster, _device: Machine, line: str) -> None:
     if cluster.site.engine == "docker":  # the manual says that it does not work with Podman
-        cluster.remove_application()
+        cluster.stop("nextcloud")
+        cluster.type("stratoswarm volume rm --yes data")
         cluster.type("cd nextcloud && docker compose up -d")
         cluster.type(line)
         cluster.type(PAGE)
@@ -276,4 +270,4 @@ def test_every_command_of_the_readme_works(cluster, device):
             special[0](cluster, device, line)
         elif not line.removeprefix("sudo ").startswith("make "):  # those made the programs
             cluster.type(line)
-    cluster.remove_application()
+    cluster.stop("nextcloud")

@@ -14,6 +14,7 @@ from swarmlet.config import service_settings
 
 ROOT = Path(__file__).parents[3]
 NODE = Service(AGENT, ("/bin/true",), (), "/var/lib/swarmlet")
+PROCESSORS = ("x86_64", "arm64", "armv7")
 ODD = '/srv/ana\'s "100%" $HOME `id` \\'
 
 
@@ -52,6 +53,7 @@ def test_the_agents_unit_keeps_all_hardening_of_the_pip_form_and_has_no_token():
         ({"needs": Needs(devices=True)}, "PrivateDevices", "no"),
         ({"needs": Needs(groups=(20, 44))}, "SupplementaryGroups", "20 44"),
         ({"needs": Needs(low_port=True)}, "AmbientCapabilities", "CAP_NET_BIND_SERVICE"),
+        ({"needs": Needs(processor="arm64")}, "SystemCallArchitectures", "native arm64"),
         ({"needs": Needs(node=False)}, "MemoryDenyWriteExecute", "yes"),
     ],
 )
@@ -65,6 +67,7 @@ def test_systemd_accepts_the_units(tmp_path):
         CLUSTER, ("/bin/true",), ("--config", ODD), "/srv/100% mine", Needs(low_port=True, devices=True)
     )
     texts = (units.system_unit(NODE), units.system_unit(odd), units.user_unit(NODE), units.user_unit(odd))
+    texts += tuple(units.user_unit(NODE._replace(needs=Needs(processor=one))) for one in PROCESSORS)
     for number, text in enumerate(texts):
         (tmp_path / f"unit{number}.service").write_text(text)
     done = subprocess.run(
