@@ -80,10 +80,14 @@ def _engine_answers() -> bool:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark the tests that use this machine's engine, and all in a file that starts engines of its own."""
+    """Mark the tests that use this machine's engine, and all in a file that starts engines of its own.
+
+    Tests of what the image holds stay on the engine that built it, where some of them fetch packages.
+    """
     imported = vars(item.module).values() if isinstance(item, pytest.Function) else ()
     own = sys.modules.get("tests.integration.own_engines")
-    if item.get_closest_marker("docker") or (own and any(one is own for one in imported)):
+    uses = item.get_closest_marker("docker") and not item.get_closest_marker("image")
+    if uses or (own and any(one is own for one in imported)):
         item.add_marker(pytest.mark.engine)
 
 

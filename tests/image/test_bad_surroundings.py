@@ -17,7 +17,7 @@ from tests.image import rootfs
 from tests.image.boxes import NATIVE, READY, Box, Fleet, absent, fleet
 from tests.integration.harness import ORPHANS, children, eventually, free_port
 
-pytestmark = [pytest.mark.docker, pytest.mark.image, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.docker, pytest.mark.engine, pytest.mark.image, pytest.mark.timeout(120)]
 
 ENGINE = Path("/var/run/docker.sock")
 SOCKET = ("--volume", f"{ENGINE}:{ENGINE}")

@@ -13,7 +13,7 @@ from tests.integration.harness import eventually, free_port
 from tests.integration.test_cut_files import cutting
 from tests.integration.test_python import SCRIPT, make_wheel
 
-pytestmark = [pytest.mark.docker, pytest.mark.image, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.docker, pytest.mark.engine, pytest.mark.image, pytest.mark.timeout(300)]
 
 
 def test_a_script_runs_with_its_packages_over_a_line_that_is_cut_ten_times(

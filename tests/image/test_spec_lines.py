@@ -21,7 +21,7 @@ from tests.image import rootfs
 from tests.image.boxes import METRICS, NATIVE, READY, Fleet, absent, fleet
 from tests.integration.harness import eventually, free_port
 
-pytestmark = [pytest.mark.docker, pytest.mark.image, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.docker, pytest.mark.engine, pytest.mark.image, pytest.mark.timeout(120)]
 
 
 @pytest.fixture(scope="module")

@@ -129,7 +129,6 @@ def image(tmp_path: Path) -> Iterator[str | None]:
         yield tag
 
 
-@pytest.mark.engine
 def test_after_each_round_of_a_storm_what_was_promised_runs_and_nothing_else(
     tmp_path: Path, seed: int, image: str | None
 ) -> None:
