@@ -50,6 +50,7 @@ from swarmlet.link import events as link_events
 from swarmlet.link.engine import Link
 from swarmlet.mesh.gossiping import Gossiping, MeshIdentity
 from swarmlet.mesh.removals import Removals
+from swarmlet.model.engines import untested
 from swarmlet.report.health import HealthBoard, HealthView
 from swarmlet.report.status import StatusView
 from swarmlet.updates.parent import RESTART
@@ -161,6 +162,8 @@ class Agent:
             self._note(note)
         if device.engine.warning:
             self._steps.warn(device.engine.warning)
+        if newer := untested(device.engine.report.version):
+            self._steps.note(newer)
         # Before a token is used: a port that is in use is an error of this device.
         options = self._options
         ports = None if options.once else LocalPorts(self._config, options.chosen, self._steps.warn)

@@ -146,6 +146,8 @@ A node runs containers with Docker 17.06 or Podman 4.3, or newer ones. It uses t
 (`systemctl enable --now podman.socket`), then the rootless ones of its own user in `/run/user/UID`. `SWARM_DOCKER_HOST` names another.
 The engine may start after the agent, end, or be updated: the cluster knows it within seconds, and places the work that waits. Once the agent has used an
 engine, it takes another one only after its own restart. `swarmlet status` says why it cannot use one.
+An engine with a newer API than 1.51 (Docker 28.5) is asked in 1.51, or in its oldest if that is newer. `doctor`, the agent's start and `why` say so, and name an
+engine that is too old.
 
 **User**: a container runs as the user of its image. If that is root, or the image names none, it begins as root, as start scripts expect, where the node's owner allows that. Else it runs as the owner of the image's volumes, or as nobody, and keeps that user for as long as it keeps its volumes; `user: root` changes that.
 
@@ -238,6 +240,7 @@ _PROFILE = """\
 | `marks` | hashes of other things that are this device's own (network cards, disks, machine id): makers write one serial number on many boards |
 | `gpus` | the model and memory of each graphics processor, and what it lacks where work cannot use it; only on devices that have some |
 | `container_engine` | what answers on the engine's socket |
+| `old_engine` | true for a member whose engine is too old to be used; only the cluster shows it |
 | `container_architecture` | the architecture of the engine and so of its containers; only where that is not the agent's |
 | `devices` | what the owner lends to workloads (`SWARM_DEVICES`); `trouble` says why they cannot use it now |
 | `enforcement` | what this kernel really enforces on workloads, or `unenforced` |

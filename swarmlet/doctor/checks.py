@@ -16,6 +16,7 @@ from swarmlet.errors import error
 from swarmlet.hardware.engine import Lack, narrow_system
 from swarmlet.model.ailments import MEANINGS, Ailment
 from swarmlet.model.devices import name_of
+from swarmlet.model.engines import UPDATE_ENGINE, untested
 from swarmlet.model.folders import why_denied
 from swarmlet.model.health import Sample, is_hot
 from swarmlet.model.interpreter import OPENED
@@ -245,14 +246,18 @@ def engine(facts: Facts) -> Iterator[Finding]:
         text = f"{view.reason}; only process workloads can run here"
         yield _finding("container engine", WARNING if is_broken else OK, text, fix if is_broken else "")
         return
-    yield _finding("container engine", OK, f"{view.version} at {view.path}")
+    yield _finding(
+        "container engine",
+        OK,
+        "; ".join(filter(None, (f"{view.version} at {view.path}", untested(view.version)))),
+    )
     if narrow := narrow_system(view, facts.machine):
         yield _finding("container images", WARNING, *narrow)
 
 
 def _engine_fix(lack: Lack | None, *, in_container: bool) -> str:
     if lack is Lack.OLD:
-        return "update the engine (apt-get install docker.io)"
+        return UPDATE_ENGINE
     if lack is Lack.FORBIDDEN:
         if in_container:
             return "start the container as root (no --user): it takes the socket's group, then drops root"

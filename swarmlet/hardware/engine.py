@@ -16,7 +16,7 @@ from typing import NamedTuple
 import msgspec
 
 from swarmlet.hardware.parse_cpu import ARCHITECTURES
-from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, usual_sockets
+from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_in, api_text, usual_sockets
 
 TIMEOUT_S = 1.0
 _MAX_ANSWER = 262144
@@ -97,7 +97,7 @@ def find_engine(docker_host: str = "auto", timeout_s: float = TIMEOUT_S) -> Engi
                 reason = f"the program that answers on {path} is not a container engine"
             elif is_too_old(version):
                 lack = Lack.OLD
-                oldest = ".".join(map(str, OLDEST_API))
+                oldest = api_text(OLDEST_API)
                 reason = f"{version} at {path} is too old: API {oldest} or newer is needed"
             else:
                 return EngineView(version, path, "", architecture=architecture_of(arch, os.uname().machine))
@@ -127,8 +127,7 @@ def uses_selinux(view: EngineView) -> bool:
 
 def is_too_old(version: str) -> bool:
     """Return whether ``docker 1.11.2 (api 1.23)`` is too old to be used; an unknown version is not."""
-    match = re.search(r"\(api (\d{1,4})\.(\d{1,4})\)", version)
-    return match is not None and (int(match[1]), int(match[2])) < OLDEST_API
+    return () < api_in(version) < OLDEST_API
 
 
 def architecture_of(arch: str, machine: str) -> str:

@@ -6,6 +6,8 @@ import msgspec
 
 #: Oldest Engine API with all the settings that containers need (17.06: ``Init``, ``Tmpfs``, ``PidsLimit``).
 OLDEST_API = (1, 30)
+#: The way out for an engine with an older one.
+UPDATE_ENGINE = "update the engine (apt-get install docker.io)"
 #: The platform of images, by the architecture of a node.
 PLATFORMS = {
     "x86_64": "linux/amd64", "arm64": "linux/arm64", "armv7": "linux/arm/v7", "armv6": "linux/arm/v6",
@@ -28,6 +30,22 @@ def api_text(api: tuple[int, ...]) -> str:
     return ".".join(map(str, api))
 
 
+def api_in(version: str) -> tuple[int, ...]:
+    """Return the newest API of an engine such as ``docker 27.3.1 (api 1.47)``; nothing if it is unknown."""
+    return api_of(version.partition("(api ")[2].removesuffix(")"))
+
+
+def untested(version: str | None) -> str:
+    """Return what users should know of an engine that is newer than the tested ones; else an empty text."""
+    api = api_in(version or "")
+    if api <= NEWEST_API:
+        return ""
+    return (
+        f"the container engine has API {api_text(api)} and is asked in {api_text(NEWEST_API)}, the newest"
+        " tested one, while it has that; if containers fail, update swarmlet"
+    )
+
+
 class EngineReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The container engine of a node, as its agent reports it after a change.
 
@@ -35,11 +53,13 @@ class EngineReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         version: Its name and version; ``None`` while none answers.
         maps_root: Whether it gives containers another root than the machine's.
         architecture: The architecture of its containers, named as a node's; empty when it is unknown.
+        is_old: Whether one answers that is too old to be used.
     """
 
     version: str | None = None
     maps_root: bool = False
     architecture: str = ""
+    is_old: bool = False
 
 
 def usual_sockets(uid: int) -> tuple[str, ...]:

@@ -112,13 +112,20 @@ class Profile(msgspec.Struct, frozen=True, gc=False):
     devices: tuple[Lent, ...] = ()
     volumes: tuple[Kept, ...] | msgspec.UnsetType = msgspec.UNSET
     container_architecture: str | msgspec.UnsetType = msgspec.UNSET
+    #: Set for a member whose container engine is too old to be used.
+    old_engine: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 def with_engine(profile: Profile, engine: EngineReport) -> Profile:
     """Return a profile with the container engine that answers now; an unknown architecture stays."""
     own = engine.architecture or container_architecture(profile)
     other = own if own and own != profile.hardware.architecture else msgspec.UNSET
-    return msgspec.structs.replace(profile, container_engine=engine.version, container_architecture=other)
+    return msgspec.structs.replace(
+        profile,
+        container_engine=engine.version,
+        container_architecture=other,
+        old_engine=engine.is_old or msgspec.UNSET,
+    )
 
 
 def container_architecture(profile: Profile) -> str | None:

@@ -21,7 +21,7 @@ from swarmlet.config.becoming import engine_socket
 from swarmlet.config.privilege import lacking
 from swarmlet.hardware import engine
 from swarmlet.hardware.engine import EngineView, Lack
-from swarmlet.model.engines import EngineReport
+from swarmlet.model.engines import UPDATE_ENGINE, EngineReport, untested
 
 _log = logging.getLogger("swarmlet.agent.engine")
 
@@ -89,7 +89,8 @@ def trouble_of(view: EngineView, docker_host: str) -> str:
             f"containers cannot be run here: the engine that this agent has used is gone.  fix: start it, or"
             f" restart the agent to use {found.path}"
         )
-    return f"containers cannot be run here: {view.reason}"
+    fix = f".  fix: {UPDATE_ENGINE}" if view.lack is Lack.OLD else ""
+    return f"containers cannot be run here: {view.reason}{fix}"
 
 
 class EngineWatch:
@@ -111,7 +112,10 @@ class EngineWatch:
     def _take(self, view: EngineView) -> None:
         #: What the coordinator gets.
         self.report = EngineReport(
-            view.version, engine.maps_root(view.path or self._docker_host), view.architecture
+            view.version,
+            engine.maps_root(view.path or self._docker_host),
+            view.architecture,
+            view.lack is Lack.OLD,
         )
         #: A warning for the device's owner, or an empty text.
         self.warning = trouble_of(view, self._docker_host)
@@ -140,4 +144,6 @@ class EngineWatch:
         if self.report != report:
             if view.version:
                 _log.info("a container engine answers", extra={"engine": view.version, "socket": view.path})
+            if note := untested(view.version):
+                _log.info("%s", note)
             self.on_changed()

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from swarmlet.cli.admin import legends, ports, tables
 from swarmlet.cli.admin.client import Admin, part
@@ -12,8 +13,9 @@ from swarmlet.cli.admin.progress import in_window, stayed, why_taken_back, why_w
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
-from swarmlet.errors import Exit
-from swarmlet.model.views import PlacementView, ScoreView, WorkloadView
+from swarmlet.errors import Exit, SwarmletError
+from swarmlet.model.engines import untested
+from swarmlet.model.views import NodeView, PlacementView, ScoreView, WorkloadView
 
 #: Replicas that are explained one by one.
 _ONE_BY_ONE = 4
@@ -47,6 +49,7 @@ def why(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     for decision in shown:
         for line in explained(decision):
             render.out(line)
+    _print_untested(admin, render, shown if item.spec.kind.needs_engine else ())
     if len(shown) < len(wanted):
         render.out(f"and {len(wanted) - len(shown)} more; to see one, stratoswarm why {item.name} N")
     if not wanted:
@@ -58,6 +61,14 @@ def why(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     if item.remedy:
         render.advise("next: ", item.remedy)
     return Exit.DONE
+
+
+def _print_untested(admin: Admin, render: Renderer, decisions: Iterable[PlacementView]) -> None:
+    """Print a line for each node whose container engine is newer than the tested ones."""
+    for name in sorted({decision.node for decision in decisions if decision.node}):
+        with contextlib.suppress(SwarmletError):  # it was removed since
+            if note := untested(admin.get(NodeView, f"/v1/nodes/{part(name)}").profile.container_engine):
+                render.out(f"on {name} {note}")
 
 
 def telling(decisions: Sequence[PlacementView]) -> list[PlacementView]:

@@ -126,6 +126,7 @@ class NodeFacts(NamedTuple):
         features: The features of the agent.
         version: The version of the agent.
         engine: Whether a container engine answers on the node.
+        old_engine: Whether the node has one that is too old to be used.
         docker: Whether the node's token allows the container engine.
         forgotten: The node's name, if its token is missing after a restore.
         node_class: The node's class.
@@ -185,6 +186,7 @@ class NodeFacts(NamedTuple):
     rights: tuple[str, ...] = ()
     noexec: bool = False
     falters: bool = False
+    old_engine: bool = False
 
 
 def demand_of(spec: WorkloadSpec) -> Demand:
@@ -243,6 +245,7 @@ def facts_of(  # noqa: PLR0913 - one parameter for each source
         features=features,
         version=node.version,
         engine=node.profile.container_engine is not None,
+        old_engine=bool(node.profile.old_engine),
         docker="docker" in node.capabilities,
         forgotten=node.name if node.jti == RETURNED else "",
         node_class=node.profile.classification.node_class,

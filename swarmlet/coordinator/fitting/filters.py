@@ -19,7 +19,7 @@ from swarmlet.link.messages import MOST_ASSIGNMENTS
 from swarmlet.model.ailments import MEANINGS, Ailment
 from swarmlet.model.constraints import Constraint, explain
 from swarmlet.model.devices import asked, find_lent
-from swarmlet.model.engines import PLATFORMS, WIDER
+from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_text
 from swarmlet.model.features import SHARES, UNGUARDED, lacking
 from swarmlet.model.health import Health
 from swarmlet.model.interpreter import explained, fits, words
@@ -113,7 +113,8 @@ def _capability(demand: Demand, facts: NodeFacts) -> str | None:
     if not demand.kind.needs_engine:
         return None
     if not facts.engine:
-        return "no container engine answers there"
+        too_old = f"its container engine is too old: API {api_text(OLDEST_API)} or newer is needed"
+        return too_old if facts.old_engine else "no container engine answers there"
     if not facts.docker:
         return _not_allowed("docker", facts)
     if demand.root and not facts.root:

@@ -28,7 +28,10 @@ def greeted(node: NodeRecord, profile: Profile, hello: Hello, now_ms: int) -> Pr
     The architecture of containers stays while no engine answers: constraints must not change with a boot.
     """
     if profile.container_engine is None and not profile.container_architecture:
-        profile = with_engine(profile, EngineReport(architecture=node.profile.container_architecture or ""))
+        architecture = node.profile.container_architecture or ""
+        profile = with_engine(
+            profile, EngineReport(architecture=architecture, is_old=bool(profile.old_engine))
+        )
     if VOLUMES not in hello.features:
         return replace(profile, volumes=node.profile.volumes)
     return replace(

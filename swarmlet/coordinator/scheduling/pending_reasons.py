@@ -19,6 +19,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.constraints import Constraint, label_of
 from swarmlet.model.devices import Lent, asked, entries_for, find_lent
+from swarmlet.model.engines import UPDATE_ENGINE
 from swarmlet.model.features import APART, OPENS
 from swarmlet.model.features import names as every_feature
 from swarmlet.model.health import Health
@@ -130,6 +131,9 @@ _CURES = (
     ),
     _Cure(lambda facts: facts._replace(gpu=True), "stratoswarm nodes grant {name} --allow gpu"),
     _Cure(lambda facts: facts._replace(device=True), "stratoswarm nodes grant {name} --allow device"),
+    _Cure(
+        lambda facts: facts._replace(engine=facts.engine or facts.old_engine), f"on {{name}}, {UPDATE_ENGINE}"
+    ),
     _Cure(lambda facts: facts._replace(engine=True), _START_ENGINE),
     _Cure(
         lambda facts: facts._replace(engine=True, docker=True),
