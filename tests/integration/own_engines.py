@@ -41,7 +41,8 @@ class Cell:
     def __init__(self, place: Path) -> None:
         """Keep what is made in ``place``."""
         self.place = place
-        programs = f"mount --bind {_USR} /usr || exit; " if _USR else ""
+        # Podman searches dpkg's lists for seconds, and they know nothing of these programs.
+        programs = f"mount --bind {_USR} /usr && mount -t tmpfs none /var/lib/dpkg || exit; " if _USR else ""
         self._outer = subprocess.Popen(
             ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "--mount", "--net", "--",
              "sh", "-c", f"{programs}ip link set lo up; echo up; while :; do sleep 1; done"],
