@@ -120,8 +120,8 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "local_logins", parse.truth(), "false",
         "whether users of this machine can use their logins on 127.0.0.1:7947 while STRATOSWARM_API is off",
-        "sudo stratoswarm up --at-boot  turns it on and logs in the user who typed it, unless you set it to "
-        "false. Everybody needs a token there, too",
+        "the command  sudo stratoswarm up --at-boot  turns it on and logs in the user who typed it, unless "
+        "you set it to false. Everybody needs a token there, too",
         related="the cluster runs without it if another program has that port",
     ),
     Setting(
