@@ -159,6 +159,27 @@ def by_image(cluster: Cluster, device: Machine) -> None:
     paste(cluster, device, text)
 
 
+# The line of ``up`` is good for an hour, so it comes first.
+@pytest.mark.parametrize("install", [by_line, by_units, by_units_with_docker, by_image])
+def test_a_device_runs_work_before_and_after_a_power_cut(cluster, device, install: Callable[..., None]):
+    has_containers = install in {by_units_with_docker, by_image}
+    install(cluster, device)
+    cluster.wait_for(DEVICE)
+    cluster.runs_processes(DEVICE)
+    if has_containers:
+        cluster.runs_containers(DEVICE)
+    else:
+        refused = cluster.type(f"stratoswarm run --dry-run --constraint name=={DEVICE} nginx", check=False)
+        assert "nodes grant" in refused
+    device.power_cycle()
+    cluster.runs_processes(DEVICE)
+    if has_containers:
+        cluster.until(PAGE)
+        cluster.stop()
+        cluster.runs_containers(DEVICE)
+        cluster.stop()
+
+
 def test_the_main_job_runs_on_both_nodes_before_and_after_a_power_cut(cluster, device):
     assert cluster.said.strip().endswith("systemd keeps stratoswarm running, and starts it at every boot")
     by_line_with_docker(cluster, device)
@@ -182,26 +203,6 @@ def test_the_main_job_runs_on_both_nodes_before_and_after_a_power_cut(cluster, d
     cluster.stop()
     for machine in (cluster.server, device):
         assert "FAILED" not in cluster.site.type(machine, "sudo swarmlet doctor").text
-
-
-@pytest.mark.parametrize("install", [by_line, by_units, by_units_with_docker, by_image])
-def test_a_device_runs_work_before_and_after_a_power_cut(cluster, device, install: Callable[..., None]):
-    has_containers = install in {by_units_with_docker, by_image}
-    install(cluster, device)
-    cluster.wait_for(DEVICE)
-    cluster.runs_processes(DEVICE)
-    if has_containers:
-        cluster.runs_containers(DEVICE)
-    else:
-        refused = cluster.type(f"stratoswarm run --dry-run --constraint name=={DEVICE} nginx", check=False)
-        assert "nodes grant" in refused
-    device.power_cycle()
-    cluster.runs_processes(DEVICE)
-    if has_containers:
-        cluster.until(PAGE)
-        cluster.stop()
-        cluster.runs_containers(DEVICE)
-        cluster.stop()
 
 
 # ---- every command of the README
