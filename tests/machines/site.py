@@ -65,7 +65,9 @@ class Site:
             machine.run(f"{self.engine} {_NGINX}")
             if self.engine == "docker":  # as Docker's manual says
                 machine.run(f"usermod -aG docker {roots.USER}")
-            elif self.user != "root":  # each user of Podman has images of their own
+            else:  # as our manual says
+                machine.run("systemctl enable --now podman.socket")
+            if self.engine == "podman" and self.user != "root":  # each user of Podman has images of their own
                 machine.run(f"podman {_NGINX}", user=self.user)
             machine.run("ln -s /mnt/dist /mnt/deploy .; sync", user=self.user)
             yield machine
