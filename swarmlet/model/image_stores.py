@@ -22,7 +22,13 @@ def is_containerd(info: Mapping[str, Any]) -> bool:
 
 
 def content_of(inspected: Mapping[str, Any]) -> str:
-    """Return a text that only the same image for the engine's processor has, in whatever index it came."""
+    """Return a text that only the same image for the engine's processor has, in whatever index it came.
+
+    The containerd store does not fetch a layer that it has unpacked from another file, and Docker 28 then
+    tells nothing of the image but its id (moby issue 51566).
+    """
+    if not (inspected.get("RootFS") or {}).get("Layers"):
+        return str(inspected["Id"])
     parts = [inspected.get(field) for field in ("Architecture", "Created", "Config", "RootFS")]
     return f"sha256:{sha256_hex(msgspec.json.encode(parts, order='sorted'))}"
 

@@ -26,11 +26,14 @@ def _digest(data: bytes) -> str:
 
 
 def image_parts(
-    program: Path, processor: str = "amd64", words: Sequence[str] = ()
+    program: Path, processor: str = "amd64", words: Sequence[str] = (), *, mark: str = "", level: int = 1
 ) -> tuple[bytes, dict[str, bytes]]:
-    """Return the manifest of the image whose entry point is the program, and its parts by digest."""
-    root = image_tar(program)
-    layer = gzip.compress(root, 1, mtime=0)
+    """Return the manifest of the image whose entry point is the program, and its parts by digest.
+
+    ``mark`` makes its layer one that no other test has unpacked; ``level`` is that of gzip.
+    """
+    root = image_tar(program, files={"mark": mark.encode()})
+    layer = gzip.compress(root, level, mtime=0)
     config = json.dumps({
         "architecture": processor, "os": "linux", "config": {"Entrypoint": ["/probe", *words]},
         "rootfs": {"type": "layers", "diff_ids": [_digest(root)]},
@@ -66,9 +69,9 @@ class Registry(ThreadingHTTPServer):
         self._program = program
         self.publish("1")
 
-    def publish(self, tag: str, *words: str, processor: str = "amd64") -> str:
+    def publish(self, tag: str, *words: str, processor: str = "amd64", level: int = 1) -> str:
         """Let a tag mean an image whose program begins with ``words``; return the name to pull."""
-        manifest, parts = image_parts(self._program, processor, words)
+        manifest, parts = image_parts(self._program, processor, words, mark=self.image, level=level)
         self.parts |= parts
         self.manifests |= {tag: manifest, _digest(manifest): manifest}
         return f"{self.image.rpartition(':')[0]}:{tag}"
@@ -78,7 +81,7 @@ class Registry(ThreadingHTTPServer):
         own = self.manifests[tag]
         if listed := json.loads(own).get("manifests"):
             own = self.manifests[listed[0]["digest"]]
-        other, parts = image_parts(self._program, "arm64", words)
+        other, parts = image_parts(self._program, "arm64", words, mark=self.image)
         entries = [
             {"mediaType": _MANIFEST, "size": len(data), "digest": _digest(data),
              "platform": {"os": "linux", "architecture": processor}}

@@ -66,6 +66,17 @@ def test_a_node_tells_what_it_fetched_or_why_not_and_a_tag_keeps_its_meaning(
     asyncio.run(act())
 
 
+def test_images_differ_also_when_the_engine_has_their_layer_from_another_file(
+    tmp_path: Path, uid: str, hub: Registry
+) -> None:
+    async def act() -> set[str]:
+        async with workload_node(tmp_path / "data", uid=uid) as node:
+            names = [hub.publish(f"v{level}", "out", str(level), level=level) for level in (1, 5, 9)]
+            return {(await fetched(node, name)).identity for name in names}
+
+    assert len(asyncio.run(act())) == 3
+
+
 def test_an_emulator_counts_for_its_processor_while_it_is_enabled(tmp_path: Path) -> None:
     head = "7f454c460201010000000000000000000200b700"
     handler = f"enabled\ninterpreter /usr/bin/qemu\nflags: F\noffset 0\nmagic {head}\n"
