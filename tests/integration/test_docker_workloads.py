@@ -168,7 +168,8 @@ def test_a_container_that_writes_more_than_the_node_lends_is_ended_with_the_reas
             probe(image, "write", "/tmp/small", "sleep", "forever"),
             probe(image, "fill", path, "80", "sleep", "forever", name="f.0.1", workload="f"),
         )
-        last = await node.until_state(State.FAILED, "f.0.1")
+        # Space that other tests free hides the writes; then the node counts again after 30 s.
+        last = await node.until_state(State.FAILED, "f.0.1", deadline_s=50)
         assert "the files of all workloads take 0.0" in last.reason
         assert "SWARM_MAX_STORAGE_GB" in last.reason
         small = node.seen()

@@ -69,12 +69,14 @@ class WorkloadNode:
         except AssertionError as late:
             raise AssertionError(f"{late}; seen: {self.supervisor.observations()}") from None
 
-    async def until_state(self, state: AssignmentState, name: str = "w.0.1") -> Observation:
+    async def until_state(
+        self, state: AssignmentState, name: str = "w.0.1", deadline_s: float = DEADLINE_S
+    ) -> Observation:
         def there() -> bool:
             one = self.seen(name)
             return one is not None and one.state is state
 
-        await self.until(there, f"{name} did not become {state}")
+        await self.until(there, f"{name} did not become {state}", deadline_s)
         one = self.seen(name)
         assert one is not None
         return one

@@ -172,3 +172,9 @@ def test_the_units_user_has_an_account_where_it_has_no_name_otherwise(
     account.add(Changes())
     account.remove()
     assert ran == commands
+
+
+def test_leaving_removes_the_packages_of_python_workloads_with_the_data_directory(home):
+    (home / "node/packages/0123/joblib").mkdir(parents=True)
+    leaving.uninstall(f"{home}/node", None, Renderer())
+    assert not (home / "node").exists()
