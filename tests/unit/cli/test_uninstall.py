@@ -176,5 +176,6 @@ def test_the_units_user_has_an_account_where_it_has_no_name_otherwise(
 
 def test_leaving_removes_the_packages_of_python_workloads_with_the_data_directory(home):
     (home / "node/packages/0123/joblib").mkdir(parents=True)
+    (home / "node/agent.lock").touch()
     leaving.uninstall(f"{home}/node", None, Renderer())
     assert not (home / "node").exists()
