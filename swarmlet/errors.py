@@ -959,7 +959,7 @@ CATALOGUE: dict[str, CatalogueEntry] = {
     ),
     "SWL-583": CatalogueEntry(
         "compose-image-moved", LocalError, Exit.FAILED,
-        "Compose ran {name} with another image than {image} means now, and the cluster cannot ask for the earlier one",
+        "the service {name} ran with another image than {image} means now, and the cluster cannot ask for the earlier one",
         "the project and its data are as they were",
         "docker compose up -d  gives the data to the image of now; adopt the project when that works",
     ),
