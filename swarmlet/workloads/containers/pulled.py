@@ -22,6 +22,7 @@ from swarmlet.workloads.containers.image_places import Image
 from swarmlet.workloads.containers.package import CALL_S
 
 _OURS = ":swarmlet-"
+_TRIES = 3
 
 
 def _tag_of(name: str, image: Image) -> str:
@@ -55,12 +56,20 @@ async def describe(engine: Engine, name: str, image: Image) -> Fetched | None:
     if not inspected:
         return None
     content, digests = content_of(inspected), registry_digests(inspected, name, containerd=containerd)
-    for listed in await engine.ask("/images/json") if containerd and digests else ():
+    for listed in await _listed(engine) if containerd and digests else ():
         if listed["Id"] != image.identity and digests_of(listed.get("RepoDigests") or (), name):
             other = await _inspect(engine, listed["Id"])
             if other and content_of(other) == content:
                 digests += registry_digests(other, name, containerd=True)
     return Fetched(content, digests, f"linux/{image.made_for}" if image.made_for else "")
+
+
+async def _listed(engine: Engine) -> Any:
+    """Return the engine's images; none if it keeps missing one that is removed while it lists them."""
+    for _ in range(_TRIES):
+        with contextlib.suppress(GoneError):
+            return await engine.ask("/images/json")
+    return ()
 
 
 async def _inspect(engine: Engine, identity: str) -> dict[str, Any]:
@@ -83,7 +92,7 @@ async def tidy(engine: Engine, name: str, keep: Iterable[str], meant: str) -> No
         kept.add(short_name(_tag_of(name, image)))
     if current := images.get(meant):
         await engine.tag(current.identity, name)
-    tags = [tag for listed in await engine.ask("/images/json") for tag in listed.get("RepoTags") or ()]
+    tags = [tag for listed in await _listed(engine) for tag in listed.get("RepoTags") or ()]
     for tag in tags:
         if short_name(tag).startswith(short_name(repository) + _OURS) and short_name(tag) not in kept:
             with contextlib.suppress(SwarmletError, GoneError, UnderWayError):
