@@ -11,15 +11,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from swarmlet.cli.admin import context_files, users
-from swarmlet.cli.admin.client import Admin, part
+from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer, from_yaml, to_yaml
 from swarmlet.cli.words import instant
 from swarmlet.errors import Exit, SwarmletError, usage_error
-from swarmlet.model.people import CredentialRequest, CredentialView, Granted, MeView, PrincipalKind, UserList
+from swarmlet.model.people import Granted, MeView, PrincipalKind, UserList
 from swarmlet.model.places import KUBERNETES
 from swarmlet.model.views import ClusterView
-from swarmlet.tokens.access import digest_of, token_text
 from swarmlet.tokens.durations import length_of_time
 
 #: The robot for an administrator of the coordinator's own machine.
@@ -106,10 +105,8 @@ def _token(args: argparse.Namespace, admin: Admin, lasts_s: int) -> tuple[str, s
         if all(user.name != name for user in admin.get(UserList, "/v1/users").items):
             role, enters = Granted.ADMIN.value, True
     user = users.known_or_new(admin, PrincipalKind.ROBOT, name, role, enters=enters, scope=args.on)
-    secret = os.urandom(32)
-    request = CredentialRequest(digest=digest_of(secret), lasts_s=lasts_s)
-    credential = admin.change(CredentialView, "POST", f"/v1/users/{part(user.name)}/credentials", request)
-    return token_text(secret), (
+    credential, token = users.new_token(admin, user.name, lasts_s)
+    return token, (
         f"{user.name} ({user.role.value}) can use the token until {instant(credential.expires_ms)};"
         f" to revoke it: stratoswarm users revoke {credential.credential_id}"
     )

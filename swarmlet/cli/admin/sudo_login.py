@@ -15,24 +15,15 @@ from swarmlet.cli.admin import context_files
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.context_files import LOCAL, ContextInfo
 from swarmlet.cli.admin.login import free_name
-from swarmlet.cli.admin.users import known_or_new
+from swarmlet.cli.admin.users import known_or_new, new_token
 from swarmlet.cli.admin.ways import There
 from swarmlet.config.load import foreign_variable
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link.tls import client_context
 from swarmlet.model.address import Address, parse_address
 from swarmlet.model.coordinators import API_PORT
-from swarmlet.model.people import (
-    LONGEST_S,
-    CredentialRequest,
-    CredentialView,
-    Granted,
-    MeView,
-    PrincipalKind,
-    UserList,
-)
+from swarmlet.model.people import LONGEST_S, Granted, MeView, PrincipalKind, UserList
 from swarmlet.model.views import ClusterView
-from swarmlet.tokens.access import digest_of, token_text
 
 #: Makes the coordinator answer such a login while its port for other machines is off.
 SETTINGS: Final = {"STRATOSWARM_LOCAL_LOGINS": "true"}
@@ -55,6 +46,10 @@ def name_of(user: str, host: str) -> str:
     return "@".join(word or "unnamed" for word in words)
 
 
+def _name_here(user: pwd.struct_passwd) -> str:
+    return name_of(user.pw_name, socket.gethostname().partition(".")[0])
+
+
 def log_in(user: pwd.struct_passwd, cluster: ClusterView, admin: Admin) -> str:
     """Give a user a context as administrator of the cluster, unless they have it; return a line about it.
 
@@ -67,7 +62,7 @@ def log_in(user: pwd.struct_passwd, cluster: ClusterView, admin: Admin) -> str:
     port = parse_address(cluster.api[0]).port if cluster.api else API_PORT
     # A certificate of the owner's is not for loopback.
     endpoints = (*([str(Address(_LOOPBACK, port))] if authority else []), *cluster.api)
-    person = name_of(user.pw_name, socket.gethostname().partition(".")[0])
+    person = _name_here(user)
 
     def ask(token: str) -> MeView:
         return Admin(There(endpoints, client_context(authority), token), restart_s=0).get(MeView, "/v1/me")
@@ -81,7 +76,7 @@ def log_in(user: pwd.struct_passwd, cluster: ClusterView, admin: Admin) -> str:
         with _acting_as(user):
             context_files.move(context, endpoints)
     except SwarmletError:  # there is none, or the cluster does not take it any more
-        token, expires_ms = _new_token(admin, person)
+        token, expires_ms = _replace_token(admin, person)
         ask(token)
         with _acting_as(user), context_files.drafted(authority, token) as draft:
             context_files.keep(draft, name, ContextInfo(endpoints, cluster.name, person, expires_ms))
@@ -95,20 +90,18 @@ def log_in(user: pwd.struct_passwd, cluster: ClusterView, admin: Admin) -> str:
     )
 
 
-def _new_token(admin: Admin, person: str) -> tuple[str, int]:
+def _replace_token(admin: Admin, person: str) -> tuple[str, int]:
     """Return a token of an administrator in place of their earlier ones, and when it expires."""
     known = known_or_new(admin, PrincipalKind.PERSON, person, Granted.ADMIN.value, enters=True)
     for earlier in known.credentials:
         admin.change(UserList, "DELETE", f"/v1/credentials/{part(earlier.credential_id)}")
-    secret = os.urandom(32)
-    request = CredentialRequest(digest=digest_of(secret), lasts_s=LONGEST_S)
-    credential = admin.change(CredentialView, "POST", f"/v1/users/{part(person)}/credentials", request)
-    return token_text(secret), credential.expires_ms
+    credential, token = new_token(admin, person, LONGEST_S)
+    return token, credential.expires_ms
 
 
 def log_out(user: pwd.struct_passwd) -> list[str]:
     """Remove the contexts that :func:`log_in` gave a user, and return their names."""
-    person, removed = name_of(user.pw_name, socket.gethostname().partition(".")[0]), []
+    person, removed = _name_here(user), []
     with _acting_as(user):
         for name in context_files.names():
             with contextlib.suppress(SwarmletError):

@@ -188,14 +188,20 @@ def new_invitation(admin: Admin, name: str, lasts_s: int) -> tuple[CredentialVie
     return admin.change(CredentialView, "POST", f"/v1/users/{part(name)}/credentials", request), code
 
 
+def new_token(admin: Admin, name: str, lasts_s: int) -> tuple[CredentialView, str]:
+    """Create a token for a user; return it with its text, which the cluster does not store."""
+    secret = os.urandom(32)
+    request = CredentialRequest(digest=digest_of(secret), lasts_s=lasts_s)
+    credential = admin.change(CredentialView, "POST", f"/v1/users/{part(name)}/credentials", request)
+    return credential, token_text(secret)
+
+
 def token(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     """Create a token for a program and show it, this once."""
     lasts_s = length_of_time(args.expires)
     user = known_or_new(admin, PrincipalKind.ROBOT, args.name, args.role, enters=args.exec, scope=args.on)
-    secret = os.urandom(32)
-    request = CredentialRequest(digest=digest_of(secret), lasts_s=lasts_s)
-    credential = admin.change(CredentialView, "POST", f"/v1/users/{part(user.name)}/credentials", request)
-    render.out(token_text(secret))
+    credential, text = new_token(admin, user.name, lasts_s)
+    render.out(text)
     until = instant(credential.expires_ms)
     render.say(f"{user.name} ({user.role.value}) can use it until {until}; it is not shown again")
     if credential.endpoints:
