@@ -9,6 +9,7 @@ import pytest
 
 from tests.fakes.images import built_image, shell_image
 from tests.integration.harness import World, eventually
+from tests.integration.home import Home
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(180)]
 
@@ -31,25 +32,23 @@ services:
 """
 
 
-def test_services_start_as_compose_starts_them(world: World, tmp_path: Path) -> None:
-    world.start_coordinator()
-    world.device("pi-1", token=world.token("--allow", "docker"))
-    world.wait_state("pi-1", "ready")
+def test_services_start_as_compose_starts_them(home: Home, tmp_path: Path) -> None:
+    home.up()
     with built_image(tmp_path, places={"/srv": 0}) as image:
         (tmp_path / "compose.yaml").write_text(FILE.format(image=image))
-        done = world.stratoswarm("deploy", str(tmp_path / "compose.yaml"), "--detach")
+        done = home.stratoswarm("deploy", str(tmp_path / "compose.yaml"), "--detach")
         assert done.returncode == 0, done.stderr
         assert "is not kept" not in done.stderr
 
         def said(name: str, *words: str) -> None:
-            logs = lambda: world.stratoswarm("logs", name).stdout  # noqa: E731
+            logs = lambda: home.stratoswarm("logs", name).stdout  # noqa: E731
             eventually(lambda: all(word in logs() for word in words), f"{name} saying {words}")
 
         said("first", "pid 1\n", "host mail.example.com\n", "folder /srv\n")
         said("helped", "pid ")
-        assert "pid 1\n" not in world.stratoswarm("logs", "helped").stdout
+        assert "pid 1\n" not in home.stratoswarm("logs", "helped").stdout
         said("other", "entrypoint\n")
-        world.stratoswarm_ok("stop", "first", "helped", "other")
+        home.stratoswarm_ok("stop", "first", "helped", "other")
 
 
 SHOP = """
@@ -80,29 +79,27 @@ services:
 """
 
 
-def test_what_ended_well_stays_ended_and_what_failed_starts_again(world: World, tmp_path: Path) -> None:
-    world.start_coordinator()
-    world.device("pi-1", token=world.token("--allow", "docker"))
-    world.wait_state("pi-1", "ready")
-    logs = lambda name: world.stratoswarm("logs", name).stdout  # noqa: E731
+def test_what_ended_well_stays_ended_and_what_failed_starts_again(home: Home, tmp_path: Path) -> None:
+    home.up()
+    logs = lambda name: home.stratoswarm("logs", name).stdout  # noqa: E731
     with shell_image() as image:
         file = tmp_path / "compose.yaml"
 
         def deploy(word: str) -> None:
             file.write_text(JOBS.format(image=image, word=word))
-            done = world.stratoswarm("deploy", str(file), "--detach")
+            done = home.stratoswarm("deploy", str(file), "--detach")
             assert (done.returncode, done.stderr) == (0, ""), done.stderr
 
         deploy("first")
         eventually(lambda: logs("server").count("began") >= 3, "the server starting again after failures")
-        ended = {name: world.workload(name) for name in ("job", "plain")}
+        ended = {name: home.workload(name) for name in ("job", "plain")}
         assert {row["state"] for row in ended.values()} == {"succeeded"}
         assert [row["assignments"][0]["restarts"] for row in ended.values()] == [0, 0]
         deploy("second")
         eventually(lambda: "worked second" in logs("job"), "the new version of the job")
-        eventually(lambda: world.workload("job")["state"] == "succeeded", "its good end")
-        assert (world.workload("job")["version"], world.workload("plain")["version"]) == (2, 1)
-        world.stratoswarm_ok("stop", "--app", world.workload("job")["spec"]["app"])
+        eventually(lambda: home.workload("job")["state"] == "succeeded", "its good end")
+        assert (home.workload("job")["version"], home.workload("plain")["version"]) == (2, 1)
+        home.stratoswarm_ok("stop", "--app", home.workload("job")["spec"]["app"])
 
 
 OTHER = """
@@ -167,24 +164,22 @@ services:
 
 
 def test_a_service_behind_another_one_has_its_network_and_begins_anew_with_it(
-    world: World, tmp_path: Path
+    home: Home, tmp_path: Path
 ) -> None:
-    world.start_coordinator()
-    world.device("pi-1", token=world.token("--allow", "docker"))
-    world.wait_state("pi-1", "ready")
+    home.up()
     with shell_image() as image:
         (tmp_path / "compose.yaml").write_text(GATE.format(image=image))
-        world.stratoswarm_ok("deploy", str(tmp_path / "compose.yaml"), "--detach")
+        home.stratoswarm_ok("deploy", str(tmp_path / "compose.yaml"), "--detach")
 
         def addresses(name: str) -> list[str]:
-            lines = world.stratoswarm("logs", name).stdout.splitlines()
+            lines = home.stratoswarm("logs", name).stdout.splitlines()
             return [line for line in lines if line.startswith(("10.", "172.", "192."))]
 
         eventually(lambda: addresses("behind") and addresses("behind") == addresses("gate"), "one address")
-        assert "4321" in world.stratoswarm("logs", "gate").stdout.splitlines()
-        world.stratoswarm_ok("restart", "gate", "--detach")
+        assert "4321" in home.stratoswarm("logs", "gate").stdout.splitlines()
+        home.stratoswarm_ok("restart", "gate", "--detach")
         eventually(lambda: len(addresses("behind")) == 2, "the other one beginning anew")
-        world.stratoswarm_ok("stop", "behind", "gate")
+        home.stratoswarm_ok("stop", "behind", "gate")
 
 
 WEB = """
@@ -195,16 +190,14 @@ services:
 """
 
 
-def test_a_new_copy_of_a_service_has_the_address_that_others_looked_up(world: World, tmp_path: Path) -> None:
-    world.start_coordinator()
-    world.device("pi-1", token=world.token("--allow", "docker"))
-    world.wait_state("pi-1", "ready")
+def test_a_new_copy_of_a_service_has_the_address_that_others_looked_up(home: Home, tmp_path: Path) -> None:
+    home.up()
     client = docker.APIClient(version="auto")
 
     def addresses() -> dict[str, tuple[str, str]]:
         """Return the container and the address of each service."""
         found = {}
-        for row in world.ask("/v1/workloads")["items"]:
+        for row in home.ask("/v1/workloads")["items"]:
             label = f"stratoswarm.workload={row['workload_id']}"
             for container in client.containers(filters={"label": label}):
                 (network,) = container["NetworkSettings"]["Networks"].values()
@@ -216,11 +209,11 @@ def test_a_new_copy_of_a_service_has_the_address_that_others_looked_up(world: Wo
         seen = []
         for level in (1, 2):
             file.write_text(WEB.format(image=image, level=level))
-            world.stratoswarm_ok("deploy", str(file))
+            home.stratoswarm_ok("deploy", str(file))
             seen.append(addresses())
         before, after = seen
         assert before.keys() == after.keys() == {"proxy", "web", "api"}
         assert {name: ip for name, (_, ip) in before.items()} == {name: ip for name, (_, ip) in after.items()}
         assert {name for name in before if before[name][0] != after[name][0]} == {"web", "api"}
-        world.stratoswarm_ok("stop", "proxy", "web", "api")
+        home.stratoswarm_ok("stop", "proxy", "web", "api")
     client.close()

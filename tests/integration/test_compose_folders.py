@@ -12,6 +12,7 @@ import pytest
 from swarmlet.workloads.containers import identity
 from tests.fakes.images import built_image, no_containers_left
 from tests.integration.harness import World, eventually
+from tests.integration.home import Home
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(180)]
 
@@ -23,15 +24,14 @@ def image(tmp_path: Path) -> Iterator[str]:
 
 
 @pytest.fixture
-def home(world: World) -> Iterator[World]:
-    """A cluster of one node that runs containers, of which the engine keeps nothing."""
-    world.start_coordinator()
-    world.device("pi-1", token=world.token("--allow", "docker"))
-    uid = world.wait_state("pi-1", "ready")["node_uid"]
+def home(home: Home) -> Iterator[Home]:
+    """The cluster of ``up``, of whose node the engine keeps nothing."""
+    home.up()
+    uid = home.wait_state(home.own_node, "ready")["node_uid"]
     label = f"{identity.LABEL_NODE}={uid}"
     with contextlib.closing(docker.APIClient(version="auto", timeout=60)) as client:
         with no_containers_left(label):
-            yield world
+            yield home
         for volume in client.volumes(filters={"label": label})["Volumes"] or ():
             client.remove_volume(volume["Name"], force=True)
 
@@ -41,7 +41,7 @@ def says(world: World, name: str, text: str) -> None:
 
 
 def test_a_folder_that_is_not_there_keeps_what_is_written_and_a_changed_file_is_an_update(
-    home: World, tmp_path: Path, image: str
+    home: Home, tmp_path: Path, image: str
 ) -> None:
     (tmp_path / "menu.txt").write_text("soup")
     (tmp_path / "compose.yaml").write_text(f"""
@@ -63,7 +63,7 @@ services:
 
 
 def test_services_share_a_volume_that_begins_with_the_folder_beside_the_file(
-    home: World, tmp_path: Path, image: str
+    home: Home, tmp_path: Path, image: str
 ) -> None:
     (tmp_path / "soups" / "deep").mkdir(parents=True)
     (tmp_path / "soups" / "deep" / "monday").write_text("leek")
@@ -103,7 +103,7 @@ services:
 
 
 def test_a_folder_of_a_device_is_found_on_the_device_that_lends_it(
-    home: World, tmp_path: Path, image: str
+    home: Home, tmp_path: Path, image: str
 ) -> None:
     films = tmp_path / "films"
     films.mkdir()

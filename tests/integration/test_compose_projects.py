@@ -13,6 +13,7 @@ import pytest
 
 from tests.fakes.images import built_image
 from tests.integration.harness import World, eventually
+from tests.integration.home import Home
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
 
@@ -28,11 +29,9 @@ def prints(world: World, name: str, *words: str) -> None:
 
 
 def test_a_project_of_several_files_runs_with_its_secrets_and_a_changed_one_is_an_update(
-    world: World, tmp_path: Path
+    home: Home, tmp_path: Path
 ) -> None:
-    world.start_coordinator()
-    world.device("pi-1", token=world.token("--allow", "docker"))
-    world.wait_state("pi-1", "ready")
+    home.up()
     folder = tmp_path / "shop"
     (folder / "common").mkdir(parents=True)
     with built_image(tmp_path) as image:
@@ -58,28 +57,28 @@ secrets:
         (folder / "code.txt").write_text("first canary")
         (folder / ".env").write_text("WORD=second canary\n")
 
-        refused = world.stratoswarm("deploy", str(folder))
+        refused = home.stratoswarm("deploy", str(folder))
         assert refused.returncode == 2
         deploy = ["deploy", str(folder), "--without", "privileged"]
         assert f"{folder} --without privileged  leaves out" in refused.stderr
 
-        tried = world.stratoswarm(*deploy, "--dry-run", "-o", "json")
-        assert (tried.returncode, "pi-1" in tried.stdout) == (0, True), tried.stderr
-        assert world.stratoswarm_ok("secret", "ls", "-o", "name").split() == []
-        done = world.stratoswarm(*deploy)
+        tried = home.stratoswarm(*deploy, "--dry-run", "-o", "json")
+        assert (tried.returncode, home.own_node in tried.stdout) == (0, True), tried.stderr
+        assert home.stratoswarm_ok("secret", "ls", "-o", "name").split() == []
+        done = home.stratoswarm(*deploy)
         assert done.returncode == 0, done.stderr
-        prints(world, "sum", "ONE=1\n", "TWO=2\n", "THREE=3\n", "FILE=read\n")
-        prints(world, "sum", "read first canary\n", "read second canary\n")
-        assert world.stratoswarm_ok("secret", "ls", "-o", "name").split() == ["shop.code", "shop.word"]
-        assert "unchanged" in world.stratoswarm_ok(*deploy)
+        prints(home, "sum", "ONE=1\n", "TWO=2\n", "THREE=3\n", "FILE=read\n")
+        prints(home, "sum", "read first canary\n", "read second canary\n")
+        assert home.stratoswarm_ok("secret", "ls", "-o", "name").split() == ["shop.code", "shop.word"]
+        assert "unchanged" in home.stratoswarm_ok(*deploy)
 
         (folder / "code.txt").write_text("third canary")
-        assert "update" in world.stratoswarm_ok(*deploy, "--dry-run")
-        assert "update" in world.stratoswarm_ok(*deploy)
-        prints(world, "sum", "read third canary\n")
-        shown = [tried.stdout, tried.stderr, done.stdout, done.stderr, world.stratoswarm_ok("audit", "--all")]
+        assert "update" in home.stratoswarm_ok(*deploy, "--dry-run")
+        assert "update" in home.stratoswarm_ok(*deploy)
+        prints(home, "sum", "read third canary\n")
+        shown = [tried.stdout, tried.stderr, done.stdout, done.stderr, home.stratoswarm_ok("audit", "--all")]
         assert not any("canary" in text for text in shown)
-        world.stratoswarm_ok("stop", "sum")
+        home.stratoswarm_ok("stop", "sum")
 
 
 def test_a_device_is_found_by_its_path_and_the_container_has_it_at_another(
@@ -125,11 +124,9 @@ def label() -> Iterator[str]:
 
 
 def test_an_image_is_built_here_and_runs_on_a_node_and_only_a_change_is_sent(
-    world: World, tmp_path: Path, label: str
+    home: Home, tmp_path: Path, label: str
 ) -> None:
-    world.start_coordinator()
-    world.device("pi-1", token=world.token("--allow", "docker"))
-    world.wait_state("pi-1", "ready")
+    home.up()
     folder = tmp_path / label
     folder.mkdir()
     with built_image(tmp_path) as base:
@@ -145,30 +142,30 @@ services:
     stop_grace_period: 0s
     deploy: {{update_config: {{monitor: 0s}}}}
 """)
-        tried = world.stratoswarm("deploy", str(folder), "--dry-run")
+        tried = home.stratoswarm("deploy", str(folder), "--dry-run")
         assert (tried.returncode, "b would be built from ." in tried.stderr) == (0, True), tried.stderr
-        assert world.view("image", "ls")["items"] == []
-        done = world.stratoswarm("deploy", str(folder))
+        assert home.view("image", "ls")["items"] == []
+        done = home.stratoswarm("deploy", str(folder))
         assert done.returncode == 0, done.stderr
         assert "services.a.build is not kept: the image that it names is pulled" in done.stderr
-        prints(world, "b", "WORD=first\n")
+        prints(home, "b", "WORD=first\n")
 
         (folder / "new").write_text("what no instruction copies changes nothing")
-        again = world.stratoswarm("deploy", str(folder))
+        again = home.stratoswarm("deploy", str(folder))
         assert (again.stdout.count("unchanged"), "is in the cluster already" in again.stderr) == (2, True)
 
         text = (folder / "compose.yaml").read_text()
         (folder / "compose.yaml").write_text(text.replace("first", "second"))
-        world.stratoswarm_ok("deploy", str(folder))
-        prints(world, "b", "WORD=second\n")
+        home.stratoswarm_ok("deploy", str(folder))
+        prints(home, "b", "WORD=second\n")
 
         dockerfile.write_text(f"FROM {base}\nLABEL {label}=\nCOPY nowhere /\n")
-        failed = world.stratoswarm("deploy", str(folder))
+        failed = home.stratoswarm("deploy", str(folder))
         assert (failed.returncode, "SWL-539" in failed.stderr, "nowhere" in failed.stderr) == (1, True, True)
-        assert {item["name"].partition(":")[0] for item in world.view("image", "ls")["items"]} == {
+        assert {item["name"].partition(":")[0] for item in home.view("image", "ls")["items"]} == {
             f"{label}-b"
         }
-        world.stratoswarm_ok("stop", "a", "b")
+        home.stratoswarm_ok("stop", "a", "b")
 
 
 def test_an_image_is_for_all_processors_for_which_this_machine_can_build_it(

@@ -11,7 +11,8 @@ import pytest
 
 from swarmlet.workloads.containers.identity import LABEL_NODE
 from tests.fakes.images import shell_image
-from tests.integration.harness import World, eventually, free_port
+from tests.integration.harness import eventually, free_port
+from tests.integration.home import Home
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
 
@@ -25,48 +26,46 @@ SERVICE = """
 """
 
 
-def test_a_named_volume_outlives_the_service_that_first_had_it(world: World, tmp_path: Path) -> None:
+def test_a_named_volume_outlives_the_service_that_first_had_it(home: Home, tmp_path: Path) -> None:
     file = tmp_path / "compose.yaml"
-    world.start_coordinator()
-    world.device("pi", token=world.token("--allow", "docker"))
-    world.wait_state("pi", "ready")
+    home.up()
 
     def write(**mounts: str) -> None:
         services = (SERVICE.format(name=name, image=image, mounts=text) for name, text in mounts.items())
         file.write_text(f"name: shop\nvolumes: {{data: , own: }}\nservices:{''.join(services)}")
 
     def refusal(*options: str) -> str:
-        done = world.stratoswarm("deploy", str(file), "--prune", *options)
+        done = home.stratoswarm("deploy", str(file), "--prune", *options)
         assert done.returncode == 2, done.stderr
         return done.stderr
 
     with shell_image() as image:
         try:
             write(app="data:/d", worker="data:/d")
-            world.stratoswarm_ok("deploy", str(file))
+            home.stratoswarm_ok("deploy", str(file))
 
             write(worker="data:/d")
             assert " shop/app shop/worker  and deploy again" in refusal("--dry-run")
-            world.stratoswarm_ok("stop", "shop/app", "shop/worker")
-            world.stratoswarm_ok("deploy", str(file))
-            assert world.stratoswarm_ok("logs", "worker").splitlines()[-1] == "app worker"
+            home.stratoswarm_ok("stop", "shop/app", "shop/worker")
+            home.stratoswarm_ok("deploy", str(file))
+            assert home.stratoswarm_ok("logs", "worker").splitlines()[-1] == "app worker"
 
             write(renamed="data:/d")
             assert " shop/worker  and deploy again" in refusal()
-            world.stratoswarm_ok("stop", "shop/worker")
+            home.stratoswarm_ok("stop", "shop/worker")
             write(app="data:/d, own:/own", renamed="data:/d")
-            world.stratoswarm_ok("deploy", str(file))
-            assert world.stratoswarm_ok("logs", "renamed").splitlines()[-1] == "app renamed worker"
-            assert world.stratoswarm_ok("deploy", str(file)).count("unchanged") == 2
+            home.stratoswarm_ok("deploy", str(file))
+            assert home.stratoswarm_ok("logs", "renamed").splitlines()[-1] == "app renamed worker"
+            assert home.stratoswarm_ok("deploy", str(file)).count("unchanged") == 2
 
-            backup = world.stratoswarm_ok("volume", "backup", "shop", str(tmp_path)).strip()
+            backup = home.stratoswarm_ok("volume", "backup", "shop", str(tmp_path)).strip()
             with tarfile.open(backup) as archive:
                 [name] = (name for name in archive.getnames() if name.endswith("/data/list"))
                 assert b"worker" in archive.extractfile(name).read()
         finally:
-            world.stratoswarm("stop", "--app", "shop")
-            for volume in world.ask("/v1/volumes")["items"]:
-                world.stratoswarm_ok("volume", "rm", volume["name"], "--yes")
+            home.stratoswarm("stop", "--app", "shop")
+            for volume in home.ask("/v1/volumes")["items"]:
+                home.stratoswarm_ok("volume", "rm", volume["name"], "--yes")
 
 
 NEEDING = """
@@ -78,28 +77,26 @@ services:
 """
 
 
-def test_a_port_follows_a_renamed_service_and_a_lost_volume_is_told(world: World, tmp_path: Path) -> None:
+def test_a_port_follows_a_renamed_service_and_a_lost_volume_is_told(home: Home, tmp_path: Path) -> None:
     file, port = tmp_path / "compose.yaml", free_port()
-    world.start_coordinator()
-    world.device("pi", token=world.token("--allow", "docker"))
-    world.wait_state("pi", "ready")
+    home.up()
     with shell_image() as image, contextlib.closing(docker.APIClient(version="auto")) as engine:
         try:
             file.write_text(NEEDING.format(image=image, web="web", port=port))
-            world.stratoswarm_ok("deploy", str(file), "--detach")
+            home.stratoswarm_ok("deploy", str(file), "--detach")
             file.write_text(NEEDING.format(image=image, web="site", port=port))
-            assert "SWL-530" in world.stratoswarm("deploy", str(file), "--detach").stderr
-            world.stratoswarm_ok("deploy", str(file), "--detach", "--prune")
-            eventually(lambda: world.workload("site")["running"], "the renamed service running")
+            assert "SWL-530" in home.stratoswarm("deploy", str(file), "--detach").stderr
+            home.stratoswarm_ok("deploy", str(file), "--detach", "--prune")
+            eventually(lambda: home.workload("site")["running"], "the renamed service running")
 
-            world.stratoswarm_ok("stop", "--app", "shop")
-            label = {"label": f"{LABEL_NODE}={world.ask('/v1/nodes/pi')['node_uid']}"}
+            home.stratoswarm_ok("stop", "--app", "shop")
+            label = {"label": f"{LABEL_NODE}={home.node(home.own_node)['node_uid']}"}
             [volume] = engine.volumes(filters=label)["Volumes"]
             eventually(lambda: not engine.containers(all=True, filters={"volume": volume["Name"]}), "no user")
             engine.remove_volume(volume["Name"])
-            failed = world.stratoswarm("deploy", str(file))
+            failed = home.stratoswarm("deploy", str(file))
             assert (bool(failed.returncode), "SWL-589" in failed.stderr) == (True, True), failed.stderr
-            assert "SWL-589" in world.stratoswarm("cluster", "status").stderr
+            assert "SWL-589" in home.stratoswarm("cluster", "status").stderr
         finally:
-            world.stratoswarm("stop", "--app", "shop")
-            world.stratoswarm("volume", "rm", "data", "--yes")
+            home.stratoswarm("stop", "--app", "shop")
+            home.stratoswarm("volume", "rm", "data", "--yes")
