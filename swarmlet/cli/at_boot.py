@@ -28,9 +28,9 @@ from swarmlet.boot.present import Found
 from swarmlet.boot.reading import text_of
 from swarmlet.boot.service import AGENT, CLUSTER, Needs, Service, at_boot
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.services import directory_of, home, path_advice, sudo, to_path
+from swarmlet.cli.services import directory_of, home, path_advice, sudo, sudo_user, to_path
 from swarmlet.config import devices, installation, service_settings
-from swarmlet.config.load import NODE, Program, as_variables, foreign_variable, load
+from swarmlet.config.load import NODE, Program, as_variables, load
 from swarmlet.config.node_settings import Config
 from swarmlet.config.places import closed
 from swarmlet.config.show import taken_flags
@@ -134,7 +134,7 @@ def what_is_there(program: Program[Any], args: argparse.Namespace) -> Found:
     if not others:
         return Found(directory, os.geteuid())
     first = others[0]
-    if len(others) > 1 or not (first.uid == os.geteuid() or _user(first.uid) == _sudo_user()):
+    if len(others) > 1 or not (first.uid == os.geteuid() or _user(first.uid) == sudo_user()):
         raise second(name, others)
     return first
 
@@ -166,10 +166,6 @@ def deletion(directory: str) -> str:
 
 def _user(uid: int) -> str:
     return pwd.getpwuid(uid).pw_name
-
-
-def _sudo_user() -> str | None:
-    return foreign_variable("SUDO_USER") if os.geteuid() == 0 else None
 
 
 def as_owner(program: Program[Any], found: Found, given: Given, render: Renderer) -> int:

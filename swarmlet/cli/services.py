@@ -45,6 +45,11 @@ def sudo(uid: int = 0) -> str:
     return "doas " if foreign_variable("DOAS_USER") else ""
 
 
+def sudo_user() -> str | None:
+    """Return the name of the user who became root for this command, by ``sudo`` or ``doas``."""
+    return None if os.geteuid() else foreign_variable("SUDO_USER") or foreign_variable("DOAS_USER")
+
+
 def directory_of(manager: Manager) -> str:
     """Return the data directory of a service."""
     stored = service_settings.read(manager.program, manager.home)
@@ -181,7 +186,7 @@ def way_to(found: Found) -> str:
     if found.uid == 0:
         return "with sudo"
     name = pwd.getpwuid(found.uid).pw_name
-    return "without sudo" if name == foreign_variable("SUDO_USER") else f"as {name}"
+    return "without sudo" if name == sudo_user() else f"as {name}"
 
 
 def with_settings_of(manager: Manager | None) -> dict[str, str]:

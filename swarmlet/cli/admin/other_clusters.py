@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING
 from swarmlet.boot import managers
 from swarmlet.boot.manager import Manager
 from swarmlet.cli.admin.admin_socket import socket_of
-from swarmlet.cli.services import directory_of, home, sudo, way_to
+from swarmlet.cli.services import directory_of, home, sudo, sudo_user, way_to
 from swarmlet.config import service_settings
 from swarmlet.config.check import Environment, default_data_dir
-from swarmlet.config.load import foreign_variable
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.places import DATABASE
 
@@ -30,9 +29,7 @@ def with_others(failure: SwarmletError, *, is_named: bool = False) -> SwarmletEr
     path = failure.fields["path"]
     first = of_service(path)
     if not first and not is_named:
-        first = (
-            (of_roots_service() or of_root()) if os.geteuid() else of_caller(foreign_variable("SUDO_USER"))
-        )
+        first = (of_roots_service() or of_root()) if os.geteuid() else of_caller(sudo_user())
         if not os.path.exists(f"{os.path.dirname(path)}/{DATABASE}"):  # noqa: PTH110, PTH120
             if other := first or of_others():  # up  would make a second cluster
                 return error(failure.code, **{**failure.fields, "instead": other})

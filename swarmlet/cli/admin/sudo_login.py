@@ -17,7 +17,7 @@ from swarmlet.cli.admin.context_files import LOCAL, ContextInfo
 from swarmlet.cli.admin.login import free_name
 from swarmlet.cli.admin.users import known_or_new, new_token
 from swarmlet.cli.admin.ways import There
-from swarmlet.config.load import foreign_variable
+from swarmlet.cli.services import sudo_user
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link.tls import client_context
 from swarmlet.model.address import Address, parse_address
@@ -32,8 +32,7 @@ _LOOPBACK: Final = "127.0.0.1"
 
 def caller() -> pwd.struct_passwd | None:
     """Return the user who became root for this command, if there is one with a home."""
-    name = foreign_variable("SUDO_USER") or foreign_variable("DOAS_USER")
-    if os.geteuid() == 0 and name:
+    if name := sudo_user():
         with contextlib.suppress(KeyError):
             user = pwd.getpwnam(name)
             return user if user.pw_uid and os.path.isdir(user.pw_dir) else None  # noqa: PTH112
