@@ -69,16 +69,16 @@ def set_owner(path: str, uid: int) -> None:
     """Make a user the owner of a directory, and of all in it that belonged to its previous owner.
 
     Files of other users may have hard links elsewhere: they stay as they are. The directory itself comes
-    last, so that the next start continues where this one ended.
+    last, so that the next start continues where this one ended. The previous owner may be root, to whom
+    systemd gives all data when a unit changes to root.
     """
     old_owner = os.stat(path, follow_symlinks=False).st_uid  # noqa: PTH116 - as below
     if old_owner == uid:
         return
-    if old_owner:  # a directory of root is new and empty
-        for _, folders, files, folder_fd in os.fwalk(path, follow_symlinks=False):
-            for name in (*folders, *files):
-                with contextlib.suppress(FileNotFoundError):
-                    status = os.stat(name, dir_fd=folder_fd, follow_symlinks=False)
-                    if status.st_uid == old_owner:
-                        os.chown(name, uid, uid, dir_fd=folder_fd, follow_symlinks=False)
+    for _, folders, files, folder_fd in os.fwalk(path, follow_symlinks=False):
+        for name in (*folders, *files):
+            with contextlib.suppress(FileNotFoundError):
+                status = os.stat(name, dir_fd=folder_fd, follow_symlinks=False)
+                if status.st_uid == old_owner:
+                    os.chown(name, uid, uid, dir_fd=folder_fd, follow_symlinks=False)
     os.chown(path, uid, uid, follow_symlinks=False)

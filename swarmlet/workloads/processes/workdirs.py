@@ -93,8 +93,12 @@ class WorkDirs:
         if uid is not None:
             # A directory that has the right owner may be on a disk that is read-only by now; it is enough to
             # run.
-            if is_new or directory.stat().st_uid != uid:
+            if is_new:
                 os.chown(directory, uid, uid, follow_symlinks=False)
+            elif directory.stat().st_uid != uid:  # the agent ran as another user
+                from swarmlet.workloads.processes.furnishing import set_owner  # noqa: PLC0415 - it is rare
+
+                set_owner(str(directory), uid)
             if not self._is_passable:
                 let_through(self._root.parent, self._root)
                 self._is_passable = True

@@ -15,6 +15,20 @@ IS_ROOT = os.geteuid() == 0
 needs_root = pytest.mark.skipif(not IS_ROOT, reason="only root can give files away")
 
 
+@needs_root
+@pytest.mark.parametrize("earlier", [0, 994])
+def test_the_files_of_an_agent_that_ran_as_another_user_go_to_the_workload(tmp_path: Path, earlier) -> None:
+    work = WorkDirs(str(tmp_path / "work"))
+    directory = work.path("w.0.1")
+    (directory / "tmp").mkdir(parents=True)
+    (directory / "tmp/notes").touch(mode=0o600)
+    paths = (directory, *directory.rglob("*"))
+    for path in paths:
+        os.chown(path, earlier, earlier)
+    uid = work.make("w.0.1")
+    assert {path.stat().st_uid for path in paths} == {uid} != {earlier}
+
+
 def test_a_directory_is_private_and_has_one_for_temporary_files(tmp_path: Path) -> None:
     work = WorkDirs(str(tmp_path / "data" / "work"))
     work.make("w.0.1")
