@@ -35,24 +35,38 @@ def lack_in(status: str, cgroups: str) -> Lack | None:
     if not missing:
         return None
     why = f"the agent runs as root without {' and '.join(missing)}, so it can start no process"
-    unit = re.search(r"(?m)/system\.slice/((?:swarmlet|stratoswarm)[^/\n]*)\.service\b", cgroups)
-    if unit is None:
+    name = unit_in(cgroups)
+    if not name:
         added = " ".join(f"--cap-add {name.removeprefix('CAP_')}" for name in missing)
         return Lack(why, f"start it with them (a container with  {added}),  or as another user")
     # With User=root and a filter of system calls, systemd 257 takes CAP_SETUID although the bounds allow it.
     bounded = _missing(status, "CapBnd")
     line = f"CapabilityBoundingSet={' '.join(bounded)}" if bounded else "User="
-    name = unit[1]
     return Lack(why, f"sudo systemctl edit {name},  add  {line}  below [Service], and restart {name}")
+
+
+def unit_in(cgroups: str) -> str:
+    """Return the name of Swarmlet's unit of the system in a file ``cgroup``, or an empty text. Pure."""
+    unit = re.search(r"(?m)/system\.slice/((?:swarmlet|stratoswarm)[^/\n]*)\.service\b", cgroups)
+    return unit[1] if unit else ""
 
 
 def lack_of(pid: int | str = "self") -> Lack | None:
     """Return what a running agent lacks; ``None`` also if that cannot be read."""
+    return lack_in(_read(pid, "status"), _read(pid, "cgroup"))
+
+
+def own_unit() -> str:
+    """Return the name of Swarmlet's unit of the system that runs this process, or an empty text."""
+    return unit_in(_read("self", "cgroup"))
+
+
+def _read(pid: int | str, name: str) -> str:
     try:
-        with open(f"/proc/{pid}/status", "rb") as status, open(f"/proc/{pid}/cgroup", "rb") as cgroups:  # noqa: PTH123
-            return lack_in(status.read().decode("latin-1"), cgroups.read().decode("latin-1"))
+        with open(f"/proc/{pid}/{name}", "rb") as file:  # noqa: PTH123 - pathlib costs milliseconds at every start
+            return file.read().decode("latin-1")
     except OSError:
-        return None
+        return ""
 
 
 def _missing(status: str, field: str) -> list[str]:

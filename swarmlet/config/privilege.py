@@ -138,4 +138,13 @@ def lacking(uid: int, gids: Sequence[int], socket: Socket, *, in_container: bool
         fix = f"sudo systemctl edit swarmlet: SupplementaryGroups={socket.gid} under [Service]; restart it"
     else:
         fix = f"sudo usermod -aG docker $(id -un {uid}), then log in again"
-    return f"user {uid} may not use {socket.path}: this agent cannot run containers.  fix: {fix}"
+    return _forbidden(uid, socket.path, fix)
+
+
+def lacking_in_unit(uid: int, path: str) -> str:
+    """Return why the agent of ``swarmlet.service`` may not use the engine's socket, with the fix."""
+    return _forbidden(uid, path, "sudo swarmlet join --at-boot --docker-host auto")
+
+
+def _forbidden(uid: int, path: str, fix: str) -> str:
+    return f"user {uid} may not use {path}: this agent cannot run containers.  fix: {fix}"

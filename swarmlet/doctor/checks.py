@@ -240,6 +240,10 @@ def gossip(facts: Facts) -> Iterator[Finding]:
 def engine(facts: Facts) -> Iterator[Finding]:
     """Check that container workloads can run."""
     view = facts.engine
+    if facts.device.engine_fault and view.version is not None:  # the doctor may run as another user
+        why, _, fix = facts.device.engine_fault.partition(".  fix: ")
+        yield _finding("container engine", WARNING, why, fix or "restart the agent")
+        return
     if view.version is None:
         is_broken = view.lack not in (Lack.OFF, Lack.ABSENT)
         fix = _engine_fix(view.lack, in_container=facts.device.container)

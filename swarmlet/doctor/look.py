@@ -73,6 +73,7 @@ async def gather_facts(config: Config, settings: Resolution, token: _native.Toke
             there=devices.there(),
             python_closed=interpreter.closed_at(),
             start_fault="" if agent is None else agent.start_fault,
+            engine_fault="" if agent is None else agent.engine_fault,
             lack=None if agent is None else lack_of(agent.pid),
             nameless=agent is not None and _are_nameless(reader, agent.pid),
         ),

@@ -8,6 +8,8 @@ import msgspec
 OLDEST_API = (1, 30)
 #: The way out for an engine with an older one.
 UPDATE_ENGINE = "update the engine (apt-get install docker.io)"
+#: The socket of root's Podman, in a directory that only root can enter.
+PODMAN_SOCKET = "/run/podman/podman.sock"
 #: The platform of images, by the architecture of a node.
 PLATFORMS = {
     "x86_64": "linux/amd64", "arm64": "linux/arm64", "armv7": "linux/arm/v7", "armv6": "linux/arm/v6",
@@ -68,7 +70,7 @@ def usual_sockets(uid: int) -> tuple[str, ...]:
     return (
         "/var/run/docker.sock",
         "/run/docker.sock",
-        "/run/podman/podman.sock",
+        PODMAN_SOCKET,
         f"{own}/docker.sock",
         f"{own}/podman/podman.sock",
     )

@@ -58,3 +58,4 @@ class StatusView(View, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()
     enforcement: Enforcement | None = None
     start_fault: str = ""
+    engine_fault: str = ""

@@ -170,7 +170,7 @@ def test_a_device_runs_work_before_and_after_a_power_cut(cluster, device, instal
         cluster.runs_containers(DEVICE)
     else:
         refused = cluster.type(f"stratoswarm run --dry-run --constraint name=={DEVICE} nginx", check=False)
-        assert "nodes grant" in refused
+        assert "no container engine answers there" in refused
     device.power_cycle()
     cluster.runs_processes(DEVICE)
     if has_containers:
@@ -178,6 +178,26 @@ def test_a_device_runs_work_before_and_after_a_power_cut(cluster, device, instal
         cluster.stop()
         cluster.runs_containers(DEVICE)
         cluster.stop()
+    elif install is by_line:
+        gets_containers_later(cluster, device)
+
+
+def gets_containers_later(cluster: Cluster, device: Machine) -> None:
+    """Type what ``why`` and ``doctor`` advise; a process keeps the files of its volume and its directory."""
+    script = (
+        "for file in data/starts starts; do echo x >>$file; done; echo $(cat data/starts starts); sleep 1d"
+    )
+    there = f"--constraint name=={DEVICE}"
+    cluster.type(f"stratoswarm run --name keeper --restart always -v data:data {there} -- sh -c '{script}'")
+    cluster.type(f"stratoswarm run --detach --name waiter {there} nginx")
+    cluster.type(re.search("stratoswarm nodes grant [^,]*", cluster.type("stratoswarm why waiter"))[0])
+    fix = re.search("sudo swarmlet join .*", cluster.site.type(device, "sudo swarmlet status").text)[0]
+    assert fix in cluster.site.type(device, "sudo swarmlet doctor").text
+    cluster.site.type(device, fix)
+    cluster.until("stratoswarm logs keeper | grep 'x x x x'")
+    cluster.until("stratoswarm why waiter | grep 'is running'")
+    cluster.runs_processes(DEVICE)
+    cluster.type("stratoswarm stop keeper waiter && stratoswarm volume rm --yes data")
 
 
 def test_the_main_job_runs_on_both_nodes_before_and_after_a_power_cut(cluster, device):

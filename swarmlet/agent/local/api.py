@@ -93,6 +93,7 @@ class Views:
             notes=tuple(filter(None, (*self.notes, parts.ports.note, parts.node.engine.warning))),
             enforcement=parts.node.profile.enforcement,
             start_fault=parts.workloads.start_fault,
+            engine_fault="" if parts.node.engine.report.version else parts.node.engine.warning,
         )
 
     def metrics(self) -> bytes:

@@ -18,10 +18,11 @@ from typing import NamedTuple
 from swarmlet.agent.place.lasting import contained
 from swarmlet.agent.threads import detached
 from swarmlet.config.becoming import engine_socket
-from swarmlet.config.privilege import lacking
+from swarmlet.config.capabilities import own_unit
+from swarmlet.config.privilege import Socket, lacking, lacking_in_unit
 from swarmlet.hardware import engine
 from swarmlet.hardware.engine import EngineView, Lack
-from swarmlet.model.engines import UPDATE_ENGINE, EngineReport, untested
+from swarmlet.model.engines import PODMAN_SOCKET, UPDATE_ENGINE, EngineReport, untested
 
 _log = logging.getLogger("swarmlet.agent.engine")
 
@@ -79,8 +80,14 @@ def trouble_of(view: EngineView, docker_host: str) -> str:
     """Return why an engine with a socket cannot be used for all images, with the fix; else an empty text."""
     if narrow := engine.narrow_system(view, os.uname().machine):
         return ".  fix: ".join(narrow)
-    found = engine_socket(engine.paths(docker_host))
-    if view.version is not None or found is None:
+    return "" if view.version is not None else _why_unusable(view, engine.paths(docker_host))
+
+
+def _why_unusable(view: EngineView, paths: tuple[str, ...]) -> str:
+    found = engine_socket(paths)
+    if (closed := _closed_socket(view, paths, found)) and own_unit() == "swarmlet":
+        return lacking_in_unit(os.geteuid(), closed)
+    if found is None:
         return ""
     if view.lack is Lack.FORBIDDEN:
         return lacking(os.geteuid(), (os.getegid(), *os.getgroups()), found, in_container=contained())
@@ -91,6 +98,15 @@ def trouble_of(view: EngineView, docker_host: str) -> str:
         )
     fix = f".  fix: {UPDATE_ENGINE}" if view.lack is Lack.OLD else ""
     return f"containers cannot be run here: {view.reason}{fix}"
+
+
+def _closed_socket(view: EngineView, paths: tuple[str, ...], found: Socket | None) -> str:
+    """Return the socket that only another user may use, or an empty text."""
+    if found is not None:
+        return found.path if view.lack is Lack.FORBIDDEN else ""
+    folder = PODMAN_SOCKET.rpartition("/")[0]
+    is_hidden = os.access(folder, os.F_OK) and not os.access(folder, os.X_OK)
+    return PODMAN_SOCKET if is_hidden and PODMAN_SOCKET in paths else ""
 
 
 class EngineWatch:

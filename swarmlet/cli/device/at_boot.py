@@ -79,7 +79,10 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
                 changes.undo()
                 return code
         is_new = not installation.manager.is_known
-        installation.install(_needs(loaded.config, given, allowed, is_new=is_new))
+        needs = _needs(loaded.config, given, allowed, is_new=is_new)
+        if typed.variables.get("SWARM_DOCKER_HOST") and loaded.config.docker_host != "off":
+            needs = needs._replace(containers=True)  # the owner names an engine
+        installation.install(needs)
         if running:
             render.say(f"the service takes over from the agent that runs here (process {running})")
             changes.after_undo(lambda: at_boot.run_again(NODE, directory, earlier, render))

@@ -6,6 +6,7 @@ import pytest
 
 from swarmlet.agent.connection.reach import ReachView
 from swarmlet.agent.place.mounts import Fleeting
+from swarmlet.config.privilege import lacking_in_unit
 from swarmlet.doctor import checks, facts
 from swarmlet.doctor.checks import FAILED, OK, UNKNOWN, WARNING
 from swarmlet.hardware.engine import EngineView, Lack
@@ -230,6 +231,12 @@ CASES = {
         "container engine",
         WARNING,
         "may not use",
+    ),
+    "an engine that the doctor may use and the agent may not": (
+        _device(engine_fault=lacking_in_unit(994, "/run/docker.sock")),
+        "container engine",
+        WARNING,
+        "user 994 may not use /run/docker.sock",
     ),
     "an old engine": (
         _engine(Lack.OLD, "docker 1.11 (api 1.23) at /a is too old: API 1.30 or newer is needed"),

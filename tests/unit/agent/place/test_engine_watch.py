@@ -128,3 +128,16 @@ def test_the_socket_of_a_killed_engine_is_told_from_a_living_one_without_a_conne
         with pytest.raises(BlockingIOError):
             listener.accept()
     assert read_signs(paths).has_news(living)
+
+
+@pytest.mark.parametrize(("unit", "is_for_unit"), [("swarmlet", True), ("", False)])
+def test_the_agent_of_a_unit_is_told_the_command_that_opens_the_engine(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, unit: str, is_for_unit: bool
+) -> None:
+    monkeypatch.setattr(engine_watch, "own_unit", lambda: unit)
+    path = str(tmp_path / "s")
+    with socket.socket(socket.AF_UNIX) as closed:
+        closed.bind(path)
+        said = engine_watch.trouble_of(engine.EngineView(None, None, "", engine.Lack.FORBIDDEN), path)
+    assert f"may not use {path}: this agent cannot run containers" in said
+    assert said.endswith("fix: sudo swarmlet join --at-boot --docker-host auto") is is_for_unit
