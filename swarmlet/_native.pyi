@@ -966,7 +966,7 @@ def spawn(
         cgroup: Name of a control group to make, below the agent's own or, in a unit of systemd, beside it; its first
             part begins with ``swarmlet``, it is removed when the process ends, and what an earlier agent left in it
             is killed.
-        engines: Sockets of container engines at other than the usual places.
+        engines: Sockets of container engines at other than the usual places, or that may appear later.
         offline: It is in a network of its own, where it reaches nothing but itself.
         leased: It may run only while this node holds its lease; :class:`Guard` ends it when nobody else does.
         beside: A running process that was started with the same arguments but for ``argv``. This one is a part of that:

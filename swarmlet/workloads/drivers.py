@@ -20,6 +20,7 @@ from swarmlet.workloads.granting import ResourceProviders
 from swarmlet.workloads.guard import Guard
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.processes.driver import ProcessDriver
+from swarmlet.workloads.processes.engine_sockets import own_sockets
 from swarmlet.workloads.processes.readable import Readable
 from swarmlet.workloads.processes.workdirs import WorkDirs
 from swarmlet.workloads.secrets import Secrets
@@ -148,8 +149,9 @@ class Drivers:
             return driver
 
         readable = Readable(settings.data_dir, settings.readable, settings.hidden, clock.boot)
+        engines = own_sockets(settings.engine)
         processes = ProcessDriver(
-            work, readable, node, settings.limits, contents, guard=guard, providers=providers
+            work, readable, node, settings.limits, contents, guard=guard, providers=providers, engines=engines
         )
         work.unnamed = partial(_unnamed, processes, work)
         drivers = Drivers({Kind.PROCESS: processes, Kind.PYTHON: processes}, containers, guard, volumes)

@@ -411,8 +411,9 @@ perl = pytest.mark.skipif(not Path("/usr/bin/perl").exists(), reason="needs perl
 @seccomp
 @perl
 @pytest.mark.parametrize("gid", [47_200, 0], ids=["a user in the engine's group", "root"])
+@pytest.mark.parametrize("comes_later", [False, True])
 def test_an_agent_that_cannot_give_up_its_groups_keeps_workloads_from_the_engine(
-    tmp_path: Path, gid: int
+    gid: int, comes_later: bool
 ) -> None:
     place = Path(tempfile.mkdtemp(dir="/var/tmp"))
     try:
@@ -425,6 +426,8 @@ def test_an_agent_that_cannot_give_up_its_groups_keeps_workloads_from_the_engine
             os.chown(engine, 0, 47_200)
             engine.chmod(0o660)
             listener.listen()
+            if comes_later:
+                engine.unlink()
             script = _CALL_ENGINE.replace("{path}", str(engine))
             words = [sys.executable, "-c", _ENGINE, str(place / "work"), str(engine), str(gid), script]
             said = subprocess.run(words, capture_output=True, text=True, check=True, timeout=60)

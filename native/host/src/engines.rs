@@ -21,6 +21,8 @@ const USUAL: &[&str] = &[
 ];
 
 /// Returns whether this process may connect to an engine, at one of the usual sockets or at `others`.
+///
+/// One of `others` also counts while it is missing: its engine may start after the workload.
 pub(crate) fn within_reach(others: &[PathBuf]) -> bool {
     let ours = sys::effective_uid();
     let rootless = [
@@ -29,5 +31,5 @@ pub(crate) fn within_reach(others: &[PathBuf]) -> bool {
     ];
     let usual = USUAL.iter().map(Path::new);
     let unusual = rootless.iter().chain(others).map(PathBuf::as_path);
-    usual.chain(unusual).any(sys::may_write)
+    usual.chain(unusual).any(sys::may_write) || others.iter().any(|path| !path.exists())
 }

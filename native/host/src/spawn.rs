@@ -68,7 +68,7 @@ pub struct Request {
     pub readable: Vec<PathBuf>,
     /// Name of its control group, below ours; begins with `swarmlet`.
     pub cgroup: Option<PathBuf>,
-    /// Sockets of container engines at other than the usual places.
+    /// Sockets of container engines at other than the usual places, or that may appear later.
     pub engines: Vec<PathBuf>,
     /// Whether the command has a network with nothing in it but itself.
     pub offline: bool,

@@ -63,12 +63,15 @@ class ProcessDriver:
         *,
         guard: Guard | None = None,
         providers: ResourceProviders | None = None,
+        engines: Sequence[str] = (),
     ) -> None:
         """Create private directories in ``work``; elsewhere workloads may read only what is ``readable``.
 
-        ``contents`` has the files that the cluster sends; ``providers`` grant all other resources.
+        ``contents`` has the files that the cluster sends; ``providers`` grant all other resources. Processes
+        must not reach the sockets in ``engines``.
         """
         self._providers = providers or ResourceProviders()
+        self._engines = engines
         self._work = work
         self._readable = readable
         self._cgroup = group_of(node)
@@ -205,6 +208,7 @@ class ProcessDriver:
             "max_processes": MOST_PROCESSES,
             "max_file_bytes": None if disk_gb is None else int(disk_gb * 1e9),
             "temporary": f"{self._work.path(name)}/{TEMPORARY}",
+            "engines": self._engines,
             "uid": uid,
             "gid": uid,
             "cgroup": f"{self._cgroup}/{name}",
