@@ -125,6 +125,7 @@ def test_the_image_that_ran_is_adopted_though_its_tag_has_moved(
     with one_node(world, engine), project(tmp_path, name) as folder:
         version(hub, "two")
         engine.pull(name)
+        newer = engine.inspect_image(name)["Id"]
         hub.refusal = 503
         file = Path(folder, "docker-compose.yml")
         text = file.read_text()
@@ -133,6 +134,9 @@ def test_the_image_that_ran_is_adopted_though_its_tag_has_moved(
         file.write_text(text)
         world.stratoswarm_ok("deploy", folder, "--adopt")
         runs(world, "one")
+        eventually(lambda: "swarmlet-" in str(engine.images(name.rpartition(":")[0])), "the node's own tag")
+        world.stratoswarm_ok("restart", "web")  # takes longer than the node's moving of tags
+        assert engine.inspect_image(name)["Id"] == newer
 
 
 def test_an_image_that_was_built_by_hand_is_not_pinned_or_exchanged_in_silence(

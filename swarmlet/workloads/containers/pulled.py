@@ -83,17 +83,23 @@ async def _inspect(engine: Engine, identity: str) -> dict[str, Any]:
 async def tidy(engine: Engine, name: str, keep: Iterable[str], meant: str) -> None:
     """Remove our tags in the repository of ``name``, except for the digests in ``keep``.
 
-    ``name`` gets the digest ``meant``, unless that is empty. An image that a container uses stays.
+    ``name`` gets the digest ``meant``, unless that is empty, or the owner gave the name to an image that is
+    no version of the cluster's. An image that a container uses stays.
     """
     repository, kept = untagged(name), set[str]()
     images = {digest: await find(engine, f"{repository}@sha256:{digest}") for digest in keep}
     for image in filter(None, images.values()):
         await mark(engine, name, image)
         kept.add(short_name(_tag_of(name, image)))
-    if current := images.get(meant):
-        await engine.tag(current.identity, name)
     tags = [tag for listed in await _listed(engine) for tag in listed.get("RepoTags") or ()]
-    for tag in tags:
-        if short_name(tag).startswith(short_name(repository) + _OURS) and short_name(tag) not in kept:
+    ours = {
+        short_name(tag): tag for tag in tags if short_name(tag).startswith(short_name(repository) + _OURS)
+    }
+    if current := images.get(meant):
+        holder = await engine.image(name)
+        if holder is None or short_name(_tag_of(name, holder)) in {*kept, *ours}:
+            await engine.tag(current.identity, name)
+    for short, tag in ours.items():
+        if short not in kept:
             with contextlib.suppress(SwarmletError, GoneError, UnderWayError):
                 await engine.ask(f"/images/{quote(tag, safe='/:')}", "DELETE")
