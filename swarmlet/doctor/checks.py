@@ -240,9 +240,9 @@ def gossip(facts: Facts) -> Iterator[Finding]:
 def engine(facts: Facts) -> Iterator[Finding]:
     """Check that container workloads can run."""
     view = facts.engine
-    if facts.device.engine_fault and view.version is not None:  # the doctor may run as another user
+    if facts.device.engine_fault:  # the doctor may have another user, and other settings
         why, _, fix = facts.device.engine_fault.partition(".  fix: ")
-        yield _finding("container engine", WARNING, why, fix or "restart the agent")
+        yield _finding("container engine", WARNING, why, fix or _engine_fix(None, in_container=False))
         return
     if view.version is None:
         is_broken = view.lack not in (Lack.OFF, Lack.ABSENT)
@@ -266,7 +266,7 @@ def _engine_fix(lack: Lack | None, *, in_container: bool) -> str:
         if in_container:
             return "start the container as root (no --user): it takes the socket's group, then drops root"
         return "sudo usermod -aG docker $USER, then log in again; or run as root"
-    return "systemctl status docker; or set SWARM_DOCKER_HOST to the socket, or to off"
+    return "systemctl status docker (or podman); or set SWARM_DOCKER_HOST to the socket, or to off"
 
 
 def desktop(facts: Facts) -> Iterator[Finding]:

@@ -79,7 +79,7 @@ class Device(NamedTuple):
     there: tuple[str, ...] = ()  # the known devices of this machine, by path
     python_closed: str = ""  # the path that keeps workloads from this program's Python
     start_fault: str = ""  # why the running agent lately could not start work
-    engine_fault: str = ""  # why the running agent cannot use the container engine, with the fix
+    engine_fault: str = ""  # why the agent cannot use the container engine, with the fix
     lack: Lack | None = None  # the rights that the running agent lacks
     nameless: bool = False  # processes get users whose names no program can look up
 

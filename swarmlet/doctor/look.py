@@ -58,7 +58,7 @@ async def gather_facts(config: Config, settings: Resolution, token: _native.Toke
     reader = Reader()
     device_facts = gather.gather(reader)
     agent = await _agent(config)
-    found = engine.find_engine(config.docker_host)
+    found = engine.find_engine(config.docker_host, engine.PATIENCE_S)
     return facts.Facts(
         settings=facts.Settings(tuple(map(str, settings.problems)), settings.warnings),
         disk=_disk(config.data_dir),
@@ -73,7 +73,7 @@ async def gather_facts(config: Config, settings: Resolution, token: _native.Toke
             there=devices.there(),
             python_closed=interpreter.closed_at(),
             start_fault="" if agent is None else agent.start_fault,
-            engine_fault="" if agent is None else agent.engine_fault,
+            engine_fault=(agent and agent.engine_fault) or engine.missing_socket(config.docker_host),
             lack=None if agent is None else lack_of(agent.pid),
             nameless=agent is not None and _are_nameless(reader, agent.pid),
         ),

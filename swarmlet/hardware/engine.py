@@ -18,7 +18,8 @@ import msgspec
 from swarmlet.hardware.parse_cpu import ARCHITECTURES
 from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_in, api_text, usual_sockets
 
-TIMEOUT_S = 1.0
+#: Seconds for an answer at the agent's start, and where nothing waits: systemd may have to start the engine.
+TIMEOUT_S, PATIENCE_S = 1.0, 10.0
 _MAX_ANSWER = 262144
 #: The owner that files of unmapped users seem to have in a user namespace (user_namespaces(7)).
 _UNKNOWN = 65534
@@ -102,6 +103,16 @@ def find_engine(docker_host: str = "auto", timeout_s: float = TIMEOUT_S) -> Engi
             else:
                 return EngineView(version, path, "", architecture=architecture_of(arch, os.uname().machine))
     return EngineView(None, None, reason, lack)
+
+
+def missing_socket(docker_host: str) -> str:
+    """Return a warning with its fix if the setting names a socket that is not there, else an empty text."""
+    if docker_host in {"auto", "off"} or os.path.exists(docker_host):  # noqa: PTH110 - as above
+        return ""
+    return (
+        f"containers cannot be run here: SWARM_DOCKER_HOST names {docker_host}, where this user finds no"
+        " socket.  fix: start that engine, or correct the setting and restart the agent"
+    )
 
 
 def maps_root(docker_host: str = "auto") -> bool:

@@ -26,8 +26,8 @@ from swarmlet.model.engines import PODMAN_SOCKET, UPDATE_ENGINE, EngineReport, u
 
 _log = logging.getLogger("swarmlet.agent.engine")
 
-#: Seconds between two checks of the files, and for an answer of the engine.
-CHECK_S, PATIENCE_S = 2.0, 10.0
+#: Seconds between two checks of the files.
+CHECK_S = 2.0
 #: Most checks between two requests to a socket that gives no answer of an engine.
 MOST_SKIPPED = 30
 #: Podman's service has no file of its own; its program changes with an update.
@@ -77,10 +77,12 @@ def _is_open(path: str) -> bool:
 
 
 def trouble_of(view: EngineView, docker_host: str) -> str:
-    """Return why an engine with a socket cannot be used for all images, with the fix; else an empty text."""
+    """Return why a found or named engine cannot be used for all images, with the fix; else an empty text."""
     if narrow := engine.narrow_system(view, os.uname().machine):
         return ".  fix: ".join(narrow)
-    return "" if view.version is not None else _why_unusable(view, engine.paths(docker_host))
+    if view.version is not None:
+        return ""
+    return _why_unusable(view, engine.paths(docker_host)) or engine.missing_socket(docker_host)
 
 
 def _why_unusable(view: EngineView, paths: tuple[str, ...]) -> str:
@@ -145,7 +147,7 @@ class EngineWatch:
             before, signs = signs, read_signs(engine.paths(where))
             is_retry, due_in = due_in == 1, max(0, due_in - 1)
             if is_retry or signs.has_news(before) or (self.report.version and not signs.sockets):
-                view = await detached(partial(engine.find_engine, where, PATIENCE_S))
+                view = await detached(partial(engine.find_engine, where, engine.PATIENCE_S))
                 self._update(view)
                 pause = min(2 * pause, MOST_SKIPPED) if is_retry else 1
                 due_in = pause if view.lack in {Lack.SILENT, Lack.FOREIGN} else 0
