@@ -184,7 +184,10 @@ class Publishing:
         ):
             holder = self._holder(port)
             if holder is not None and all(spec.name != holder.spec.name for spec in submitted):
-                raise error("SWL-530", port=str(port.number), workload=shown_name(self._cluster, holder.spec))
+                held = holder.spec
+                has_namesake = held.app and any(spec.own_name == held.own_name for spec in submitted)
+                name = f"{held.app}/{held.own_name}" if has_namesake else shown_name(self._cluster, held)
+                raise error("SWL-530", port=str(port.number), workload=name)
 
     def refuse_shared(self, specs: Iterable[WorkloadSpec]) -> None:
         """Refuse programs that need a port of this machine that the coordinator publishes there.

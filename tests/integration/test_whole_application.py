@@ -26,6 +26,9 @@ def test_a_batch_runs_again_and_commands_take_a_whole_application(home: Home) ->
     port = 8080 if home.desk else free_port()
     file.write_text(NIGHT.replace("PORT", str(port)))
     assert f"watch can be reached at 127.0.0.1:{port}" in home.stratoswarm("deploy", str(file)).stderr
+    namesake = home.directory / "evening.yaml"
+    namesake.write_text(file.read_text().replace("app: night", "app: evening"))
+    assert "leads to night/watch already" in home.stratoswarm("deploy", str(namesake)).stderr
     home.stratoswarm_ok("run", "-d", "--name", "other", "--", "sleep", "600")
     eventually(lambda: home.workload("report")["state"] == "succeeded", "the batch ending")
     first = home.workload("report")["workload_id"]
