@@ -151,6 +151,10 @@ services:
         prints(home, "b", "WORD=first\n")
 
         (folder / "new").write_text("what no instruction copies changes nothing")
+        assert (
+            "a changed image makes it an update"
+            in home.stratoswarm("deploy", str(folder), "--dry-run").stderr
+        )
         again = home.stratoswarm("deploy", str(folder))
         assert (again.stdout.count("unchanged"), "is in the cluster already" in again.stderr) == (2, True)
 

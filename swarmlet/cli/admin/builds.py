@@ -111,7 +111,8 @@ def with_images(
             name = "-".join(filter(None, (to_node_name(request.app), workload.name)))
             earlier = {image.name: image for image in pushed if image.name.startswith(f"{name}:")}
             if request.dry_run:
-                render.say(f"{workload.name} would be built from {build.context}")
+                note = "  (not built now: a changed image makes it an update)" if earlier else ""
+                render.say(f"{workload.name} would be built from {build.context}{note}")
                 newest = max(earlier.values(), key=lambda image: image.pushed_ms, default=None)
                 image = newest.name if newest else f"{name}:new"
             else:
