@@ -6,6 +6,9 @@ import contextlib
 import os
 from pathlib import Path
 
+#: Above this number one flush of all disks is quicker than one for each file.
+_FEW_FILES = 32
+
 
 def save(path: Path, content: bytes) -> None:
     """Replace a file's content, completely or not at all; the content is on the disk when this returns.
@@ -37,6 +40,21 @@ def sync(path: str | Path) -> None:
         os.fsync(handle)
     finally:
         os.close(handle)
+
+
+def sync_tree(top: str | Path) -> None:
+    """Flush the files below a directory to disk, before it gets the name that says it is complete.
+
+    Raises:
+        OSError: The data cannot be flushed.
+    """
+    files = [Path(folder, name) for folder, _, names in os.walk(top) for name in names]
+    if len(files) > _FEW_FILES:
+        os.sync()
+        return
+    for file in files:
+        if file.is_file() and not file.is_symlink():
+            sync(file)
 
 
 def _private(path: str, flags: int) -> int:

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.fakes.disks import ext4
 from tests.integration.harness import TODAY, World, eventually
 from tests.integration.hostile import as_stranger, seen_off, small_disk
 
@@ -28,23 +29,6 @@ pytestmark = [
 AGENT = 10_001
 #: Fills its disk unless it did so in an earlier life, and stays.
 FAT = "[ -e big ] || cat /dev/zero > big; exec sleep 7778"
-
-
-@contextlib.contextmanager
-def ext4(place: Path, size: str) -> Iterator[Path]:
-    """Give ``place`` an ext4 file system of its own for the length of a block."""
-    place.mkdir(parents=True, exist_ok=True)
-    image = place.with_suffix(".ext4")
-    subprocess.run(["mkfs.ext4", "-q", str(image), size], check=True)
-    mounted = subprocess.run(
-        ["mount", "-o", "loop,errors=remount-ro", str(image), str(place)], capture_output=True, check=False
-    )
-    if mounted.returncode != 0:
-        pytest.skip("this machine has no loop devices")
-    try:
-        yield place
-    finally:
-        subprocess.run(["umount", "-l", str(place)], check=True)
 
 
 @pytest.fixture

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from swarmlet import _native
 from swarmlet.config import interpreter
+from swarmlet.config.saving import sync_tree
 from swarmlet.errors import error
 from swarmlet.model.interpreter import choose, words
 from swarmlet.model.spec import File
@@ -133,6 +134,8 @@ class Packages:
         """Unpack ``files`` unless the packages are there; return whether they are."""
         with self._directory_lock:
             final = self._root / name
+            if _is_cut(final):
+                _native.remove_tree(str(final))
             if final.is_dir():
                 _write_start(final)  # missing where 83b5fb21 unpacked them
                 return True
@@ -150,6 +153,7 @@ class Packages:
                 wheels.unpack(content, file.path, new)
             _write_start(new)
             self._compile(new)
+            sync_tree(new)
             new.rename(final)
             return True
 
@@ -169,6 +173,12 @@ class Packages:
             process.poll()
             os.close(process.stdout_fd)
             os.close(process.stderr_fd)
+
+
+def _is_cut(packages: Path) -> bool:
+    """Return whether a power cut emptied packages that a version before 0.3.0 had not flushed."""
+    start = packages / _START / "sitecustomize.py"
+    return start.is_file() and start.stat().st_size == 0
 
 
 def _write_start(packages: Path) -> None:

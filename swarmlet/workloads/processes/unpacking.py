@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
 
+from swarmlet.config.saving import sync_tree
 from swarmlet.model.spec import File
 from swarmlet.workloads.archives import READ_BYTES, Member, members, refused
 
@@ -104,7 +105,7 @@ def why_misplaced(failure: OSError) -> str | None:
 
 
 def place(files: Mapping[File, Path], directory: Path, uid: int | None) -> None:
-    """Fill an unused directory; single files replace those of an archive.
+    """Fill an unused directory, and flush it to disk; single files replace those of an archive.
 
     Args:
         files: The files for the directory, with the current path of each.
@@ -137,6 +138,7 @@ def place(files: Mapping[File, Path], directory: Path, uid: int | None) -> None:
     if outside is not None:
         archive = next(item for item in files if item.unpack)
         raise refused(archive, f"the link {Path(outside).name} leads outside its folder")
+    sync_tree(directory)
 
 
 def _copy(content: Path, file: File, directory: Path, give: Callable[[Path], None]) -> None:
