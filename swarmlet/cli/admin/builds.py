@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.images import upload
-from swarmlet.cli.admin.local_engine import engine_socket
+from swarmlet.cli.admin.local_engine import started_socket
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import error
 from swarmlet.hardware.engine import find_engine
@@ -84,9 +84,9 @@ class Builder(NamedTuple):
 
 def find_builder() -> Builder | None:
     """Return what builds images on this machine, if an engine runs here."""
-    path = engine_socket()
+    path = started_socket()
     program = shutil.which("podman" if "podman" in path else "docker")
-    return Builder(program, path) if program and Path(path).exists() else None
+    return Builder(program, path) if program and os.access(path, os.F_OK) else None
 
 
 def with_images(

@@ -39,7 +39,7 @@ _EXAMPLES: Final = (
 _NAMED: Final = 6
 _NOT_BUILT: Final = (
     "no container engine here can build it: build it elsewhere,  stratoswarm image push  it, and name it as"
-    "  image"
+    "  image;  or start Docker, or Podman's  podman.socket"
 )
 
 

@@ -13,7 +13,7 @@ from swarmlet.cli.admin.bringing import Brought, bring_open
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.for_each import with_each
 from swarmlet.cli.admin.image_export import Archive, UnusableError, join
-from swarmlet.cli.admin.local_engine import EngineConnection, engine_socket, message_of
+from swarmlet.cli.admin.local_engine import EngineConnection, message_of, started_socket
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age
@@ -63,7 +63,7 @@ def push(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         detail = f"{args.image!r} cannot name an image of the cluster"
         raise usage_error(detail, "give it a name first:  docker tag IMAGE web")
     admin.get(ImageList, "/v1/images")  # fails at once if the coordinator does not answer
-    view = upload(admin, render, engine_socket(args.engine), [args.image], name)
+    view = upload(admin, render, started_socket(args.engine), [args.image], name)
     render.out(f"{view.name} is in the cluster, for {', '.join(view.platforms)}")
     behind = sorted(
         item.name

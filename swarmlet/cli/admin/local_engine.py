@@ -6,7 +6,9 @@ import contextlib
 import hashlib
 import http.client
 import os
+import shutil
 import socket
+import subprocess
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -15,6 +17,9 @@ import msgspec
 
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model.engines import usual_sockets
+
+_START_PODMAN = ("systemctl", "--user", "start", "podman.socket")
+_START_S = 30.0
 
 
 def engine_socket(chosen: str | None = None) -> str:
@@ -25,8 +30,7 @@ def engine_socket(chosen: str | None = None) -> str:
     """
     origin, address = ("--engine", chosen) if chosen else _engine_of_docker()
     if not address:
-        candidates = usual_sockets(os.getuid())
-        return next((path for path in candidates if Path(path).exists()), candidates[0])
+        return _first_socket()
     scheme, _, path = address.rpartition("://")
     if scheme not in {"", "unix"}:
         detail = (
@@ -34,6 +38,24 @@ def engine_socket(chosen: str | None = None) -> str:
         )
         raise usage_error(detail, "put  DOCKER_HOST=unix:///var/run/docker.sock  before the command")
     return path
+
+
+def started_socket(chosen: str | None = None) -> str:
+    """Return :func:`engine_socket`; a user who may use no engine gets their own Podman started."""
+    path = engine_socket(chosen)
+    if os.getuid() == 0 or os.access(path, os.W_OK) or not shutil.which("podman"):
+        return path
+    if not (chosen or _engine_of_docker()[1]):
+        with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+            subprocess.run(_START_PODMAN, capture_output=True, timeout=_START_S, check=False)
+    return engine_socket(chosen)
+
+
+def _first_socket() -> str:
+    """Return the first usual socket that this user may use, else the first that they see, else Docker's."""
+    paths = usual_sockets(os.getuid())
+    found = (path for right in (os.W_OK, os.F_OK) for path in paths if os.access(path, right))
+    return next(found, paths[0])
 
 
 def _engine_of_docker() -> tuple[str, str]:
