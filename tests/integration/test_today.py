@@ -189,15 +189,15 @@ def gets_containers_later(cluster: Cluster, device: Machine) -> None:
     )
     there = f"--constraint name=={DEVICE}"
     cluster.type(f"stratoswarm run --name keeper --restart always -v data:data {there} -- sh -c '{script}'")
-    cluster.type(f"stratoswarm run --detach --name waiter {there} nginx")
+    cluster.type(f"stratoswarm run --detach --name waiter {there} nginx -- /usr/sbin/nginx -v")
     cluster.type(re.search("stratoswarm nodes grant [^,]*", cluster.type("stratoswarm why waiter"))[0])
     fix = re.search("sudo swarmlet join .*", cluster.site.type(device, "sudo swarmlet status").text)[0]
     assert fix in cluster.site.type(device, "sudo swarmlet doctor").text
     cluster.site.type(device, fix)
     cluster.until("stratoswarm logs keeper | grep 'x x x x'")
-    cluster.until("stratoswarm why waiter | grep 'is running'")
+    cluster.until("stratoswarm logs waiter | grep 'nginx version'")
     cluster.runs_processes(DEVICE)
-    cluster.type("stratoswarm stop keeper waiter && stratoswarm volume rm --yes data")
+    cluster.type("stratoswarm stop keeper && stratoswarm volume rm --yes data")
 
 
 def test_the_main_job_runs_on_both_nodes_before_and_after_a_power_cut(cluster, device):
