@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from msgspec import UNSET
@@ -121,6 +121,17 @@ def why_spread(cluster: ClusterState, app: str, joining: Collection[str]) -> str
         f" {few(sorted(nodes), 5)}; bring it together, as by  stratoswarm migrate {app}/{name} --replica"
         f" {number} --to {nodes[0]}  and deploy again (with kubectl: delete the Service, and apply it again)"
     )
+
+
+def limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[str]) -> Iterator[str]:
+    """Yield a warning for each further workload of an application that a limited person has made."""
+    for row in (cluster.workloads[item] for item in sorted(cluster.names.of_app(app)) if app):
+        name = row.spec.own_name
+        if not row.stopping and name not in own_names and cluster.people.is_limited(row.created_by):
+            yield (
+                f"{name} of {row.created_by.partition(':')[2]}, who may use only a part of the cluster, is in"
+                f" {app} too and reaches its workloads:  stratoswarm stop {app}/{name}  ends that"
+            )
 
 
 def seat_for(cluster: ClusterState, pool: NodePool, app: str, specs: Sequence[WorkloadSpec]) -> Seat | None:

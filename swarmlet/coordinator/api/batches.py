@@ -7,6 +7,7 @@ import secrets
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.contents import refuse_missing
 from swarmlet.coordinator.api.deploying import asked_of
+from swarmlet.coordinator.api.permissions import permitted
 from swarmlet.coordinator.api.reads import show_workload
 from swarmlet.coordinator.api.secrets import with_secrets
 from swarmlet.coordinator.state.names import shown_name
@@ -25,7 +26,7 @@ async def run_again(call: Call, row: WorkloadRecord) -> WorkloadView:
         SwarmletError: ``SWL-608`` while a workload of its name has not ended; as a submission otherwise.
     """
     services = call.services
-    allowed = services.allowed(services.cluster.whole_spec(row.workload_id))
+    (allowed,) = await permitted(call, [services.cluster.whole_spec(row.workload_id)], is_repeated=True)
     spec = await with_secrets(services.store, allowed)
     services.publishing.refuse_taken([spec])
     await refuse_missing(services, [spec])

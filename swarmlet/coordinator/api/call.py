@@ -96,7 +96,7 @@ class Services:
     reach: Callable[[], Reach | None] = lambda: None
     #: The certificate that identifies the port for this machine's users, if only they have one.
     local_authority: str = ""
-    #: Returns a workload as its user may run it, or refuses the workload.
+    #: Returns a workload that stays on the nodes of its user; ``permissions.permitted`` calls it.
     allowed: Callable[[WorkloadSpec], WorkloadSpec] = lambda spec: spec
 
 

@@ -8,6 +8,7 @@ from swarmlet.coordinator.api import lookup, volumes
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.contents import refuse_missing
 from swarmlet.coordinator.api.images import with_image
+from swarmlet.coordinator.api.permissions import permitted
 from swarmlet.coordinator.api.reads import show_node, show_pairing, show_token, show_workload
 from swarmlet.coordinator.api.roles import Role
 from swarmlet.coordinator.api.secrets import with_secrets
@@ -207,7 +208,7 @@ async def submitted_spec(call: Call, workload_id: str) -> WorkloadSpec:
     store = call.services.store
     for fault in sharing_faults((request,), ""):
         raise invalid_request(fault.detail, "stratoswarm deploy FILE")
-    allowed = call.services.allowed(workload_spec(request, workload_id))
+    (allowed,) = await permitted(call, [workload_spec(request, workload_id)])
     spec = await with_secrets(store, await with_image(store, allowed))
     zones.refuse_unknown([spec])
     call.services.publishing.refuse_taken([spec])

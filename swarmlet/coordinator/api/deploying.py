@@ -13,7 +13,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.api import pull_rules
-from swarmlet.coordinator.api.applications import in_application, seat_for, why_spread
+from swarmlet.coordinator.api.applications import in_application, limited_neighbours, seat_for, why_spread
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.changes import submitted_spec
 from swarmlet.coordinator.api.contents import refuse_missing
@@ -21,6 +21,7 @@ from swarmlet.coordinator.api.deployment_images import NEW, errands_of, fetched,
 from swarmlet.coordinator.api.differences import Difference, differences
 from swarmlet.coordinator.api.image_survey import Errand
 from swarmlet.coordinator.api.images import with_image
+from swarmlet.coordinator.api.permissions import permitted
 from swarmlet.coordinator.api.secrets import with_secrets
 from swarmlet.coordinator.fitting.facts import Demand, demand_of
 from swarmlet.coordinator.fitting.filters import barred, refuse
@@ -178,7 +179,7 @@ async def _completed(
     """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
     store, publishing = call.services.store, call.services.publishing
     named = in_application(call.services.cluster, request.app, requested, request.app_volumes or ())
-    allowed = [call.services.allowed(spec) for spec in named]
+    allowed = await permitted(call, named)
     renewed, now_ms = request.new_secrets or () if is_trial else (), call.services.clock.wall_ms()
     specs = [await with_secrets(store, await with_image(store, spec), renewed, now_ms) for spec in allowed]
     # Those that end with this deployment give up their ports.
@@ -284,11 +285,13 @@ def _deployment_view(
         trial = Trial(pool, seat_for(cluster, pool, request.app, [diff.spec for diff in diffs]))
     spread = why_spread(cluster, request.app, [item.name for item in request.workloads if item.together])
     backups = folder_warnings(cluster, (workload.backup or None for workload in request.workloads))
+    # A section has no people, so limited people get no such warning.
+    others = limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
     return DeploymentView(
         app=request.app,
         items=tuple(_change_view(call, diff, ids, trial) for diff in diffs),
         dry_run=request.dry_run,
-        warnings=(*backups, spread) if spread else backups,
+        warnings=tuple(filter(None, (*backups, spread, *(() if request.prune else others)))),
     )
 
 

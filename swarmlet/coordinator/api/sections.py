@@ -6,7 +6,7 @@ checked once more before it is recorded. A service that has no section is missin
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, cast
 
@@ -14,13 +14,13 @@ from msgspec.structs import replace as changed
 
 from swarmlet.coordinator.api.call import Services
 from swarmlet.coordinator.api.overview import counts
-from swarmlet.coordinator.fitting.user_scopes import contradiction, has_workload, kept_within
+from swarmlet.coordinator.fitting.user_scopes import has_workload, kept_within
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.scheduling.explaining import SectionPlanning
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.section import Section
 from swarmlet.coordinator.state.state_writer import StateWriter
-from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store import backup_records, queries
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.sqlite import Store
@@ -32,7 +32,7 @@ from swarmlet.coordinator.store.work_commands import (
     StopWorkload,
     SubmitWorkload,
 )
-from swarmlet.errors import error, invalid_request
+from swarmlet.errors import error
 from swarmlet.model.mesh import MeshView
 from swarmlet.model.views import ClusterView
 from swarmlet.model.workload import WorkloadSpec
@@ -80,10 +80,10 @@ def _services(whole: Services, section: Section, scope: str) -> Services:
         cluster=section,
         planning=cast("SchedulerLoop", SectionPlanning(whole.planning, section)),
         overview=overview,
-        store=cast("Store", _EmptyStore()),
+        store=cast("Store", _EmptyStore(whole.store)),
         state_writer=cast("StateWriter", _Guarded(whole.state_writer, section, scope)),
         mesh=cast("Hub", _Silent()),
-        allowed=lambda spec: allowed(whole, scope, spec),
+        allowed=lambda spec: kept_within(scope, spec),
         mint=_MISSING,
         pairing=_MISSING,
         transfers=_MISSING,
@@ -93,48 +93,6 @@ def _services(whole: Services, section: Section, scope: str) -> Services:
         troubles=tuple,
         hosts=tuple,
     )
-
-
-# ---- allowed workloads
-
-
-def allowed(whole: Services, scope: str, spec: WorkloadSpec) -> WorkloadSpec:
-    """Return a workload that stays on the nodes of a scope.
-
-    Raises:
-        SwarmletError: ``SWL-608``: the workload would use something outside the scope.
-    """
-    for reason, hint in _violations(whole, scope, spec):
-        raise invalid_request(f"{spec.name} {reason}, and whoever may use {scope} alone cannot do that", hint)
-    return kept_within(scope, spec)
-
-
-def _violations(whole: Services, scope: str, spec: WorkloadSpec) -> Iterator[tuple[str, str]]:
-    if conflict := contradiction(scope, spec):
-        yield f"asks for {conflict}", f"leave {conflict} out"
-    for port in (entry.publish for entry in spec.ports if entry.publish):
-        yield (
-            f"publishes port {port} on the coordinator",
-            "stratoswarm port-forward  reaches it from one machine",
-        )
-    for secret in spec.secrets:
-        yield f"uses the secret {secret.name}", "ask an administrator to deploy it"
-    if spec.backup and spec.backup.schedule:
-        yield f"is backed up to the folder {spec.backup.folder}", "ask an administrator to deploy it"
-    if spec.keeps_volumes and not _has_own_volumes(whole, scope, spec.name):
-        yield "would find volumes of that name that others may have left", "choose another name"
-
-
-def _has_own_volumes(whole: Services, scope: str, name: str) -> bool:
-    """Return whether no workload outside a scope owns the volumes that nodes keep for this name.
-
-    The owner of a volume is known only as long as the volume's workload: a later one could be anybody's.
-    """
-    cluster = whole.cluster
-    rows = [row for row in cluster.workloads.values() if row.spec.name == name]
-    if not all(has_workload(scope, row.spec) for row in rows):
-        return False
-    return any(row.spec.keeps_volumes for row in rows) or not cluster.homes.has_any(name)
 
 
 class _Guarded:
@@ -206,8 +164,12 @@ _EMPTY: Final[dict[object, object]] = {
 class _EmptyStore:
     """Stands for the store, and has no image, no secret and no past node for users with a scope."""
 
-    @staticmethod
-    async def read(query: object, *_given: object, **_options: object) -> object:
+    def __init__(self, whole: Store) -> None:
+        self._whole = whole
+
+    async def read(self, query: object, *_given: object, **_options: object) -> object:
+        if query is backup_records.folders:  # for ``permissions.py``
+            return await self._whole.read(backup_records.folders)
         return _EMPTY[query]
 
 

@@ -1,8 +1,8 @@
 """Serves the route table, also on a unix socket. Checks the sender and the form of requests, decides nothing.
 
-The checks have this order: the sender (by the kernel or a token), the sender's role (by the table), and the
-form of the request (P3). Only then the handler runs. Errors are the catalogue's; any other failure is logged
-and returned as ``SWL-799``.
+The checks have this order: the sender (by the kernel or a token), the sender's role (by the table), the
+form of the request (P3), and the names in it. Only then the handler runs. Errors are the catalogue's; any
+other failure is logged and returned as ``SWL-799``.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ import msgspec
 from aiohttp import web
 from aiohttp.typedefs import Middleware
 
-from swarmlet.coordinator.api import answers, live
+from swarmlet.coordinator.api import answers, live, permissions
 from swarmlet.coordinator.api.accepting import Accepted, local_user
 from swarmlet.coordinator.api.call import Call, Incoming, Services
 from swarmlet.coordinator.api.gate import Gate
@@ -144,7 +144,9 @@ async def _call(route: Route, sections: Sections, request: web.Request, access: 
     body = await _body(route, request)
     # A user who logs in may be signed in as another one already.
     services = sections.services(access.scope if route.role > Role.NONE else "")
-    return Call(services, access, key, dict(request.match_info), dict(request.query), body)
+    call = Call(services, access, key, dict(request.match_info), dict(request.query), body)
+    await permissions.check_request(call, route.path)
+    return call
 
 
 async def _body(route: Route, request: web.Request) -> Any:

@@ -32,6 +32,12 @@ class People:
         """Return the principal with a name."""
         return self._people.get(name)
 
+    def is_limited(self, actor: str) -> bool:
+        """Return whether the actor of a command may use only a part of the cluster."""
+        kind, _, name = actor.partition(":")
+        person = self._people.get(name) if kind in {"user", "robot"} else None
+        return person is not None and bool(person.scope)
+
     def credential(self, proof: Proof, digest: bytes, now_ms: int) -> CredentialRecord | None:
         """Return the credential whose secret has this SHA-256, unless it has expired."""
         credential = self._credentials.get((proof, digest))

@@ -10,6 +10,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.losses import loss_of
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.transfers.applications import Application, owners_by_node
+from swarmlet.coordinator.transfers.folder_guard import reserve_folder
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.steps import Open, Steps
 from swarmlet.errors import SwarmletError, error, invalid_request
@@ -157,6 +158,7 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
         SwarmletError: No backup was written.
     """
     lender, sources = lender_of(steps.cluster, request), senders(steps, application)
+    await reserve_folder(steps, application.name, request.folder)
     made_ms, receiver = steps.clock.wall_ms(), ReceiveTarget(application.name, request.folder)
     for source, sender in sources.items():
         job.report(f"copies from {source} to {lender.name}")

@@ -290,11 +290,11 @@ async def test_a_deployment_ends_nothing_of_others_and_takes_no_name_of_theirs(t
         assert (await one.say("POST", "/v1/deployments", other, admin))[0] == 200
         mine = {"app": "shop", "workloads": [WORK | {"name": "mine"}], "prune": True}
         status, text = await one.say("POST", "/v1/deployments", mine)
-        assert status == 200
+        assert status == 400
         assert "theirs" not in text
         rows = {row.spec.name: row for row in one.far.parts.cluster.workloads.values()}
         assert not rows["theirs"].stopping
-        assert "SWL-505" in (await one.say("POST", "/v1/deployments", other))[1]
+        assert "SWL-505" in (await one.say("POST", "/v1/workloads", other["workloads"][0]))[1]
 
 
 async def test_nobody_goes_back_to_a_version_that_ran_everywhere(tmp_path) -> None:
