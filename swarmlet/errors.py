@@ -1240,6 +1240,11 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "the label {label} says who may use a node, so only administrators change it",
         NOTHING, "ask an administrator of the cluster to do it",
     ),
+    "SWL-718": CatalogueEntry(
+        "too-many-watches", RefusedError, Exit.REFUSED,
+        "{who} {most} watches open, and more are not served",
+        NOTHING, "end a program that watches or follows output, or close a page of the dashboard; then try again",
+    ),
     "SWL-720": CatalogueEntry(
         "coordinator-name-taken", WorkError, Exit.FAILED,
         "another coordinator of this cluster is called {name}",

@@ -38,7 +38,7 @@ OWNERS = {
     "h11": {"report/http.py"},
     "aiohttp": {"coordinator/api"},
     "cffi": {"hardware/nvml.py"},
-    "yaml": {"cli/render.py", "manifests/document.py"},
+    "yaml": {"cli/render.py", "manifests/document.py", "manifests/sizes.py"},
     "segno": {"cli/admin/tokens.py"},
     "zeroconf": {"coordinator/discovery/mdns.py", "discovery/mdns.py", "link/multicast.py"},
     "dns": {"discovery/dns_txt.py"},

@@ -10,6 +10,7 @@ from __future__ import annotations
 import enum
 from collections.abc import Iterator, Mapping
 from functools import cache, partial
+from itertools import islice
 from types import NoneType, UnionType
 from typing import Annotated, Any, Final, NamedTuple, Union, get_args, get_origin
 
@@ -17,6 +18,7 @@ import msgspec
 from msgspec import Meta
 
 from swarmlet.errors import invalid_request
+from swarmlet.manifests.budget import MOST_FAULTS
 from swarmlet.model.spec import SET_BY_COORDINATOR
 
 #: Most characters of a value in a refusal, and most faults in it.
@@ -108,8 +110,8 @@ class InvalidField(NamedTuple):
 
 
 def faults(kind: type[msgspec.Struct], value: Any) -> Iterator[InvalidField]:
-    """Yield each fault of a decoded body."""
-    yield from _check(limited(kind), value, "its body", "", ())
+    """Yield the faults of a decoded body, up to the most that are looked at."""
+    return islice(_check(limited(kind), value, "its body", "", ()), MOST_FAULTS)
 
 
 def _first_faults(kind: type[msgspec.Struct], raw: bytes) -> str:
@@ -117,7 +119,8 @@ def _first_faults(kind: type[msgspec.Struct], raw: bytes) -> str:
         listed = [fault.text for fault in faults(kind, msgspec.json.decode(raw))]
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as fault:
         return f"its body is not JSON that can be read ({fault})"
-    more = [f"and {len(listed) - _FAULTS} more"] if len(listed) > _FAULTS else []
+    at_least = "at least " if len(listed) == MOST_FAULTS else ""
+    more = [f"and {at_least}{len(listed) - _FAULTS} more"] if len(listed) > _FAULTS else []
     return "; ".join(listed[:_FAULTS] + more)
 
 
@@ -130,22 +133,26 @@ def _check(
     except msgspec.ValidationError:
         kind, rules = core_of(hint)
         flag = str(rules.get("flag", flag))
-        inner: list[InvalidField] = []
-        if isinstance(value, list) and get_origin(kind) is tuple:
-            for number, item in enumerate(value):
-                inner += _check(
-                    get_args(kind)[0], item, f"{name}, number {number + 1}", flag, (*path, number)
-                )
-        elif isinstance(value, dict) and get_origin(kind) is dict:
-            for key, item in value.items():
-                inner += _check(get_args(kind)[0], key, f"{name}, a name", flag, (*path, key))
-                inner += _check(
-                    get_args(kind)[1], item, f"{name}, the value of {_show(key)}", flag, (*path, key)
-                )
-        elif isinstance(value, dict) and isinstance(kind, type) and issubclass(kind, msgspec.Struct):
-            inner += _check_fields(kind, value, f"{name}." if path else "", path)
+        is_overfull = isinstance(value, list | dict) and len(value) > rules.get("max_length", len(value))
+        inner = [] if is_overfull else list(islice(_check_parts(kind, value, name, flag, path), MOST_FAULTS))
         label, takes = f"{name} ({flag})" if flag else name, _accepted(kind, rules)
         yield from inner or [InvalidField(path, f"{label} {_description(value, rules)} {takes}", takes)]
+
+
+def _check_parts(
+    kind: Any, value: Any, name: str, flag: str, path: tuple[str | int, ...]
+) -> Iterator[InvalidField]:
+    """Yield the faults of the values in a list, a map or a structure."""
+    if isinstance(value, list) and get_origin(kind) is tuple:
+        for number, item in enumerate(value):
+            yield from _check(get_args(kind)[0], item, f"{name}, number {number + 1}", flag, (*path, number))
+    elif isinstance(value, dict) and get_origin(kind) is dict:
+        key_kind, item_kind = get_args(kind)
+        for key, item in value.items():
+            yield from _check(key_kind, key, f"{name}, a name", flag, (*path, key))
+            yield from _check(item_kind, item, f"{name}, the value of {_show(key)}", flag, (*path, key))
+    elif isinstance(value, dict) and isinstance(kind, type) and issubclass(kind, msgspec.Struct):
+        yield from _check_fields(kind, value, f"{name}." if path else "", path)
 
 
 def _check_fields(

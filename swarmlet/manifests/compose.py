@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
+from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.compose_build import Build, build_of
 from swarmlet.manifests.compose_fields import Around, Ask
 from swarmlet.manifests.compose_keys import misspelt
@@ -22,6 +23,7 @@ from swarmlet.manifests.compose_together import connected, is_spread, unordered
 from swarmlet.manifests.compose_values import items_of, parts_of, text_of
 from swarmlet.manifests.compose_variables import Missing, fill
 from swarmlet.manifests.compose_volumes import placed
+from swarmlet.manifests.deploy_file import count_workloads, too_many
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.model.names import to_node_name
 
@@ -71,14 +73,23 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         missing: Gets the variables that are not set, and is asked for its report later.
         paths: The paths of this machine.
         taken: Returns the published ports that other applications than the named one have.
+
+    Raises:
+        TooLargeError: It has too many services, or they grow too large.
     """
     top = parts_of(root)
     services = parts_of(top["services"])
     lost, faults = list[Fault](), list[Fault]()
     is_own = missing is None
     missing = missing or Missing(lost, faults)
-    app, variables = _application(top, project, variables, missing, lost)
-    secrets, sources = keep_secrets(parts_of(fill(top.get("secrets", app), variables, missing)), text_of(app))
+    budget = Budget()
+    app = fill(top.get("name", Value(1, "name", project)), variables, missing, budget)
+    variables = _with_project(app, variables, lost if "name" in top else [])
+    running, left_out = _running(services, variables, budget)
+    _count(top["services"], running, budget)
+    secrets, sources = keep_secrets(
+        parts_of(fill(top.get("secrets", app), variables, missing, budget)), text_of(app)
+    )
     context = Around(
         variables,
         load,
@@ -87,10 +98,10 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         parts_of(top.get("configs")),
         secrets,
         missing,
-        parts_of(fill(top.get("networks", app), variables, Missing([], []))),
+        parts_of(fill(top.get("networks", app), variables, Missing([], []), budget)),
+        budget,
     )
     ending = set(_ending(services))
-    running, left_out = _running(services, variables)
     workloads: dict[str, Value] = {}
     node_names: dict[str, Value] = {}
     readers: dict[str, Service] = {}
@@ -122,7 +133,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     workloads, not_kept, refused, named = placed(workloads, parts_of(top.get("volumes")), paths, text_of(app))
     lost += not_kept
     faults += refused
-    backup = {"backup": fill(top["x-backup"], variables, missing)} if "x-backup" in top else {}
+    backup = {"backup": fill(top["x-backup"], variables, missing, budget)} if "x-backup" in top else {}
     if is_own:
         missing.report()
     used = {
@@ -158,14 +169,18 @@ def grouped(notices: Iterable[Fault]) -> Iterator[Fault]:
             yield Fault(first.line, place if entries else f"{key} of {len(services)} services", text)
 
 
-def _application(
-    top: Mapping[str, Value], project: str, variables: Mapping[str, str], missing: Missing, lost: list[Fault]
-) -> tuple[Value, Mapping[str, str]]:
-    """Return the name of the application, and the variables with that of Compose for the name."""
-    app = fill(top.get("name", Value(1, "name", project)), variables, missing)
-    if "name" in top and variables.get(_PROJECT, text_of(app)) != text_of(app):
+def _with_project(app: Value, variables: Mapping[str, str], lost: list[Fault]) -> Mapping[str, str]:
+    """Return the variables with that of Compose for the name of the application."""
+    if variables.get(_PROJECT, text_of(app)) != text_of(app):
         lost.append(app.fault(f"names the application, and {_PROJECT} does not: leave one of them out"))
-    return app, {_PROJECT: text_of(app), **variables}
+    return {_PROJECT: text_of(app), **variables}
+
+
+def _count(section: Value, running: Mapping[str, Value], budget: Budget) -> None:
+    """Refuse too many services, and too large ones, before any is converted."""
+    if problem := too_many(len(running)):
+        raise TooLargeError(problem, section.line, section.path)
+    count_workloads(running.values(), budget, ("configs", "devices", "ports", "secrets", "tmpfs", "volumes"))
 
 
 def _key(notice: Fault) -> str:
@@ -174,7 +189,7 @@ def _key(notice: Fault) -> str:
 
 
 def _running(
-    services: Mapping[str, Value], variables: Mapping[str, str]
+    services: Mapping[str, Value], variables: Mapping[str, str], budget: Budget
 ) -> tuple[dict[str, Value], list[Fault]]:
     """Return the services that are to run, and notices about the others."""
     active = set(variables.get("COMPOSE_PROFILES", "").split(","))
@@ -184,17 +199,17 @@ def _running(
         profiles = {str(profile.content) for profile in items_of(parts_of(value).get("profiles"))}
         if profiles and not profiles & active and "*" not in active:
             inactive.append((value, min(profiles)))
-        elif _has_no_replicas(value, variables):
+        elif _has_no_replicas(value, variables, budget):
             notices.append(value.fault("is left out: it has 0 replicas"))
         else:
             running[name] = value
     return running, [*notices, *_left_out(inactive)]
 
 
-def _has_no_replicas(service: Value, variables: Mapping[str, str]) -> bool:
+def _has_no_replicas(service: Value, variables: Mapping[str, str], budget: Budget) -> bool:
     keys = parts_of(service)
     count = keys.get("scale") or parts_of(keys.get("deploy")).get("replicas")
-    return count is not None and text_of(fill(count, variables, Missing([], []))) == "0"
+    return count is not None and text_of(fill(count, variables, Missing([], []), budget)) == "0"
 
 
 def _left_out(services: Sequence[tuple[Value, str]]) -> Iterator[Fault]:

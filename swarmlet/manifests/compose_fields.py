@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from swarmlet.config.parse import in_units
+from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.compose_values import items_of, parts_of, text_of
 from swarmlet.manifests.compose_variables import Missing, fill
 from swarmlet.manifests.document import Fault, Value
@@ -28,6 +29,7 @@ class Around(NamedTuple):
         configs, secrets: The files and secrets that services may name.
         missing: Gets the variables that are not set.
         networks: The networks that services may name.
+        budget: Counts what the services grow to.
     """
 
     variables: Mapping[str, str]
@@ -38,6 +40,7 @@ class Around(NamedTuple):
     secrets: Mapping[str, Value]
     missing: Missing
     networks: Mapping[str, Value]
+    budget: Budget
 
 
 class Ask(NamedTuple):
@@ -54,14 +57,14 @@ class Fields:
         """Begin with nothing; ``ends`` says that another service waits for its end."""
         self._where, self._ends = service, ends
         self._variables, self._load, self._lost, self._faults, self._configs, self._secrets = context[:6]
-        self._missing, self._networks = context.missing, context.networks
+        self._missing, self._networks, self._budget = context.missing, context.networks, context.budget
         self._fields: dict[str, Value] = {"mode": service._replace(content="batch")} if ends else {}
         #: What the owner of a device has to allow.
         self.asks: list[Ask] = []
 
     def _filled(self, value: Value) -> Value:
         """Return a value with its variables filled in."""
-        return fill(value, self._variables, self._missing)
+        return fill(value, self._variables, self._missing, self._budget)
 
     def _lose(self, value: Value, why: str = "") -> None:
         self._lost.append(value.fault("is not kept" + (f": {why}" if why else "")))

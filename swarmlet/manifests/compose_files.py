@@ -10,11 +10,12 @@ import posixpath
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple, Protocol
 
+from swarmlet.manifests.budget import MOST_DEPTH, Budget, TooLargeError
 from swarmlet.manifests.compose_merge import merge_files, merge_services
 from swarmlet.manifests.compose_paths import join, move_file, move_service
 from swarmlet.manifests.compose_values import items_of, pairs_of, parts_of, text_of
 from swarmlet.manifests.compose_variables import Missing, fill
-from swarmlet.manifests.document import Fault, FaultyError, Value
+from swarmlet.manifests.document import Fault, FaultyError, Value, spend_on
 
 #: Most files that one project reads, each as often as it is named.
 MOST_FILES: Final = 200
@@ -24,6 +25,11 @@ _REMOTE: Final = ("https://", "http://", "git@", "ssh://", "oci://", "git://")
 
 class Disk(Protocol):
     """Reads files of this machine."""
+
+    @property
+    def budget(self) -> Budget:
+        """The counter of all that was read."""
+        ...
 
     def read(self, path: str) -> tuple[Value, list[Fault]]:
         """Return what a Compose file holds, and its faults.
@@ -89,6 +95,9 @@ def assemble(
         variables: What ``${NAME}`` stands for.
         missing: Gets the variables that included files lack.
         faults: Gets what cannot be.
+
+    Raises:
+        TooLargeError: The files repeat too much.
     """
     reader = _Reader(disk, missing, faults)
     top = reader.model(paths, _Project("", variables, is_own=True), Value(1, "", None))
@@ -101,12 +110,16 @@ class _Reader:
 
     def __init__(self, disk: Disk, missing: Missing, faults: list[Fault]) -> None:
         self._disk, self._missing, self._faults = disk, missing, faults
+        self._budget = disk.budget
         self._count = 0
+        self._files: dict[str, dict[str, Value]] = {}
 
     def model(self, paths: Sequence[str], project: _Project, asked: Value) -> dict[str, Value]:
         """Return what files have at their top, the later over the earlier; ``asked`` names them."""
         top: dict[str, Value] = {}
         for path in paths:
+            if path in self._files:
+                spend_on(asked._replace(content=self._files[path]), self._budget)
             parts = self._read(path, asked)
             within = project._replace(within=(*project.within, path))
             for entry in items_of(parts.pop("include", None)):
@@ -127,6 +140,8 @@ class _Reader:
         self._count += 1
         if self._count > MOST_FILES + 1:
             return {}
+        if path in self._files and self._count <= MOST_FILES:
+            return dict(self._files[path])
         try:
             if self._count > MOST_FILES:
                 raise ValueError(f"there are more than {MOST_FILES} files")  # noqa: TRY301 - told as others are
@@ -141,6 +156,7 @@ class _Reader:
             self._faults.append(asked.fault(str(fault)))
         else:
             self._faults += faults
+            self._files[path] = parts_of(root)
             return dict(parts_of(root))
         return {}
 
@@ -148,13 +164,16 @@ class _Reader:
 
     def _included(self, entry: Value, project: _Project) -> dict[str, Value]:
         """Return the resources of an included project."""
-        entry = fill(entry, project.variables, self._missing)
+        entry = fill(entry, project.variables, self._missing, self._budget)
         parts = parts_of(entry)
         names = [text_of(path) for path in items_of(parts.get("path") if parts else entry)]
         if not names or not all(names):
             self._faults.append(entry.fault("it has to name a file, such as  - path: common/compose.yaml"))
             return {}
         paths = [name if name.startswith(_REMOTE) else join(project.folder, name) for name in names]
+        if len(project.within) > MOST_DEPTH:
+            text = f"more than {MOST_DEPTH} files include each other in a row: include them from one file"
+            raise TooLargeError(text, entry.line, entry.path)
         if paths[0] in project.within:
             way = " > ".join((*project.within[project.within.index(paths[0]) :], paths[0]))
             self._faults.append(entry.fault(f"a file includes itself: {way}"))
@@ -192,12 +211,17 @@ class _Reader:
     def _service(self, name: str, origin: _Origin, seen: tuple[tuple[str, str], ...]) -> Value:
         """Return a service with the keys of those that it extends; ``seen`` are those that extend it."""
         service, project = origin.services[name], origin.project
+        if seen:
+            spend_on(service, self._budget)
         keys = dict(parts_of(service))
         base = keys.pop("extends", None)
         own = service._replace(content=self._placed(keys, project)) if service.content else service
         if base is None:
             return own
-        base = fill(base, project.variables, self._missing)
+        if len(seen) >= MOST_DEPTH:
+            text = f"more than {MOST_DEPTH} services extend each other in a row: let them extend one base"
+            raise TooLargeError(text, base.line, base.path)
+        base = fill(base, project.variables, self._missing, self._budget)
         other = text_of(base) or text_of(parts_of(base).get("service"))
         file = text_of(parts_of(base).get("file"))
         if file:
@@ -206,8 +230,11 @@ class _Reader:
             self._faults.append(base.fault("it extends itself"))
         elif other in origin.services:
             extended = self._service(other, origin, (*seen, (origin.path, other)))
+            if seen:  # each link of a row merges all that lies under it again
+                spend_on(extended, self._budget)
             return service._replace(content=merge_services(parts_of(extended), parts_of(own)))
         elif other in origin.before:
+            spend_on(origin.before[other], self._budget)
             return service._replace(content=merge_services(parts_of(origin.before[other]), parts_of(own)))
         elif origin.services or not file:
             where = f" in {file}" if file else ""
@@ -228,6 +255,7 @@ class _Reader:
             pairs = dict(pairs_of(keys["environment"]))
             for name, value in pairs.items():
                 if value.content is None and name in project.variables:
+                    spend_on(value._replace(content=project.variables[name]), self._budget)
                     pairs[name] = value._replace(content=project.variables[name].replace("$", "$$"))
             keys = {**keys, "environment": keys["environment"]._replace(content=pairs)}
         filled = {name: self._filled(value, project) for name, value in keys.items()}
@@ -235,7 +263,7 @@ class _Reader:
 
     def _filled(self, value: Value, project: _Project) -> Value:
         """Return a value with its variables, which stays the same when they are filled in again."""
-        return _escaped(fill(value, project.variables, self._missing))
+        return _escaped(fill(value, project.variables, self._missing, self._budget))
 
 
 def _escaped(value: Value) -> Value:

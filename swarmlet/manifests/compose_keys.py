@@ -7,9 +7,12 @@ of a newer form: it is left out with a warning, as others without a counterpart 
 from __future__ import annotations
 
 import difflib
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from itertools import islice
 from typing import Final
 
+from swarmlet.manifests.budget import MOST_FAULTS
 from swarmlet.manifests.compose_values import parts_of
 from swarmlet.manifests.document import Fault, Value
 
@@ -55,21 +58,30 @@ _LIKE: Final = 0.75
 
 def misspelt(root: Value) -> Iterator[Fault]:
     """Yield a fault for each key that Compose does not know and that is like one that it does."""
-    yield from _judged(root, _TOP, {})
+    places: defaultdict[tuple[str, str], list[Value]] = defaultdict(list)
+    for name, known, value in _unknown_keys(root):
+        places[name, known].append(value)
+    for (name, known), values in islice(places.items(), MOST_FAULTS):
+        meant = _MEANT.get(name) if known == _SERVICE else None
+        near = meant or next(iter(difflib.get_close_matches(name[:60], known.split(), 1, _LIKE)), None)
+        if near is not None:
+            yield from (value.fault(f"Compose has no such key; did you mean {near}?") for value in values)
+
+
+def _unknown_keys(root: Value) -> Iterator[tuple[str, str, Value]]:
+    """Yield each key that Compose does not know, with the keys that it knows there, and its value."""
+    yield from _judged(root, _TOP)
     for service in parts_of(parts_of(root).get("services")).values():
-        yield from _judged(service, _SERVICE, _MEANT)
+        yield from _judged(service, _SERVICE)
         for place, names in _INSIDE.items():
             inner: Value | None = service
             for name in place.split("."):
                 inner = parts_of(inner).get(name)
-            yield from _judged(inner, names, {})
+            yield from _judged(inner, names)
 
 
-def _judged(value: Value | None, known: str, meant: Mapping[str, str]) -> Iterator[Fault]:
-    names = known.split()
+def _judged(value: Value | None, known: str) -> Iterator[tuple[str, str, Value]]:
+    names = set(known.split()) if value else set()
     for name, value_of_key in parts_of(value).items():
-        if name in names or name.startswith("x-"):
-            continue
-        near = meant.get(name) or next(iter(difflib.get_close_matches(name[:60], names, 1, _LIKE)), None)
-        if near is not None:
-            yield value_of_key.fault(f"Compose has no such key; did you mean {near}?")
+        if name not in names and not name.startswith("x-"):
+            yield name, known, value_of_key

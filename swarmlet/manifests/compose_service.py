@@ -20,7 +20,7 @@ from swarmlet.manifests.compose_placement import Placement
 from swarmlet.manifests.compose_ports import at_address, distinct
 from swarmlet.manifests.compose_secrets import secrets_of
 from swarmlet.manifests.compose_values import items_of, pairs_of, parts_of, text_of
-from swarmlet.manifests.document import Value
+from swarmlet.manifests.document import Value, spend_on
 from swarmlet.manifests.short_forms import OPEN_SCRATCH, scratch_of
 from swarmlet.model.names import few
 from swarmlet.model.pulls import PULL
@@ -172,7 +172,10 @@ class Service(Placement):
                     is_env = posixpath.normpath(text_of(path)) == ".env"
                     self._missing.needed(path, ".env" if is_env else "", str(fault))
                 continue
-            variables |= {name: path._replace(content=text, quoted=True) for name, text in loaded.items()}
+            self._budget.spend(values=len(loaded), size=sum(map(len, (*loaded, *loaded.values()))))
+            variables |= {
+                name: Value(path.line, path.path, text, quoted=True) for name, text in loaded.items()
+            }
         source = environment or files or self._where
         self._fields["env"] = source._replace(content=variables | self._variables_of(environment))
 
@@ -185,6 +188,7 @@ class Service(Placement):
                     self._lost.append(value.fault(_NO_TEMPLATE))
             elif name in self._variables:  # a name alone stands for the variable around the program
                 variables[name] = value._replace(content=self._variables[name])
+                spend_on(variables[name], self._budget)
         return variables
 
     def _on_pre_start(self, value: Value) -> None:
@@ -261,11 +265,13 @@ class Service(Placement):
         if name not in self._configs:
             self._refuse(entry, f"there is no {name!r} among the configs at the top of the file")
             return {"content": entry._replace(content="")}
+        spend_on(self._configs[name], self._budget)
         parts = parts_of(self._filled(self._configs[name]))
         if "template_driver" in parts:
             self._lose(parts["template_driver"], "templates of Swarm are not filled in")
         variable = text_of(parts.get("environment"))
         if variable in self._variables:
+            self._budget.spend(size=len(self._variables[variable]))
             return {"content": entry._replace(content=self._variables[variable])}
         content = {key: item for key, item in parts.items() if key in {"file", "content"}}
         if not content:
@@ -310,6 +316,7 @@ class Service(Placement):
         if not 0 <= last - first == end - begin < _MOST_PORTS:
             self._refuse(entry, f"both ranges have to be of one length, of at most {_MOST_PORTS} ports")
             return []
+        self._budget.spend(values=end - begin)
         pairs = zip(range(begin, end + 1), range(first, last + 1), strict=True)
         return [entry._replace(content=f"{address}{outer}:{inner}{kind}") for outer, inner in pairs]
 

@@ -89,11 +89,12 @@ def _placed(workload: Value, names: tuple[str, ...], service: Service) -> Value:
 
 def _unreachable(services: Mapping[str, Service]) -> Iterator[Fault]:
     """Yield a fault for each service that would wait for ever."""
+    needed = {name: _needed_by(name, services) for name in services}
     for name, service in services.items():
         for other, place in service.after.items():
             if other not in services:
                 yield place.fault(f"there is no service {other}, or its profile is not active")
-            elif name in _needed_by(other, services):
+            elif name in needed[other]:
                 yield place.fault(f"{name} and {other} wait for each other")
 
 

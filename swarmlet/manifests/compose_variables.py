@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.variables import NotSetError, filled
 from swarmlet.model.names import few
@@ -71,19 +72,25 @@ class Missing:
         (self._faults if self._is_needed else self._lost).append(fault)
 
 
-def fill(value: Value, variables: Mapping[str, str], missing: Missing) -> Value:
-    """Return a value with its variables filled in, and nothing where it needs one that is missing."""
+def fill(value: Value, variables: Mapping[str, str], missing: Missing, budget: Budget) -> Value:
+    """Return a value with its variables filled in, and nothing where it needs one that is missing.
+
+    Raises:
+        TooLargeError: Its texts grow too long.
+    """
     if isinstance(value.content, dict):
         return value._replace(
-            content={name: fill(entry, variables, missing) for name, entry in value.content.items()}
+            content={name: fill(entry, variables, missing, budget) for name, entry in value.content.items()}
         )
     if isinstance(value.content, list):
-        return value._replace(content=[fill(entry, variables, missing) for entry in value.content])
+        return value._replace(content=[fill(entry, variables, missing, budget) for entry in value.content])
     if value.content is None or "$" not in value.content:
         return value
     unset: set[str] = set()
     try:
-        text = filled(value.content, variables, unset)
+        text = filled(value.content, variables, unset, budget)
+    except TooLargeError as error:
+        raise error.at(value.line, value.path) from None
     except NotSetError as fault:
         missing.needed(value, fault.name, str(fault), fault.reason)
         return value._replace(content=None)
@@ -94,7 +101,9 @@ def fill(value: Value, variables: Mapping[str, str], missing: Missing) -> Value:
                 value, name, f"needs {name}, which is not set: add a line  {name}=VALUE  to {_FILE}"
             )
         # The file is refused. With a word in the gap, no second fault follows from the first.
-        return value._replace(content=filled(value.content, {**variables, **dict.fromkeys(unset, "unset")}))
+        return value._replace(
+            content=filled(value.content, {**variables, **dict.fromkeys(unset, "unset")}, None, budget)
+        )
     for name in sorted(unset):
         missing.unset(value, name)
     return value._replace(content=text)

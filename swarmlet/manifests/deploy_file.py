@@ -19,7 +19,16 @@ import msgspec
 from swarmlet.config.parse import SIZES, in_units
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests import backups, body, pasted
-from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.budget import (
+    MOST_ENTRIES,
+    MOST_FAULTS,
+    MOST_OF_WORKLOAD,
+    VALUES_OF_ENTRY,
+    Budget,
+    TooLargeError,
+)
+from swarmlet.manifests.compose_values import parts_of
+from swarmlet.manifests.document import Fault, Value, spend_on
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.short_forms import RESTARTS, folder_of, published, volume_of
 from swarmlet.manifests.validation import refusals, workload_spec
@@ -100,10 +109,7 @@ def parse_workloads(root: Value) -> tuple[FileRequests, list[Fault]]:
                 place.fault(f"{problem}: write  {key}: {{NAME: {{image: ...}}}}, or NAME indented below")
             )
         return FileRequests(app, ()), faults
-    if (count := len(workloads.content)) > MOST_WORKLOADS:
-        problem = (
-            f"it has {count}, and one file may have {MOST_WORKLOADS}: split it into several applications"
-        )
+    if problem := too_many(len(workloads.content)):
         return FileRequests(app, ()), [*faults, workloads.fault(problem)]
     together = root.content.get("together")
     if together is not None and _READERS[bool][0](_text(together, faults)) is not True:
@@ -114,6 +120,7 @@ def parse_workloads(root: Value) -> tuple[FileRequests, list[Fault]]:
         name: backups.with_backup(_placed_together(entry, together), backup)
         for name, entry in workloads.content.items()
     }
+    count_workloads(entries.values(), Budget())
     read = [_workload(name, entry, app, faults) for name, entry in entries.items()]
     requests = tuple(entry for entry in read if entry is not None)
     if len(requests) == len(read):
@@ -258,7 +265,9 @@ def _struct(kind: type[msgspec.Struct], value: Value, faults: list[Fault]) -> di
         return decoded
     for name, entry in value.content.items():
         field = next((name + end for end in ("", "_s", "_mb") if name + end in known), None)
-        if field is None:
+        if field is None and len(faults) >= MOST_FAULTS:
+            faults.append(entry.fault("there is no such field"))
+        elif field is None:
             later = LATER.get(_written(name))
             faults.append(entry.fault(later or _unknown(name, (*map(_written, known), *also_known))))
         elif field in decoded:
@@ -267,6 +276,30 @@ def _struct(kind: type[msgspec.Struct], value: Value, faults: list[Fault]) -> di
             read = _as_written(field) if field != name else None
             decoded[field] = _field(known[field], entry, faults, read)
     return decoded
+
+
+def count_workloads(workloads: Iterable[Value], budget: Budget, lists: Iterable[str] = ()) -> None:
+    """Count workloads or services before any is read; ``lists`` are keys whose entries take much work.
+
+    Raises:
+        TooLargeError: One is too large, or all are together.
+    """
+    for workload in workloads:
+        if spend_on(workload, budget) > MOST_OF_WORKLOAD:
+            text = f"it has more than {MOST_OF_WORKLOAD} values: put large data into a file"
+            raise TooLargeError(text, workload.line, workload.path)
+        for value in filter(None, map(parts_of(workload).get, lists)):
+            entries = len(value.content) if isinstance(value.content, list | dict) else 1
+            budget.spend(values=VALUES_OF_ENTRY * min(entries, MOST_ENTRIES))
+            if entries > MOST_ENTRIES:
+                text = f"it has more than {MOST_ENTRIES} entries: name folders, or split the workload"
+                raise TooLargeError(text, value.line, value.path)
+
+
+def too_many(count: int) -> str:
+    """Return why one file cannot have that many workloads; empty if it can."""
+    problem = f"it has {count}, and one file may have {MOST_WORKLOADS}: split it into several applications"
+    return problem if count > MOST_WORKLOADS else ""
 
 
 def _written(field: str) -> str:

@@ -11,19 +11,22 @@ import json
 import re
 import tomllib
 from collections.abc import Container, Iterator, Mapping
+from itertools import islice
 from typing import Any, Final, NamedTuple, Self
 
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from swarmlet.config.written import UnclearError, text_of
-from swarmlet.manifests import pasted
+from swarmlet.manifests import pasted, sizes
+from swarmlet.manifests.budget import MOST_DEPTH, Budget, TooLargeError
 
 #: What the coordinator takes in one request, and so the most that a file can ask for.
 MOST_BYTES: Final = 1024 * 1024
 #: Values of one file, those that its aliases repeat included.
 MOST_VALUES: Final = 50_000
-_DEEPEST: Final = 50
+#: Characters of a path that do not count: each value keeps its path, so long names multiply.
+_USUAL_PATH: Final = 200
 
 _LOADER: Final[Any] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _OPENING: Final = (yaml.FlowSequenceStartToken, yaml.FlowMappingStartToken)
@@ -43,6 +46,9 @@ _TOKEN: Final = re.compile(
     r'"""(?:\\.|[^\\])*?"{3,5}|' + r"'''.*?'{3,5}|" + r'"(?:\\.|[^"\\])*"|' + r"'[^']*'|#[^\n]*|[\[\]{}\n]",
     re.DOTALL,
 )
+#: Tokens of YAML for each value: a name, a value, and the signs before and between them.
+_MOST_TOKENS: Final = 5 * MOST_VALUES
+_TOO_DEEP: Final = f"it is nested too deep: a file may have {MOST_DEPTH} levels"
 _STRAY: Final = "this line does not belong to what is above it: look at the spaces before it"
 #: What the reader of YAML says, and what helps whoever wrote the file.
 _HINTS: Final = (
@@ -62,7 +68,7 @@ _HINTS: Final = (
         "cannot start any token",
         "a text that begins with a character of YAML's own: put quotation marks around it",
     ),
-    ("depth", "it is nested too deep"),
+    ("depth", _TOO_DEEP),
 )
 #: What begins in one line, and is missed in a later one.
 _OPEN: Final = (
@@ -134,42 +140,64 @@ class Value(NamedTuple):
         return Fault(self.line, self.path, text)
 
 
-def read(data: bytes, name: str = "", tags: Container[str] = ()) -> tuple[Value, list[Fault]]:
+def read(
+    data: bytes, name: str = "", tags: Container[str] = (), budget: Budget | None = None
+) -> tuple[Value, list[Fault]]:
     """Return what a file holds, and what is wrong with single values of it.
 
     Args:
         data: The file.
         name: Its name; the ending says what it is, else its content does.
         tags: Tags of YAML that values keep; others are faults.
+        budget: Counts it with the other files of its project.
 
     Raises:
         FaultyError: It cannot be read.
+        TooLargeError: The project has too much.
     """
-    text = _decoded(data)
+    text, tree = _decoded(data), _Tree(tags, budget)
     ending = name.rpartition(".")[2].lower()
     if ending == "toml" or (ending not in {"yaml", "yml", "json"} and _TOML.match(text)):
-        return _Tree(tags).toml(text)
+        return tree.toml(text)
     if ending == "json" or (text.lstrip().startswith("{") and _is_json(text)):
-        return _Tree(tags).yaml(_json_as_yaml(text))
-    return _Tree(tags).yaml(pasted.restored_yaml(text, scalars))
+        return tree.yaml(_json_as_yaml(text))
+    return tree.yaml(_restored(text))
 
 
-def read_all(data: bytes, name: str) -> tuple[list[Value], list[Fault]]:
+def read_all(data: bytes, name: str, budget: Budget | None = None) -> tuple[list[Value], list[Fault]]:
     """Return the documents of YAML or JSON that are not empty, and their faults; lines name the file.
 
     Raises:
-        FaultyError: It cannot be read.
+        FaultyError, TooLargeError: As :func:`read`.
     """
-    try:
+    with _naming(name):
         text = _decoded(data)
         is_json = name.lower().endswith(".json") or (text.lstrip().startswith("{") and _is_json(text))
-        values, faults = _Tree(()).documents(
-            _json_as_yaml(text) if is_json else pasted.restored_yaml(text, scalars)
-        )
+        values, faults = _Tree((), budget).documents(_json_as_yaml(text) if is_json else _restored(text))
+    named = [fault._replace(line=Line(fault.line, name)) for fault in faults]
+    return [_in_file(value, name, {}) for value in values if value.content], named
+
+
+@contextlib.contextmanager
+def _naming(name: str) -> Iterator[None]:
+    """Put the name of a file into the lines of its errors."""
+    try:
+        yield
     except FaultyError as error:
         raise FaultyError(Line(error.fault.line, name), error.fault.text) from None
-    named = [fault._replace(line=Line(fault.line, name)) for fault in faults]
-    return [_in_file(value, name) for value in values if value.content], named
+    except TooLargeError as error:
+        raise TooLargeError(str(error), Line(error.line or 1, name), error.path) from None
+
+
+def _restored(text: str) -> str:
+    """Return YAML without look-alikes of its syntax; a text with too many values is refused as it is."""
+    with contextlib.suppress(yaml.YAMLError):
+        if (
+            text.isascii()
+            or sizes.of_yaml(yaml.parse(text, Loader=_LOADER), MOST_VALUES).values > MOST_VALUES
+        ):
+            return text
+    return pasted.restored_yaml(text, scalars)
 
 
 def _decoded(data: bytes) -> str:
@@ -194,27 +222,51 @@ def _with_cause(text: str, error: FaultyError) -> FaultyError:
     return FaultyError(line, f"{error}; the line has {character}: type it anew") if character else error
 
 
-def read_further(data: bytes, name: str, tags: Container[str]) -> tuple[Value, list[Fault]]:
+def read_further(
+    data: bytes, name: str, tags: Container[str], budget: Budget | None = None
+) -> tuple[Value, list[Fault]]:
     """Return as :func:`read` what a further file holds, whose lines name it.
 
     Raises:
-        FaultyError: It cannot be read.
+        FaultyError, TooLargeError: As :func:`read`.
     """
-    try:
-        value, faults = read(data, name, tags)
-    except FaultyError as error:
-        raise FaultyError(Line(error.fault.line, name), error.fault.text) from None
-    return _in_file(value, name), [fault._replace(line=Line(fault.line, name)) for fault in faults]
+    with _naming(name):
+        value, faults = read(data, name, tags, budget)
+    return _in_file(value, name, {}), [fault._replace(line=Line(fault.line, name)) for fault in faults]
 
 
-def _in_file(value: Value, name: str) -> Value:
-    """Return a value whose lines name their file."""
+def _in_file(value: Value, name: str, lines: dict[int, Line]) -> Value:
+    """Return a value whose lines name their file; ``lines`` has those that were made so far."""
     content = value.content
     if isinstance(content, dict):
-        content = {key: _in_file(entry, name) for key, entry in content.items()}
+        content = {key: _in_file(entry, name, lines) for key, entry in content.items()}
     elif isinstance(content, list):
-        content = [_in_file(entry, name) for entry in content]
-    return value._replace(line=Line(value.line, name), content=content)
+        content = [_in_file(entry, name, lines) for entry in content]
+    line = lines.get(value.line) or lines.setdefault(value.line, Line(value.line, name))
+    return Value(line, value.path, content, value.quoted, value.tag)
+
+
+def spend_on(value: Value, budget: Budget) -> int:
+    """Count a value that is about to be used once more, with all that is in it; return the number of values.
+
+    Raises:
+        TooLargeError: The project has too much.
+    """
+    size, values = 0, [value]
+    for entry in values:
+        content = entry.content
+        if isinstance(content, str):
+            size += len(content)
+        elif isinstance(content, dict):
+            size += sum(map(len, content))
+            values += content.values()
+        elif content:
+            values += content
+    try:
+        budget.spend(values=len(values), size=size)
+    except TooLargeError as error:
+        raise error.at(value.line, value.path) from None
+    return len(values)
 
 
 def join(path: str, name: str | int) -> str:
@@ -227,24 +279,32 @@ def join(path: str, name: str | int) -> str:
 class _Tree:
     """Builds one tree; remembers what is wrong and how much there is."""
 
-    def __init__(self, tags: Container[str]) -> None:
+    def __init__(self, tags: Container[str], budget: Budget | None) -> None:
         self.faults: list[Fault] = []
-        self.count = 0
-        self._tags = tags
+        self._tags, self._budget = tags, budget or Budget()
 
-    def _counted(self, line: int, path: str) -> None:
-        self.count += 1
-        if self.count > MOST_VALUES:
+    def _spend(self, text: str, size: sizes.Size) -> None:
+        """Count a file before its values are built; a refused one counts too, since it was read."""
+        self._budget.spend(values=min(size.values, MOST_VALUES), size=len(text))
+        if size.is_too_deep:
+            raise FaultyError(size.line, _TOO_DEEP)
+        if size.values > MOST_VALUES:
             raise FaultyError(
-                line, f"with what its aliases repeat the file has more than {MOST_VALUES} values"
+                size.line, f"with what its aliases repeat the file has more than {MOST_VALUES} values"
             )
-        if path.count(".") + path.count("[") > _DEEPEST:
-            raise FaultyError(line, "it is nested too deep")
+        self._budget.spend(size=max(0, size.characters - len(text)))
+
+    def _check_path(self, line: int, path: str) -> None:
+        if len(path) > _USUAL_PATH:
+            self._budget.spend(size=len(path))
+        if path.count(".") + path.count("[") > MOST_DEPTH:
+            raise FaultyError(line, _TOO_DEEP)
 
     # ---- YAML, and JSON as a part of it
 
     def yaml(self, text: str) -> tuple[Value, list[Fault]]:
         with _read_as_yaml(text):
+            self._spend(text, sizes.of_yaml(yaml.parse(text, Loader=_LOADER), MOST_VALUES))
             node = yaml.compose(text, Loader=_LOADER)
         if node is None:
             raise FaultyError(1, "the file has comments only")
@@ -252,11 +312,12 @@ class _Tree:
 
     def documents(self, text: str) -> tuple[list[Value], list[Fault]]:
         with _read_as_yaml(text):
+            self._spend(text, sizes.of_yaml(yaml.parse(text, Loader=_LOADER), MOST_VALUES))
             nodes = list(yaml.compose_all(text, Loader=_LOADER))
         return [self._value(node, _line(node), "") for node in nodes], self.faults
 
     def _value(self, node: Node, line: int, path: str) -> Value:
-        self._counted(line, path)
+        self._check_path(line, path)
         if node.tag in self._tags:
             return self._plain_value(node, line, path)._replace(tag=node.tag)
         if node.tag not in _OUR_TAGS and node.tag != "!":
@@ -286,23 +347,25 @@ class _Tree:
             elif not isinstance(key, ScalarNode):
                 self.faults.append(Fault(line, path, "a name has to be a text"))
             elif key.value in values:
+                self._check_path(line, join(path, key.value))
                 first = values[key.value].line
                 self.faults.append(
                     Fault(line, join(path, key.value), f"it is there twice, first in line {first}")
                 )
             else:
                 values[key.value] = self._value(value, line, join(path, key.value))
-        for source in merged:  # what stands in the map itself goes first, then what was merged first
+        under: dict[str, Value] = {}
+        for source in reversed(merged):  # what stands in the map itself counts, then what was merged first
             if isinstance(source, MappingNode):
-                self._counted(_line(source), path)
-                values = {**self._map(source, path), **values}
+                under |= self._map(source, path)
             else:
                 self.faults.append(Fault(_line(source), path, "<< takes a map, or a list of them"))
-        return values
+        return under | values if under else values
 
     # ---- TOML
 
     def toml(self, text: str) -> tuple[Value, list[Fault]]:
+        self._spend(text, sizes.of_toml(text))
         try:
             table = tomllib.loads(text, parse_float=_Fraction)
         except (ValueError, RecursionError) as fault:
@@ -312,7 +375,7 @@ class _Tree:
 
     def _plain(self, decoded: Any, path: str, line: int, lines: Mapping[str, int]) -> Value:
         line = lines.get(path, line)
-        self._counted(line, path)
+        self._check_path(line, path)
         if isinstance(decoded, dict):
             return Value(
                 line,
@@ -348,14 +411,14 @@ def _not_toml(text: str, message: str) -> FaultyError:
 
 def _lines_of(text: str) -> Iterator[tuple[str, int]]:
     """Yield the paths that a valid TOML file sets, with their lines."""
-    table, begin, depth = "", 0, 0
+    table, begin, depth, following = "", 0, 0, 1
     ends = [token for token in _TOKEN.finditer(text + "\n") if token[0] in "[]{}\n"]
     for token in ends:
         depth += {"[": 1, "{": 1, "\n": 0}.get(token[0], -1)
         if token[0] != "\n" or depth:
             continue
-        statement, line = text[begin : token.start()], text.count("\n", 0, begin) + 1
-        begin = token.end()
+        statement, line = text[begin : token.start()], following
+        begin, following = token.end(), line + statement.count("\n") + 1
         table_of_statement = (
             tomllib.loads(statement.replace("[[", "[", 1).replace("]]", "]", 1)) if statement else {}
         )
@@ -395,9 +458,7 @@ def _json_as_yaml(text: str) -> str:
             text, FaultyError(fault.lineno, f"it cannot be read as JSON: {fault.msg}")
         ) from None
     except (ValueError, RecursionError):
-        raise FaultyError(
-            1, "it cannot be read as JSON: a number is too long, or it is nested too deep"
-        ) from None
+        raise FaultyError(1, f"it cannot be read as JSON: a number is too long, or {_TOO_DEEP}") from None
     return _ESCAPE.sub(_unpaired, text.replace("\t", " "))
 
 
@@ -423,16 +484,16 @@ def _read_as_yaml(text: str) -> Iterator[None]:
     except yaml.YAMLError as fault:
         raise FaultyError(1, f"it cannot be read as YAML: {fault}") from None
     except RecursionError:
-        raise FaultyError(1, "it is nested too deep") from None
+        raise FaultyError(1, _TOO_DEEP) from None
 
 
 def scalars(text: str) -> Iterator[pasted.Scalar]:
     """Yield the scalars of YAML, up to its first fault or a nesting that is too deep."""
     depth = 0
     with contextlib.suppress(yaml.YAMLError):
-        for token in yaml.scan(text, Loader=_LOADER):
+        for token in islice(yaml.scan(text, Loader=_LOADER), _MOST_TOKENS):
             depth += isinstance(token, _OPENING) - isinstance(token, _CLOSING)
-            if depth > _DEEPEST:
+            if depth > MOST_DEPTH:
                 return
             if isinstance(token, yaml.ScalarToken):
                 start, end = token.start_mark, token.end_mark

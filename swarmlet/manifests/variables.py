@@ -6,15 +6,17 @@
 from __future__ import annotations
 
 import re
+from collections import ChainMap
 from collections.abc import Mapping
 from typing import Final
 
 from swarmlet.config.variables import variables_of
+from swarmlet.manifests.budget import MOST_DEPTH, Budget, TooLargeError
 
 _SIGN: Final = re.compile(r"\$(?:(\$)|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(:?[-?+]|\}))", re.ASCII)
 _BRACE: Final = re.compile(r"\$\{|\}")
 #: The name of a value that single marks keep as it is.
-_LITERAL: Final = re.compile(r"^\s*(?:export\s+)?([\w.-]+)\s*=\s*'", re.MULTILINE)
+_LITERAL: Final = re.compile(r"^[^\S\n]*+(?:export\s+)?([\w.-]+)\s*=\s*'", re.MULTILINE)
 
 
 class NotSetError(ValueError):
@@ -25,18 +27,25 @@ class NotSetError(ValueError):
         self.name, self.reason = name, reason
 
 
-def filled(text: str, variables: Mapping[str, str], unset: set[str] | None = None) -> str:
+def filled(
+    text: str, variables: Mapping[str, str], unset: set[str] | None = None, budget: Budget | None = None
+) -> str:
     """Return ``text`` with the values of the variables in it.
 
     Args:
         text: As it was written; ``$$`` stands for one ``$``, as does one that begins no variable (``$2a``).
         variables: By name.
         unset: Gets the names that have neither a value nor a default, for which nothing is put in.
+        budget: Counts the text with the others of its project.
 
     Raises:
         NotSetError: A variable that has to be set is not, or a brace behind ``$`` names none.
+        TooLargeError: The text grows too long, or its defaults lie too deep in each other.
     """
-    unset = set() if unset is None else unset
+    if "$" not in text:
+        return text
+    unset, budget = set() if unset is None else unset, budget or Budget()
+    budget.spend(values=text.count("$"))
     parts, at = list[str](), 0
     while (begin := text.find("$", at)) >= 0:
         parts.append(text[at:begin])
@@ -55,21 +64,24 @@ def filled(text: str, variables: Mapping[str, str], unset: set[str] | None = Non
             parts.append(variables.get(name, ""))
         else:
             end = _end(text, at)
-            parts.append(_chosen(name, match[4], text[at:end], variables, unset))
+            word = _chosen(name, match[4], text[at:end], variables)
+            parts.append(variables[name] if word is None else filled(word, variables, unset, budget))
             at = end + 1
-    return "".join((*parts, text[at:]))
+    parts.append(text[at:])
+    budget.spend_text(sum(map(len, parts)))
+    return "".join(parts)
 
 
-def _chosen(name: str, sign: str, alternative: str, variables: Mapping[str, str], unset: set[str]) -> str:
-    """Return what stands for ``${NAME:-word}``, ``${NAME?word}`` or ``${NAME+word}``."""
+def _chosen(name: str, sign: str, alternative: str, variables: Mapping[str, str]) -> str | None:
+    """Return the word for ``${NAME:-word}``, ``${NAME?word}`` or ``${NAME+word}``; ``None`` for the value."""
     is_there = bool(variables.get(name)) if ":" in sign else name in variables
     if "+" in sign:
-        return filled(alternative, variables, unset) if is_there else ""
+        return alternative if is_there else ""
     if is_there:
-        return variables[name]
+        return None
     if "?" in sign:
         raise NotSetError(f"the variable {name} has to be set", name, alternative[:200])
-    return filled(alternative, variables, unset)
+    return alternative
 
 
 def _end(text: str, at: int) -> int:
@@ -79,28 +91,37 @@ def _end(text: str, at: int) -> int:
         depth += 1 if match[0] == "${" else -1
         if not depth:
             return match.start()
+        if depth > MOST_DEPTH:
+            raise TooLargeError(f"more than {MOST_DEPTH} variables lie in each other's defaults: use fewer")
     raise NotSetError("a brace behind  $  is not closed")
 
 
-def variables_in(text: str, context: Mapping[str, str], unset: set[str] | None = None) -> dict[str, str]:
+def variables_in(
+    text: str, context: Mapping[str, str], unset: set[str] | None = None, budget: Budget | None = None
+) -> dict[str, str]:
     """Return what a file of variables sets, as Compose reads it.
 
     Args:
         text: The file.
         context: Variables that it may refer to.
         unset: Gets the names of variables that it refers to and nobody sets.
+        budget: Counts its values with the other texts of its project.
 
     Raises:
         UnclearError: A line is none.
+        TooLargeError: Its values grow too long.
     """
     variables: dict[str, str] = {}
+    known, budget = ChainMap(dict(context), variables), budget or Budget()
     literal = set(_LITERAL.findall(text))
     for name, value in variables_of(text, context).items():
         try:
             is_literal = name in literal or value == context.get(name)
-            variables[name] = value if is_literal else filled(value, {**variables, **context}, unset)
+            variables[name] = value if is_literal else filled(value, known, unset, budget)
         except NotSetError:
             variables[name] = value  # a password may have a  $  in it
+        except TooLargeError as error:
+            raise TooLargeError(f"{name[:63]}: {error}") from None
     return variables
 
 

@@ -16,6 +16,7 @@ from swarmlet.cli.admin.inputs import descriptor_of, open_input
 from swarmlet.config.written import MOST_BYTES, UnclearError, text_of
 from swarmlet.errors import usage_error
 from swarmlet.manifests import compose, compose_files, compose_refusals, document
+from swarmlet.manifests.budget import VALUES_OF_ENTRY, Budget, TooLargeError
 from swarmlet.manifests.compose_merge import TAGS
 from swarmlet.manifests.compose_ports import Taken
 from swarmlet.manifests.compose_values import items_of, parts_of
@@ -98,23 +99,32 @@ def _settings(folder: Path) -> dict[str, str]:
     """Return what the ``.env`` of a folder sets, or the files in its place, as far as they can be read."""
     env_files, settings = _env_files(os.environ), dict[str, str]()
     for path in [".env"] if env_files is None else env_files:
-        with contextlib.suppress(ValueError):
-            settings |= _variables(folder / path, os.environ)
+        with contextlib.suppress(ValueError, TooLargeError):
+            settings |= _variables(folder / path, os.environ, Budget())
     return settings
 
 
 def _variables(
-    path: Path, known: Mapping[str, str], unset: set[str] | None = None, *, is_raw: bool = False
+    path: Path,
+    known: Mapping[str, str],
+    budget: Budget,
+    unset: set[str] | None = None,
+    *,
+    is_raw: bool = False,
 ) -> dict[str, str]:
     """Return what a file of variables sets.
 
     Raises:
         ValueError: Why it cannot be read.
+        TooLargeError: Its values grow too long.
     """
     try:
         with path.open("rb") as file:
             text = text_of(file.read(MOST_BYTES + 1))
-        return raw_variables(text, known) if is_raw else variables_in(text, known, unset)
+        budget.spend(values=VALUES_OF_ENTRY * (text.count("\n") + 1), size=len(text))
+        return raw_variables(text, known) if is_raw else variables_in(text, known, unset, budget)
+    except TooLargeError as error:
+        raise error.at(document.Line(1, str(path).removeprefix(f"{Path.cwd()}/"))) from None
     except UnclearError as fault:
         raise ValueError(f"the file {path} {fault}") from None
     except OSError as fault:
@@ -136,13 +146,13 @@ def read_bytes(path: str) -> bytes:
         return file.read(document.MOST_BYTES + 1)
 
 
-def read_first(data: bytes, name: str) -> tuple[Value, list[Fault]]:
+def read_first(data: bytes, name: str, budget: Budget | None = None) -> tuple[Value, list[Fault]]:
     """Return what a deploy file or a Compose file holds, and its faults; standard input has no name.
 
     Raises:
         FaultyError: It cannot be read.
     """
-    root, faults = document.read(data, name)
+    root, faults = document.read(data, name, budget=budget)
     return document.read(data, name, TAGS) if faults and compose.is_compose(root) else (root, faults)
 
 
@@ -150,10 +160,17 @@ class Project:
     """A Compose file with all that belongs to it."""
 
     def __init__(
-        self, chosen: Chosen, root: Value, faults: list[Fault], admin: Admin, *, adopts: bool = False
+        self,
+        chosen: Chosen,
+        first: tuple[Value, list[Fault]],
+        budget: Budget,
+        admin: Admin,
+        *,
+        adopts: bool = False,
     ) -> None:
         """Begin with the first file, which was read already; the rest is for :class:`KnownPaths`."""
-        self._first = root, faults
+        self._first, self.budget = first, budget
+        self._loaded: dict[tuple[str, bool], Mapping[str, str]] = {}
         self._typed = folder_of(chosen.paths[0])
         self._admin, self._places = admin, KnownPaths(self._typed, admin, adopts=adopts)
         self._folder = Path(os.path.abspath(self._typed))  # noqa: PTH100 - a link to a folder keeps its name
@@ -221,7 +238,9 @@ class Project:
             ValueError: Why it cannot be read.
         """
         try:
-            return _variables(self._folder / Path(path).expanduser(), known, unset, is_raw=is_raw)
+            return _variables(
+                self._folder / Path(path).expanduser(), known, self.budget, unset, is_raw=is_raw
+            )
         except ValueError as fault:
             raise ValueError(str(fault).replace(f"{self._folder}/", "", 1)) from None
 
@@ -238,7 +257,7 @@ class Project:
             data = read_bytes(path if path == "-" else str(self._folder / Path(path).expanduser()))
         except OSError as fault:
             raise ValueError(f"the file {name} cannot be read: {(fault.strerror or '').lower()}") from None
-        return document.read_further(data, name, TAGS)
+        return document.read_further(data, name, TAGS, self.budget)
 
     def _relative(self, path: str) -> str:
         return path if path == "-" else os.path.relpath(os.path.expanduser(path), self._folder)  # noqa: PTH111
@@ -250,11 +269,10 @@ class Project:
         lost, faults = [*self._lost], [*self._faults]
         missing = Missing(lost, faults, self._advice)
         name = self._environment.get("COMPOSE_PROJECT_NAME", self._folder.name)
-        load = lambda path, is_raw: self.variables(path, self._environment, is_raw=is_raw)  # noqa: E731
         converted = compose.convert(
             self.root,
             self._environment,
-            load,
+            self._load,
             to_node_name(name) or "compose",
             missing=missing,
             paths=self._places,
@@ -276,6 +294,12 @@ class Project:
             notice = several if self.unlent[1:] else "is lent by no node:  --without devices  leaves it out"
             lost.append(self.unlent[0]._replace(text=notice))
         return converted._replace(lost=lost + converted.lost, faults=faults + converted.faults)
+
+    def _load(self, path: str, is_raw: bool) -> Mapping[str, str]:
+        """Return the variables of an ``env_file``, which is read once for all services."""
+        if (path, is_raw) not in self._loaded:
+            self._loaded[path, is_raw] = self.variables(path, self._environment, is_raw=is_raw)
+        return self._loaded[path, is_raw]
 
     def _unlent(self, root: Value) -> Iterator[Fault]:
         """Yield the devices that no node lends, unless there is no node yet."""

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import shlex
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, Protocol
@@ -20,7 +21,9 @@ from swarmlet.cli.admin.shells import unreplaced
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import SwarmletError, error, usage_error
 from swarmlet.manifests import compose, deploy_file
+from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.compose import Converted
+from swarmlet.manifests.compose_values import parts_of
 from swarmlet.manifests.document import Fault, FaultyError, Value
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.workload_requests import SubmitRequest
@@ -58,8 +61,9 @@ def read_manifests(
 
     if args.adopt:
         raise usage_error("--adopt is for Compose files, and these are manifests", "leave it out")
-    manifests = Manifests(files, args, admin)
     name = " and ".join("stdin" if path == "-" else path for path in args.file)
+    with _within_limits(name):
+        manifests = Manifests(files, args, admin)
     if manifests.faults:
         hint = "change that and deploy again; docs/kubectl.md lists every kind and field"
         if manifests.optional:
@@ -85,10 +89,13 @@ def read_request(
     Raises:
         SwarmletError: ``SWL-400`` when it cannot be opened, ``SWL-405`` with all its faults.
     """
-    root, faults, around, name, project, volumes = _read_files(args, admin, render, read or read_file)
-    root, needed, unfit = scripts.prepared(root, around.has)
-    root, unread = sources.resolved(root, around)
-    deployment, invalid = deploy_file.parse_workloads(root)
+    chosen = compose_project.choose(args.file)
+    name = "stdin" if chosen.paths[0] == "-" else chosen.paths[0]
+    with _within_limits(name):
+        root, faults, around, project, volumes = _read_files(chosen, args, admin, render, read or read_file)
+        root, needed, unfit = scripts.prepared(root, around.has)
+        root, unread = sources.resolved(root, around)
+        deployment, invalid = deploy_file.parse_workloads(root)
     faults = [*faults, *unfit, *unread, *invalid]
     add_packages = partial(choose, folder=around.folder)
     workloads = tuple(
@@ -113,32 +120,46 @@ def read_request(
     ), around
 
 
+@contextlib.contextmanager
+def _within_limits(name: str) -> Iterator[None]:
+    """Refuse files that pass a limit, with that as their only fault."""
+    try:
+        yield
+    except TooLargeError as excess:
+        fault = Fault(excess.line or 1, excess.path[:200], str(excess))
+        raise _refused(
+            name, [fault], "change that and deploy again; docs/limits.md lists every limit"
+        ) from None
+
+
 class _Files(NamedTuple):
     """A deploy file, the folder around it, and the Compose project that it was made of, with its volumes."""
 
     root: Value
     faults: list[Fault]
     around: Around
-    name: str
     project: Project | None = None
     volumes: tuple[str, ...] = ()
 
 
 def _read_files(
-    args: argparse.Namespace, admin: Admin, render: Renderer, read: Callable[[str], bytes]
+    chosen: compose_project.Chosen,
+    args: argparse.Namespace,
+    admin: Admin,
+    render: Renderer,
+    read: Callable[[str], bytes],
 ) -> _Files:
     """Read the files that ``args`` names; warn of what has no effect in Compose files.
 
     Raises:
         SwarmletError: ``SWL-400`` when one cannot be opened, ``SWL-405`` when the first one cannot be read.
     """
-    chosen = compose_project.choose(args.file)
-    path = chosen.paths[0]
+    path, budget = chosen.paths[0], Budget()
     name = "stdin" if path == "-" else path
     around = Around(compose_project.folder_of(path))
     data = read(path)
     try:
-        root, faults = compose_project.read_first(data, "" if path == "-" else path)
+        root, faults = compose_project.read_first(data, "" if path == "-" else path, budget)
     except FaultyError as fault:
         raise _refused(name, [fault.fault]) from None
     if not compose.is_compose(root):
@@ -149,15 +170,17 @@ def _read_files(
         if len(chosen.paths) > 1:
             detail = f"{path} is no Compose file, and no other file can lie over it"
             raise usage_error(detail, f"stratoswarm deploy {path}")
-        return _Files(root, faults, around, name)
-    project = compose_project.Project(chosen, root, faults, admin, adopts=args.adopt)
+        workloads = parts_of(parts_of(root).get("workloads")).values()
+        deploy_file.count_workloads(workloads, Budget(), ("files", "volumes"))
+        return _Files(root, faults, around)
+    project = compose_project.Project(chosen, (root, faults), budget, admin, adopts=args.adopt)
     root, notices, faults, secrets, builds, _, volumes = _converted(project, around, args.without.split(","))
     around.secrets, around.builds = project.values_of(secrets, faults), builds
     if len(project.paths) > len(args.file):
         render.say(f"reads {' and '.join(project.paths)}")
     for notice in compose.grouped(notices):
         render.warn(f"{_place(notice, name)} {notice.text}")
-    return _Files(root, faults, around, name, project, volumes)
+    return _Files(root, faults, around, project, volumes)
 
 
 def _converted(project: Project, around: Around, without: Collection[str]) -> Converted:

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import IO, NamedTuple, Protocol
 
 from swarmlet.errors import error
+from swarmlet.model.tar_limits import BoundedTar
 
 
 class Source(Protocol):
@@ -49,7 +50,7 @@ def fetch(copy: Path, source: Source, remarks: Remarks) -> None:
     written: set[Path] = set()
     lost: tuple[str, ...] = ()
     try:
-        with tarfile.open(fileobj=source, mode="r|") as archive:  # type: ignore[call-overload]
+        with BoundedTar.open(fileobj=source, mode="r|") as archive:  # type: ignore[call-overload]
             for member in _members(archive, source):
                 name = member.name
                 if name.startswith(lost):
@@ -76,7 +77,7 @@ def fetch_content(output: IO[bytes], source: Source, left_out: list[str]) -> Non
         SwarmletError: As :func:`fetch`.
     """
     try:
-        with tarfile.open(fileobj=source, mode="r|") as archive:  # type: ignore[call-overload]
+        with BoundedTar.open(fileobj=source, mode="r|") as archive:  # type: ignore[call-overload]
             for member in filter(tarfile.TarInfo.isreg, _members(archive, source)):
                 shutil.copyfileobj(archive.extractfile(member), output)
     except tarfile.ReadError as failure:

@@ -22,6 +22,7 @@ import msgspec
 
 from swarmlet.cli.admin.bringing import Brought
 from swarmlet.model import oci
+from swarmlet.model.tar_limits import BoundedTar
 
 #: First bytes of packed layers.
 _GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
@@ -96,7 +97,7 @@ class Archive:
             UnusableError: The stream is no archive, or is cut short.
         """
         try:
-            with tarfile.open(fileobj=stream, mode="r|") as archive:
+            with BoundedTar.open(fileobj=stream, mode="r|") as archive:
                 for member in archive:
                     name = posixpath.normpath(member.name)
                     if member.issym():

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import json
 import re
 import shlex
 from collections.abc import Callable, Sequence
@@ -11,6 +13,7 @@ from typing import Final
 from swarmlet.cli.admin.compose_project import has_project
 from swarmlet.errors import usage_error
 from swarmlet.manifests import document
+from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.compose_values import parts_of
 from swarmlet.model.names import few
 
@@ -46,7 +49,8 @@ def chosen(
             found = _in_folder(path, read, warn)
             files |= found
             empty += [] if found else [name]
-    if not any(map(is_manifest, files.values())):
+    budget = Budget()
+    if not any(is_manifest(data, budget) for data in files.values()):
         return {}
     if empty:
         raise usage_error(
@@ -60,7 +64,8 @@ def _in_folder(folder: Path, read: Callable[[str], bytes], warn: Callable[[str],
     for path in paths:
         _refuse_source(path)
     contents = {str(path): read(str(path)) for path in paths if path.suffix.lower() in _ENDINGS}
-    files = {name: data for name, data in contents.items() if is_manifest(data)}
+    budget = Budget()
+    files = {name: data for name, data in contents.items() if is_manifest(data, budget)}
     if files and (others := [name for name in contents if name not in files]):
         warn(f"left out, since they are no manifests: {few(others, 5)}")
     return files
@@ -75,12 +80,17 @@ def _refuse_source(path: Path) -> None:
         )
 
 
-def is_manifest(data: bytes) -> bool:
+def is_manifest(data: bytes, budget: Budget | None = None) -> bool:
     """Return whether a file is meant for Kubernetes, also if it cannot be read."""
     plain = data.replace(b"\0", b"").lstrip(b"\xef\xbb\xbf\xff\xfe")  # PowerShell writes UTF-16
     if b"apiVersion" not in plain:
         return False
+    if plain.startswith(b"apiVersion:") or b"\napiVersion:" in plain:
+        return True
+    with contextlib.suppress(ValueError, RecursionError):
+        decoded = json.loads(plain)
+        return isinstance(decoded, dict) and "apiVersion" in decoded
     try:
-        return "apiVersion" in parts_of(document.read(data)[0])
-    except document.FaultyError:
+        return "apiVersion" in parts_of(document.read(data, budget=budget)[0])
+    except (document.FaultyError, TooLargeError):
         return _VERSION.search(plain) is not None or plain.lstrip().startswith(b"{apiVersion")

@@ -14,6 +14,7 @@ from typing import Final
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.coordinator_updates import PROGRAM
 from swarmlet.model.releases import MOST_BYTES, PROCESSORS, SIGNATURE_SUFFIX
+from swarmlet.model.tar_limits import BoundedTar
 from swarmlet.updates.files import ProgramFile, check_content, describe
 
 _PROGRAMS: Final = (PROGRAM, *(f"{name}-{one}" for name in (PROGRAM, "swarmlet") for one in PROCESSORS))
@@ -43,7 +44,7 @@ def release_in(path: Path) -> Iterator[list[ProgramFile]]:
 def _unpack(path: Path, folder: Path) -> None:
     """Copy the plain files with the names of programs out of an archive, and nothing else."""
     try:
-        with tarfile.open(path) as archive:
+        with BoundedTar.open(path) as archive:
             for member in archive:
                 name = PurePosixPath(member.name).name
                 is_wanted = member.isfile() and name in _NAMES and member.size <= MOST_BYTES

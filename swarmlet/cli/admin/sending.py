@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import os
 import shutil
 import stat
@@ -9,14 +10,17 @@ import tarfile
 import tempfile
 import time
 from collections.abc import Generator, Iterable, Iterator
-from typing import IO, Final
+from typing import IO, Any, Final
 
 from swarmlet.cli.admin.inputs import descriptor_of, open_input
 from swarmlet.cli.admin.packing import special
+from swarmlet.model.tar_limits import BoundedTar
 
 _READ_BYTES: Final = 256 * 1024
 #: Files of /proc and /sys claim no bytes or one page, whatever they hold.
 _PAGE_BYTES: Final = 65536
+#: The first bytes of compressed archives, and the modules that unpack them.
+_PACKERS: Final = {b"\x1f\x8b": "gzip", b"BZh": "bz2", b"\xfd7zXZ": "lzma", b"\x5d\x00\x00\x80": "lzma"}
 
 
 def archive(sources: Iterable[tuple[str, str]], left_out: list[str]) -> Iterator[bytes]:
@@ -47,9 +51,43 @@ def archive(sources: Iterable[tuple[str, str]], left_out: list[str]) -> Iterator
 def open_archive(file: IO[bytes]) -> tarfile.TarFile | None:
     """Begin to read a tar archive from a pipe, also a compressed one; ``None`` if it is none."""
     try:
-        return tarfile.open(fileobj=file, mode="r|*")
-    except (tarfile.TarError, OSError):
+        return BoundedTar.open(fileobj=_unpacked(file), mode="r|")
+    except (tarfile.TarError, OSError, ImportError):
         return None
+
+
+def _unpacked(file: IO[bytes]) -> Any:
+    """Return the content of a stream that may be compressed; it is unpacked as far as it is read."""
+    start = file.read(max(map(len, _PACKERS)))
+    whole = _Joined(start, file)
+    for sign, module in _PACKERS.items():
+        if start.startswith(sign):
+            return _Checked(importlib.import_module(module).open(whole))
+    return whole
+
+
+class _Checked:
+    """Reads a compressed stream, and reports its damage as that of the archive."""
+
+    def __init__(self, source: IO[bytes]) -> None:
+        self._source = source
+
+    def read(self, size: int) -> bytes:
+        try:
+            return self._source.read(size)
+        except Exception as failure:  # each module has errors of its own
+            raise tarfile.ReadError(str(failure)) from failure
+
+
+class _Joined:
+    """Reads the bytes that were taken from a pipe, and then the rest of it."""
+
+    def __init__(self, start: bytes, rest: IO[bytes]) -> None:
+        self._start, self._rest = start, rest
+
+    def read(self, size: int) -> bytes:
+        part, self._start = self._start[:size], self._start[size:]
+        return part + self._rest.read(size - len(part))
 
 
 def repacked(source: tarfile.TarFile, left_out: list[str]) -> Iterator[bytes]:

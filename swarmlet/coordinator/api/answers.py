@@ -26,7 +26,7 @@ _STATUS: tuple[tuple[type[SwarmletError], int], ...] = (
     (LocalError, 503),
 )
 #: Errors that have an HTTP status of their own.
-_BY_CODE = {"SWL-705": 401, "SWL-713": 429}
+_BY_CODE = {"SWL-705": 401, "SWL-713": 429, "SWL-718": 429}
 _encoder = msgspec.json.Encoder()
 
 

@@ -13,6 +13,7 @@ import msgspec
 from swarmlet.clock import Clock
 from swarmlet.coordinator.api.roles import Access, Role
 from swarmlet.coordinator.api.tapping import Tap
+from swarmlet.coordinator.api.watches import Watches
 from swarmlet.coordinator.collecting import Collecting
 from swarmlet.coordinator.content import Content
 from swarmlet.coordinator.joining.minter import Minter
@@ -83,6 +84,8 @@ class Services:
     program: OwnProgram
     #: The measurements of nodes.
     history: History = field(default_factory=History)
+    #: The answers that go on until their client leaves.
+    watches: Watches = field(default_factory=Watches)
     #: Keeps the output of workloads that ask for it.
     collecting: Collecting | None = None
     #: Returns sentences about current problems of the coordinator.

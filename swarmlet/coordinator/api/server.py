@@ -108,8 +108,10 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Gate | Non
         if isinstance(answer, Upgrade):
             return await upgrade(request, answer, whole.stopping)
         if isinstance(answer, Live):
-            return await live.answer(request, answer, boards)
-        return await stream(request, answer, whole.stopping)
+            with whole.watches.held(access.actor):
+                return await live.answer(request, answer, boards)
+        with whole.watches.held(access.actor) if call.flag("follow") else contextlib.nullcontext():
+            return await stream(request, answer, whole.stopping)
 
     async def greeted(request: web.Request, gate: Gate) -> web.StreamResponse:
         page = await live.opened(request)
@@ -119,9 +121,20 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Gate | Non
         if access.refusal(route.role, part=route.part) is not None:
             await page.close(code=4403, message=b"the role is not enough")
             return page
-        return await live.converse(page, await _call(route, sections, request, access), boards)
+        return await _converse(page, await _call(route, sections, request, access), boards)
 
     return endpoint
+
+
+async def _converse(page: web.WebSocketResponse, call: Call, boards: Boards) -> web.StreamResponse:
+    """Serve a page whose WebSocket is open already; close it if there are too many watches."""
+    with contextlib.ExitStack() as stack:
+        try:
+            stack.enter_context(call.services.watches.held(call.actor))
+        except SwarmletError:
+            await page.close(code=4429, message=b"too many watches")
+            return page
+        return await live.converse(page, call, boards)
 
 
 # ---- before the handler

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.manifests.budget import MOST_FAULTS, Budget, TooLargeError
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.drafts import Sources
 from swarmlet.manifests.kubernetes.names import Key, Manifest, app_of, secret_name
@@ -21,12 +22,13 @@ from swarmlet.manifests.kubernetes.namespaces import Namespace, Options
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
 from swarmlet.manifests.kubernetes.parts import Effect, Part, Remark, Wait, part_of
 from swarmlet.manifests.kubernetes.pods import drafts_of
+from swarmlet.manifests.kubernetes.references import count_references
 from swarmlet.manifests.kubernetes.services import Service
 from swarmlet.model.names import is_node_name
 from swarmlet.model.requests import MOST_SECRET, DeployRequest
 from swarmlet.model.workload_requests import SubmitRequest
 
-__all__ = ["Converted", "Options", "convert", "convert_all", "deployment"]
+__all__ = ["Converted", "Options", "convert", "convert_all", "deployment", "too_large"]
 
 _NAME: Final = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?\Z")
 _NO_OPTIONS: Final = Options()
@@ -68,16 +70,49 @@ def convert(key: Key, objects: Mapping[Key, Manifest], options: Options = _NO_OP
 
     A Secret among the others needs its keys alone: an empty value stands for the one in ``stored_secrets``.
     """
-    return _convert_object(key, objects[key], Namespace(key.namespace, objects, options))
+    try:
+        return convert_all(objects, options, [key])[key]
+    except TooLargeError as excess:
+        return too_large(excess)
 
 
 def convert_all(
     objects: Mapping[Key, Manifest], options: Options = _NO_OPTIONS, only: Collection[Key] | None = None
 ) -> dict[Key, Converted]:
-    """Return the result for each object, or for ``only`` some of them."""
-    keys = objects if only is None else only
-    namespaces = {name: Namespace(name, objects, options) for name in {key.namespace for key in keys}}
-    return {key: _convert_object(key, objects[key], namespaces[key.namespace]) for key in keys}
+    """Return the result for each object, or for ``only`` some of them.
+
+    Raises:
+        TooLargeError: Their references grow too large together; its path names the object at the limit.
+    """
+    keys, budget = objects if only is None else only, Budget()
+    namespaces = {name: Namespace(name, objects, options, budget) for name in {key.namespace for key in keys}}
+    results: dict[Key, Converted] = {}
+    try:
+        for key in keys:
+            if refused := _counted(key, objects[key], namespaces[key.namespace]):
+                results[key] = refused
+        for key in keys:
+            results[key] = results.get(key) or _convert_object(key, objects[key], namespaces[key.namespace])
+    except TooLargeError as excess:
+        raise excess.at(1, f"{key.kind[:63]}/{key.name[:63]}") from None
+    return {key: results[key] for key in keys}
+
+
+def too_large(excess: TooLargeError) -> Converted:
+    """Return the result for an object that passes a limit, or is converted with others that do."""
+    return Converted(refusals=(Remark("spec", f"{excess.path}: {excess}".removeprefix(": ")),))
+
+
+def _counted(key: Key, manifest: Manifest, namespace: Namespace) -> Converted | None:
+    """Spend the references of an object; return its refusal if it has too many by itself."""
+    if key.kind not in WORKLOAD_KINDS:
+        return None
+    try:
+        count = count_references(pod_in(key, part_of(manifest)), namespace)
+    except TooLargeError as excess:
+        return too_large(excess)
+    namespace.budget.spend(values=count)
+    return None
 
 
 def deployment(namespace: str, results: Iterable[Converted]) -> DeployRequest:
@@ -108,17 +143,26 @@ def _convert_object(key: Key, manifest: Manifest, namespace: Namespace) -> Conve
         _check_names(key, top)
         result = _convert_kind(key, top, namespace)
     without = namespace.options.without
-    left_out = [remark for remark in top.remarks.refusals if remark.without and remark.without in without]
+    left_out = {
+        remark: None for remark in top.remarks.refusals if remark.without and remark.without in without
+    }
     warnings = [
         *top.remarks.warnings,
         *(Remark(remark.path, "is left out (--without)") for remark in left_out),
     ]
     result = result._replace(
-        refusals=tuple(dict.fromkeys(remark for remark in top.remarks.refusals if remark not in left_out)),
-        waits=tuple(dict.fromkeys(top.remarks.waits)),
-        warnings=tuple(dict.fromkeys(warnings)),
+        refusals=_first(remark for remark in top.remarks.refusals if remark not in left_out),
+        waits=tuple(dict.fromkeys(top.remarks.waits))[:MOST_FAULTS],
+        warnings=_first(warnings),
     )
     return result if result.is_ready else result._replace(workloads=(), contents={}, secrets={})
+
+
+def _first(remarks: Iterable[Remark]) -> tuple[Remark, ...]:
+    """Return the first of some remarks, each once, and one that tells of the rest."""
+    distinct = tuple(dict.fromkeys(remarks))
+    rest = (Remark("", "there is more of this kind"),) if distinct[MOST_FAULTS:] else ()
+    return distinct[:MOST_FAULTS] + rest
 
 
 def _check_names(key: Key, top: Part) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from swarmlet.manifests import document
+from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.compose_values import items_of, parts_of, text_of
 from swarmlet.manifests.document import Fault, FaultyError, Line, Value
 from swarmlet.manifests.kubernetes.names import DEFAULT, LAST_APPLIED, Key, Manifest, key_of
@@ -33,16 +34,21 @@ class Objects:
     """The objects of some files, and the faults of the files themselves."""
 
     def __init__(self, files: Mapping[str, bytes], namespace: str | None = None) -> None:
-        """Read files by name; ``namespace`` is the one that the user named for all objects."""
+        """Read files by name; ``namespace`` is the one that the user named for all objects.
+
+        Raises:
+            TooLargeError: The files have too much together.
+        """
         self.manifests: dict[Key, Manifest] = {}
         self.faults: list[Fault] = []
         #: Whether all files could be read; else objects seem to be missing that are not.
         self.is_whole = True
         self._values: dict[Key, Value] = {}
         self._namespace = namespace
+        budget = Budget()
         for name, data in files.items():
             try:
-                values, faults = _documents(name, data)
+                values, faults = _documents(name, data, budget)
             except FaultyError as error:
                 self.faults.append(error.fault)
                 self.is_whole = False
@@ -89,20 +95,12 @@ class Objects:
         """Return a remark with the line of its value, or of the nearest one above it that the file has."""
         value = self._values[key]
         wanted = f"{value.path}.{remark.path}".lstrip(".")
-        while True:
-            above = [
-                child
-                for child in _children(value)
-                if wanted == child.path or wanted.startswith((f"{child.path}.", f"{child.path}["))
-            ]
-            if not above:
-                return Fault(
-                    value.line, f"{key.kind[:63]}/{key.name[:63]} {remark.path}".strip(), remark.text
-                )
-            value = max(above, key=lambda child: len(child.path))
+        while (child := _child_towards(value, wanted)) is not None:
+            value = child
+        return Fault(value.line, f"{key.kind[:63]}/{key.name[:63]} {remark.path}".strip(), remark.text)
 
 
-def _documents(name: str, data: bytes) -> tuple[list[Value], list[Fault]]:
+def _documents(name: str, data: bytes, budget: Budget) -> tuple[list[Value], list[Fault]]:
     """Return the documents of a file and their faults.
 
     Raises:
@@ -113,7 +111,7 @@ def _documents(name: str, data: bytes) -> tuple[list[Value], list[Fault]]:
     action = _ACTION.search(data)
     template = action and FaultyError(Line(data.count(b"\n", 0, action.end()) + 1, name), _NOT_RENDERED)
     try:
-        values, faults = document.read_all(data, name)
+        values, faults = document.read_all(data, name, budget)
     except FaultyError as error:
         raise template or error from None
     if template and (faults or any(unrendered(list(map(_plain, values))))):
@@ -137,11 +135,15 @@ def unrendered(value: object, path: str = "") -> Iterator[Remark]:
                 yield from unrendered(part, f"{path}.{name}".lstrip("."))
 
 
-def _children(value: Value) -> Iterator[Value]:
-    if isinstance(value.content, dict):
-        yield from value.content.values()
-    elif isinstance(value.content, list):
-        yield from value.content
+def _child_towards(value: Value, path: str) -> Value | None:
+    """Return the value in a map or a list at which a longer path goes on; a name may have dots."""
+    rest = path[len(value.path) :]
+    if isinstance(value.content, list):
+        index = re.match(r"\[(\d+)\]", rest)
+        return value.content[int(index[1])] if index and int(index[1]) < len(value.content) else None
+    rest = rest.removeprefix(".")
+    ends = [len(rest), *reversed([sign.start() for sign in re.finditer(r"[.\[]", rest)])] if rest else []
+    return next((parts_of(value)[rest[:end]] for end in ends if rest[:end] in parts_of(value)), None)
 
 
 def _plain(value: Value, *, is_typed: bool = False) -> Any:

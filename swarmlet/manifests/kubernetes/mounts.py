@@ -13,7 +13,6 @@ from swarmlet.manifests.kubernetes.names import volume_name
 from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.parts import Part
 from swarmlet.manifests.kubernetes.variables import downward
-from swarmlet.model.digest import sha256_hex
 from swarmlet.model.paths import is_in
 from swarmlet.model.spec import TMP_BYTES
 
@@ -91,7 +90,7 @@ def _keys(mount: _Mount, kind: str, name: Part) -> Iterator[tuple[Part, str, Par
 
 
 def _file(mount: _Mount, place: str, content: bytes, item: Part) -> None:
-    digest = sha256_hex(content)
+    digest = mount.draft.sources.namespace.digest_of(content)
     mount.draft.sources.contents[digest] = content
     mode = item.at("mode").whole(mount.source.at("defaultMode").whole())
     file = {

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Final, NamedTuple
 
+from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.names import Key, Manifest
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
 from swarmlet.manifests.kubernetes.parts import Effect, Part, part_of
 from swarmlet.manifests.kubernetes.services import Service, protocol_of, target_of
+from swarmlet.model.digest import sha256_hex
 
 #: The reason why a pod that could run together finds no names, and is not found.
 SPREAD: Final = "is spread over nodes"
@@ -35,9 +37,13 @@ class Options(NamedTuple):
 class Namespace:
     """The objects of one namespace. Reading them adds no remarks: each gets its own when it is converted."""
 
-    def __init__(self, name: str, objects: Mapping[Key, Manifest], options: Options) -> None:
-        """Keep those of ``objects`` that are in the namespace ``name``."""
-        self.name, self.options = name, options
+    def __init__(
+        self, name: str, objects: Mapping[Key, Manifest], options: Options, budget: Budget | None = None
+    ) -> None:
+        """Keep those of ``objects`` that are in the namespace ``name``; ``budget`` counts references."""
+        self.name, self.options, self.budget = name, options, budget or Budget()
+        #: Returns the digest of a file; many pods may mount the same large one.
+        self.digest_of = cache(sha256_hex)
         self.objects = {
             key: part_of(objects[key])
             for key in sorted(objects)

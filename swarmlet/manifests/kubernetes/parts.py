@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
+from swarmlet.manifests.budget import MOST_FAULTS
 from swarmlet.manifests.document import join
 
 _QUANTITY: Final = re.compile(
@@ -199,6 +200,9 @@ class Part(NamedTuple):
         """Return this map, after the warnings and refusals that ``table`` has for its fields."""
         for name, entry in self._set_entries():
             row = table.get(name)
+            if row is None and len(self.remarks.refusals) >= MOST_FAULTS - 1:
+                self.refuse("it has too many fields that do not exist here")
+                break
             if row is None:
                 near = difflib.get_close_matches(name[:60], list(table), n=1, cutoff=0.75)
                 advice = f"{_TYPO} {near[0]}?" if near else "look at the spaces before it, or remove it"
@@ -211,9 +215,10 @@ class Part(NamedTuple):
 
     def _set_entries(self) -> Iterator[tuple[str, Part]]:
         """Yield the entries of a map that ask for something."""
-        for name, entry in self.entries().items():
+        for name in self._map():
+            entry = self.at(name)
             if entry and entry.value is not False and entry.value != "false":
-                yield name, entry
+                yield str(name), entry
 
     def _map(self) -> Mapping[str, Any]:
         if isinstance(self.value, Mapping):

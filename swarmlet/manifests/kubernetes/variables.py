@@ -40,7 +40,7 @@ def set_program(draft: Draft) -> None:
         ("command", draft.container.at("args")),
     ):
         if items := words.items():
-            texts = [_with_target_ports(draft, _expanded(item, variables), item) for item in items]
+            texts = [_with_target_ports(draft, _expanded(draft, item, variables), item) for item in items]
             draft.put(field, [*draft.fields.get(field, ()), *texts], words)
 
 
@@ -48,13 +48,15 @@ def _variables(draft: Draft) -> dict[str, _Variable]:
     variables: dict[str, _Variable] = {}
     for source in draft.container.at("envFrom").items():
         prefix = source.at("prefix").text()
-        variables |= {prefix + key: variable for key, variable in _all_keys(draft, source).items()}
+        keys = _all_keys(draft, source)
+        draft.sources.namespace.budget.spend(size=len(prefix) * len(keys))
+        variables |= {prefix + key: variable for key, variable in keys.items()}
     for entry in draft.container.at("env").items():
         name, source = entry.at("name").required().text(), entry.at("valueFrom")
         variable = (
             _value_from(draft, source)
             if source
-            else _Variable(_expanded(entry.at("value"), variables), entry)
+            else _Variable(_expanded(draft, entry.at("value"), variables), entry)
         )
         if name and variable is not None:
             variables[name] = variable
@@ -78,6 +80,7 @@ def _key_variable(draft: Draft, kind: str, reference: Part, key: Part) -> _Varia
         secret = draft.sources.secret(name, key, optional=optional)
         return None if secret is None else _Variable(secret, reference, is_secret=bool(secret))
     value = draft.sources.config(name, key, optional=optional)
+    draft.sources.namespace.budget.spend(size=len(value or b""))
     return None if value is None else _Variable(value.decode(errors="replace"), reference)
 
 
@@ -104,7 +107,9 @@ def downward(draft: Draft, source: Part) -> str | None:
     if not source.at("fieldRef"):
         source.refuse("it may have configMapKeyRef, secretKeyRef, fieldRef or resourceFieldRef")
         return None
-    return _field_ref(draft.pod, source.at("fieldRef", "fieldPath").required())
+    text = _field_ref(draft.pod, source.at("fieldRef", "fieldPath").required())
+    draft.sources.namespace.budget.spend(values=(text or "").count("\n"), size=len(text or ""))
+    return text
 
 
 def _field_ref(pod: Pod, path: Part) -> str | None:
@@ -130,7 +135,7 @@ def _field_ref(pod: Pod, path: Part) -> str | None:
     return known.get(name)
 
 
-def _expanded(word: Part, variables: dict[str, _Variable]) -> str:
+def _expanded(draft: Draft, word: Part, variables: dict[str, _Variable]) -> str:
     """Return a text with values in place of ``$(NAME)``; unknown names stay, and ``$$`` is ``$``."""
 
     def value(match: re.Match[str]) -> str:
@@ -144,8 +149,11 @@ def _expanded(word: Part, variables: dict[str, _Variable]) -> str:
             )
         return variable.text
 
-    # A text that repeats others could double with each variable; no workload is as large as this cut.
-    return _REFERENCE.sub(value, word.text())[: 1 << 16]
+    text, budget = word.text(), draft.sources.namespace.budget
+    budget.spend(values=text.count("$"))
+    named = (variables[name].text for name in _REFERENCE.findall(text) if name in variables)
+    budget.spend_text(len(text) + sum(map(len, named)))
+    return _REFERENCE.sub(value, text)
 
 
 def _with_target_ports(draft: Draft, text: str, origin: Part) -> str:

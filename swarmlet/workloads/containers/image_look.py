@@ -14,6 +14,7 @@ from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from functools import partial
 from typing import Any
 
+from swarmlet.model.tar_limits import BoundedTar
 from swarmlet.workloads.containers.image_places import LOOKED_AT, Image, ImageFile, Places, places
 
 #: Most bytes that are read of one directory; files behind them in a large image stay unknown.
@@ -137,7 +138,7 @@ def _archive(fetch: Fetch, path: str) -> Iterator[tarfile.TarFile | None]:
     if parts is None:
         yield None
         return
-    with contextlib.closing(parts), tarfile.open(fileobj=_Stream(parts), mode="r|") as archive:
+    with contextlib.closing(parts), BoundedTar.open(fileobj=_Stream(parts), mode="r|") as archive:
         yield archive
 
 

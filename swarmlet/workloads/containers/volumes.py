@@ -16,6 +16,7 @@ import msgspec
 
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.spec import File
+from swarmlet.model.tar_limits import BoundedTar
 from swarmlet.model.volumes import Key
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.file_archive import archive_of, archive_of_folders
@@ -236,7 +237,7 @@ async def _opened(
     try:
         async with engine.stream(target) as answer:
             head = await answer.read(_HEAD)
-        first = tarfile.open(fileobj=io.BytesIO(head.ljust(_HEAD, b"\0")), mode="r|").next()  # noqa: SIM115 - no file
+        first = BoundedTar.open(fileobj=io.BytesIO(head.ljust(_HEAD, b"\0")), mode="r|").next()
     except (EngineStreamError, tarfile.TarError):
         first = None
     folder = tarfile.TarInfo(path.strip("/"))

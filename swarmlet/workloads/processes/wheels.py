@@ -16,6 +16,9 @@ from swarmlet.errors import error
 
 #: Parts of a wheel that belong beside its packages; other parts are commands and headers, which are not used.
 _BESIDE: Final = frozenset({"purelib", "platlib", "data"})
+#: A wheel may grow to this many times its size when it is unpacked, and always to this many bytes.
+MOST_GROWTH: Final = 100
+ALWAYS_BYTES: Final = 64 * 1024 * 1024
 
 
 def unpack(wheel: Path, name: str, directory: Path) -> None:
@@ -32,12 +35,20 @@ def unpack(wheel: Path, name: str, directory: Path) -> None:
     """
     try:
         with zipfile.ZipFile(wheel) as archive:
+            _check_size(archive.infolist(), wheel.stat().st_size)
             for entry in archive.infolist():
                 place = place_of(entry.filename)
                 if place is not None:
                     _write(archive, entry, directory / place)
     except (zipfile.BadZipFile, zlib.error, EOFError, ValueError, NotImplementedError, RuntimeError) as fault:
         raise error("SWL-532", name=name, detail=str(fault) or "it is damaged") from None
+
+
+def _check_size(entries: list[zipfile.ZipInfo], packed: int) -> None:
+    """Raise ``ValueError`` for a wheel that would fill the disk; no entry is read beyond its stated size."""
+    unpacked = sum(entry.file_size for entry in entries)
+    if unpacked > max(ALWAYS_BYTES, MOST_GROWTH * packed):
+        raise ValueError(f"it would grow to {unpacked} bytes, more than {MOST_GROWTH} times its size")
 
 
 def place_of(name: str) -> str | None:

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.compose_files import assemble
 from swarmlet.manifests.compose_merge import TAGS
 from swarmlet.manifests.compose_variables import Missing
@@ -18,6 +19,11 @@ class Texts(NamedTuple):
     """Files by their path."""
 
     texts: Mapping[str, str]
+
+    @property
+    def budget(self) -> Budget:
+        """A new counter."""
+        return Budget()
 
     def read(self, path: str) -> tuple[Value, list[Fault]]:
         """Return what a Compose file holds."""

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.api.kube.records import Record
 from swarmlet.coordinator.api.kube.status import Object
-from swarmlet.manifests.kubernetes.convert import Converted, Options, convert_all
+from swarmlet.manifests.budget import TooLargeError
+from swarmlet.manifests.kubernetes.convert import Converted, Options, convert_all, too_large
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.namespaces import Namespace
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
@@ -28,7 +29,10 @@ def converted(records: Mapping[Key, Record], keys: Collection[Key], options: Opt
     manifests, results = _manifests(records), dict[Key, Converted]()
     for without in {records[key].without for key in keys}:
         alike = [key for key in keys if records[key].without == without]
-        results |= convert_all(manifests, options._replace(without=without), alike)
+        try:
+            results |= convert_all(manifests, options._replace(without=without), alike)
+        except TooLargeError as excess:
+            return dict.fromkeys(keys, too_large(excess))
     return results
 
 

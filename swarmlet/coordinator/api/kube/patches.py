@@ -13,6 +13,9 @@ MOST_DEPTH: Final = 40
 MOST_VALUES: Final = 50_000
 #: Most operations of a JSON patch.
 MOST_OPERATIONS: Final = 200
+#: Most bytes that the operations of a JSON patch copy, and most characters of a field's name.
+MOST_COPIED: Final = 1 << 20
+MOST_NAME: Final = 1024
 
 #: The field that identifies an item, for the lists that are merged; all other lists are replaced.
 _MERGE_KEYS: Final = {
@@ -33,17 +36,29 @@ class PatchError(ValueError):
     """A patch cannot be applied; the text says why."""
 
 
-def check_size(value: object) -> None:
-    """Raise :class:`PatchError` for a value with too many levels or parts."""
-    level, count = [value], 0
+def check_size(value: object) -> tuple[int, int]:
+    """Return the number of parts of a value, and the characters of its texts and names.
+
+    Raises:
+        PatchError: It has too many levels or parts, or too long a name.
+    """
+    level, count, size = [value], 0, 0
     for _ in range(MOST_DEPTH):
         following: list[object] = []
         for item in level:
-            following += item.values() if isinstance(item, dict) else item if isinstance(item, list) else ()
+            if isinstance(item, str):
+                size += len(item)
+            elif isinstance(item, list):
+                following += item
+            elif isinstance(item, dict):
+                following += item.values()
+                size += sum(map(len, item))
+                if max(map(len, item), default=0) > MOST_NAME:
+                    raise PatchError(f"it has a name of more than {MOST_NAME} characters")
             if count + len(following) > MOST_VALUES:
                 raise PatchError(f"it has more than {MOST_VALUES} values")
         if not following:
-            return
+            return count, size
         level, count = following, count + len(following)
     raise PatchError(f"it has more than {MOST_DEPTH} levels")
 
@@ -90,11 +105,17 @@ def json_patch(target: Any, operations: Any) -> Any:
     """
     if not isinstance(operations, list) or len(operations) > MOST_OPERATIONS:
         raise PatchError(f"a JSON patch is a list of at most {MOST_OPERATIONS} operations")
+    values = size = 0
     for operation in operations:
         if not isinstance(operation, dict):
             raise PatchError("each operation of a JSON patch is an object with  op  and  path")
+        if operation.get("op") == "copy":
+            parts, characters = check_size(_at(target, _steps(operation.get("from"))))
+            values, size = values + parts, size + characters
+            if values > MOST_VALUES or size > MOST_COPIED:
+                raise PatchError(f"it copies more than {MOST_VALUES} values or {MOST_COPIED >> 20} MiB")
         target = _operated(target, operation)
-        check_size(target)
+    check_size(target)
     return target
 
 
@@ -118,6 +139,8 @@ def _operated(target: Any, operation: dict[str, Any]) -> Any:
 def _steps(pointer: object) -> list[str]:
     if not isinstance(pointer, str) or pointer[:1] not in {"", "/"}:
         raise PatchError("a path of a JSON patch begins with /")
+    if pointer.count("/") > MOST_DEPTH:
+        raise PatchError(f"a path has more than {MOST_DEPTH} levels")
     return [step.replace("~1", "/").replace("~0", "~") for step in pointer.split("/")[1:]]
 
 
@@ -171,7 +194,7 @@ def strategic_patch(target: Any, patch: Any, field: str = "") -> Any:
         raise PatchError("$patch  may be merge, replace or delete")
     merged = dict(target) if isinstance(target, dict) and directive == "merge" else {}
     if "$retainKeys" in patch:
-        retained = _list(patch, "$retainKeys")
+        retained = {name for name in _list(patch, "$retainKeys") if isinstance(name, str)}
         merged = {name: value for name, value in merged.items() if name in retained}
     for name, value in patch.items():
         if name.startswith((_ORDER, _WITHOUT)) or name in {"$patch", "$retainKeys"}:

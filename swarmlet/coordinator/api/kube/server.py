@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import secrets
 from collections.abc import Callable, Sequence
@@ -64,7 +65,9 @@ async def _dispatch(request: web.Request, sections: Sections, access: Access) ->
     await starting.follow(kube)
     if verb == "list" and target.resource.kind == "Pod":
         await starting.started(kube)
-    return await route.handler(kube)
+    is_open = verb == "watch" or is_set(request, "follow")
+    with sections.whole.watches.held(access.actor) if is_open else contextlib.nullcontext():
+        return await route.handler(kube)
 
 
 def _require(refusal: SwarmletError | None) -> None:

@@ -1,0 +1,209 @@
+"""Small input never grows large, and ``docs/limits.md`` has each limit."""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import bz2
+import contextlib
+import gzip
+import io
+import lzma
+import re
+import tarfile
+import zipfile
+from pathlib import Path
+from typing import Any, cast
+
+import pytest
+
+from swarmlet.cli.admin import deploy_reading, sending
+from swarmlet.config import written
+from swarmlet.coordinator.api import live, server, watches
+from swarmlet.coordinator.api.kube import bodies, patches
+from swarmlet.errors import SwarmletError
+from swarmlet.manifests import body, budget, compose_files, document
+from swarmlet.manifests.kubernetes import references
+from swarmlet.model import tar_limits
+from swarmlet.model.people import Granted
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.tar_limits import BoundedTar
+from swarmlet.model.workload_requests import MOST_WORKLOADS
+from swarmlet.workloads import archives
+from swarmlet.workloads.processes import wheels
+from tests.fakes.large_inputs import LARGE, config_map
+from tests.unit.coordinator.api.kube.test_writing import kube_api, of_container, workload
+
+#: The beginning of each row of the page, with the limit in the code.
+ROWS = {
+    "bytes of one file": document.MOST_BYTES,
+    "values of one file": document.MOST_VALUES,
+    "levels of one file": budget.MOST_DEPTH,
+    "values of all files": budget.MOST_VALUES,
+    "bytes of all files": budget.MOST_BYTES,
+    "services or workloads": MOST_WORKLOADS,
+    "values of one service": budget.MOST_OF_WORKLOAD,
+    "entries of its": budget.MOST_ENTRIES,
+    "values that such an entry": budget.VALUES_OF_ENTRY,
+    "files that a Compose project": compose_files.MOST_FILES,
+    "`extends` or `include`": budget.MOST_DEPTH,
+    "bytes of `.env`": written.MOST_BYTES,
+    "bytes of one text": budget.MOST_TEXT,
+    "containers, volumes or mounts": references.MOST_PARTS,
+    "variables of one pod": references.MOST_VARIABLES,
+    "files of one pod": references.MOST_FILES,
+    "bytes of an object": bodies.MOST_BYTES,
+    "values of an object": patches.MOST_VALUES,
+    "levels of an object": patches.MOST_DEPTH,
+    "characters of a field's name": patches.MOST_NAME,
+    "operations of a JSON patch": patches.MOST_OPERATIONS,
+    "bytes that a JSON patch": patches.MOST_COPIED,
+    "bytes of a request": server.MAX_BODY,
+    "faults that are looked for": budget.MOST_FAULTS,
+    "watches of one user": watches.MOST_OF_ONE,
+    "watches of all users": watches.MOST_OF_ALL,
+    "topics of one page": live.MOST,
+    "bytes of the headers": tar_limits.MOST_HEADER_BYTES,
+    "bytes of one header": archives.READ_BYTES,
+    "times its size": wheels.MOST_GROWTH,
+    "bytes to which any": wheels.ALWAYS_BYTES,
+}
+
+
+def test_the_manual_has_each_limit_as_the_code_has_it() -> None:
+    page = (Path(__file__).parents[2] / "docs/limits.md").read_text()
+    rows = re.findall(r"(?m)^\| (.+) \| ([\d,]+)( KiB| MiB|) \|$", page)
+    told = {
+        next(start for start in ROWS if what.startswith(start)): int(number.replace(",", ""))
+        << {"": 0, " KiB": 10, " MiB": 20}[unit]
+        for what, number, unit in rows
+    }
+    assert told == ROWS
+
+
+class NoCluster:
+    """A cluster that has nothing, and a terminal that shows nothing."""
+
+    def get(self, kind: Any, _path: str, *_rest: object, **_more: object) -> Any:
+        """Return an empty list."""
+        return argparse.Namespace(items=())
+
+    def warn(self, _text: str) -> None:
+        """Show nothing."""
+
+    say = warn
+
+
+@pytest.mark.parametrize("name", LARGE)
+def test_files_that_would_grow_large_are_refused_with_their_limit(tmp_path: Path, name: str) -> None:
+    files, limit = LARGE[name]
+    for path, text in files().items():
+        (tmp_path / path).write_text(text)
+    options = dict.fromkeys(("namespace", "together", "spread", "adopt", "prune", "dry_run"))
+    args, nobody = argparse.Namespace(file=[str(tmp_path)], without="", **options), cast("Any", NoCluster())
+    with pytest.raises(SwarmletError) as refusal:
+        _ = deploy_reading.read_manifests(args, nobody, nobody, deploy_reading.read_file) or (
+            deploy_reading.read_request(args, nobody, nobody, nobody)
+        )
+    assert (refusal.value.code, refusal.value.fields["count"]) == ("SWL-405", "1")
+    assert limit in refusal.value.what
+
+
+@pytest.mark.parametrize(
+    ("text", "name", "limit"),
+    [
+        ("a: &a [*a]", "a.yaml", "50 levels"),
+        ("[" * 100_000 + "]" * 100_000, "a.json", "50 levels"),
+        ("a." * 20_000 + "a = 1", "a.toml", "50 levels"),
+        (f"a = [{'1,' * 60_000}]", "a.toml", "50000 values"),
+    ],
+    ids=["an alias in its anchor", "deep JSON", "deep TOML", "long TOML"],
+)
+def test_each_format_is_measured_before_it_is_built(text: str, name: str, limit: str) -> None:
+    with pytest.raises(document.FaultyError, match=limit):
+        document.read(text.encode(), name)
+
+
+def test_a_request_with_many_faults_names_the_first() -> None:
+    unknown = ",".join(f'"k{number}":1' for number in range(50_000))
+    with pytest.raises(SwarmletError, match="and at least 95 more"):
+        body.read(DeployRequest, f'{{"workloads": [{{{unknown}}}]}}'.encode())
+
+
+async def test_patches_that_would_grow_large_are_refused_and_change_nothing(tmp_path: Path) -> None:
+    long = {"op": "add", "path": "/x", "value": ["a" * 100_000]}
+    variables = [{"name": "A", "value": "x" * 50_000}, {"name": "B", "value": "$(A)" * 50_000}]
+    changes = {
+        "copies more than": [long, *[{"op": "copy", "from": "/x", "path": "/x/-"}] * 12],
+        "more than 1 MiB": of_container(env=variables),
+        "10000 variables": of_container(envFrom=[{"configMapRef": {"name": "c"}}] * 5000),
+        "too many fields": of_container(**{f"k{number}": 1 for number in range(20_000)}),
+        "1024 characters": {"x" * 2000: 1},
+    }
+    async with kube_api(tmp_path) as kube:
+        await kube.create(config_map(1000), workload())
+        before = await kube.head()
+        for limit, patch in changes.items():
+            answer = await kube.send("PATCH", "Deployment/web", patch)
+            assert answer.status in {400, 422}
+            assert limit in answer.body["message"]
+        assert await kube.head() == before
+
+
+async def test_watches_are_limited_for_each_user_and_for_all(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(watches, "MOST_OF_ONE", 2)
+    monkeypatch.setattr(watches, "MOST_OF_ALL", 3)
+    pods, page = "/k8s/api/v1/pods?watch=true", '/v1/stream?watch=[{"id":1,"topic":"nodes"}]'
+    async with kube_api(tmp_path) as kube, contextlib.AsyncExitStack() as held:
+        other = await kube.user("ann", Granted.VIEWER)
+
+        async def watch(token: str, path: str) -> Any:
+            return await held.enter_async_context(kube.far.request("GET", path, token))
+
+        first = await watch(kube.token, pods)
+        asked = ((kube.token, page), (kube.token, pods), (kube.token, page), (other.token, pods))
+        assert [(await watch(*pair)).status for pair in asked] == [200, 429, 429, 200]
+        assert "SWL-718" in await (await watch(other.token, pods)).text()
+        first.close()
+        async with asyncio.timeout(60):
+            while (await watch(other.token, pods)).status != 200:
+                await asyncio.sleep(0.01)
+
+
+def header(kind: bytes, size: int) -> bytes:
+    """Return the block of a tar archive that announces an entry."""
+    entry = tarfile.TarInfo("a")
+    entry.type, entry.size = kind, size
+    return entry.tobuf(tarfile.GNU_FORMAT)
+
+
+@pytest.mark.parametrize(
+    "start",
+    [
+        *(header(kind, 7 << 30) for kind in (b"L", b"K", b"x", b"g")),
+        (header(b"L", 1) + b"a".ljust(512, b"\0")) * 5000,
+        header(b"0", -512),
+    ],
+    ids=["name", "link", "attributes", "settings", "a row of names", "a negative size"],
+)
+def test_a_header_is_not_believed(start: bytes) -> None:
+    with pytest.raises(tarfile.ReadError):
+        list(BoundedTar.open(fileobj=io.BytesIO(start + bytes(4096)), mode="r|"))
+
+
+@pytest.mark.parametrize("pack", [bytes, gzip.compress, bz2.compress, lzma.compress])
+def test_an_archive_on_standard_input_is_unpacked_as_far_as_it_is_read(pack: Any) -> None:
+    whole = header(b"0", 3) + b"abc".ljust(512, b"\0") + bytes(1024)
+    archive, left_out = sending.open_archive(io.BytesIO(pack(whole))), list[str]()
+    assert archive is not None
+    assert (b"".join(sending.repacked(archive, left_out))[512:515], left_out) == (b"abc", [])
+    assert sending.open_archive(io.BytesIO(pack(header(b"L", 7 << 30) + bytes(1 << 21)))) is None
+
+
+def test_a_package_that_would_fill_the_disk_is_not_unpacked(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(wheels, "ALWAYS_BYTES", 1000)
+    with zipfile.ZipFile(tmp_path / "a.whl", "w", zipfile.ZIP_DEFLATED) as wheel:
+        wheel.writestr("a.py", bytes(1 << 20))
+    with pytest.raises(SwarmletError, match="100 times its size"):
+        wheels.unpack(tmp_path / "a.whl", "a", tmp_path / "out")
+    assert not (tmp_path / "out").exists()
