@@ -957,6 +957,18 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "the project cannot be taken from the container engine at {path}: {detail}",
         "its data is as it was", "run this as a user who may use Docker;  DOCKER_HOST=unix://PATH  names another socket",
     ),
+    "SWL-586": CatalogueEntry(
+        "copy-not-exact", WorkError, Exit.FAILED,
+        "the copy would lack {losses}",
+        "the original is as it was",
+        "remove what is not needed, or choose another node;  stratoswarm volume backup  and  volume restore --to NODE --replace  go on without it",
+    ),
+    "SWL-587": CatalogueEntry(
+        "image-differs", WorkError, Exit.FAILED,
+        "{node} cannot get the image that {name} runs as {image}: {detail}",
+        "it runs on, with its data",
+        "on {source}, give that image to the cluster:  stratoswarm image push {image}  and deploy again; then move it",
+    ),
     "SWL-583": CatalogueEntry(
         "compose-image-moved", LocalError, Exit.FAILED,
         "the service {name} ran with another image than {image} means now, and the cluster cannot ask for the earlier one",

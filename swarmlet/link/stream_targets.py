@@ -87,6 +87,7 @@ class ImageTarget(StreamTarget, frozen=True, tag="image"):
         of: An assignment whose container has the image in question, if it has one.
         keep: Fetch nothing, and remove the images that were pulled anew in this repository but these digests.
         meant: The one among them that the image's name shall mean.
+        any_origin: Whether the image of ``of`` counts also if no registry gave it.
     """
 
     spec: WorkloadSpec
@@ -94,6 +95,7 @@ class ImageTarget(StreamTarget, frozen=True, tag="image"):
     of: str = ""
     keep: tuple[str, ...] | None = None
     meant: str = ""
+    any_origin: bool = False
 
 
 class MetricsTarget(StreamTarget, frozen=True, tag="metrics"):
@@ -127,7 +129,7 @@ class Owner(msgspec.Struct, frozen=True, omit_defaults=True):
         workload: The name of its workload in the cluster.
         replica: Its number.
         tree: The path below which a transfer has each of its volumes, by name.
-        image: The image and the user of its containers, which Podman needs to read a volume.
+        image: The image and the user of its containers, which an agent of 0.2.0 needs to read from Podman.
     """
 
     workload: str
@@ -168,15 +170,24 @@ class ReceiveTarget(StreamTarget, frozen=True, tag="receive"):
 
 
 class InstallTarget(StreamTarget, frozen=True, tag="install"):
-    """Makes the received trees of ``source`` the volumes of ``owners``, all or none; answers as ``volumes``.
+    """Makes the received trees of ``source`` the volumes of ``owners``, all or none.
 
-    Without owners the transfer is discarded. ``used_ms`` becomes the time of their last use.
+    Without owners the transfer is discarded. ``used_ms`` becomes the time of their last use. With ``exact``
+    the node refuses a copy that lacks anything. The answer is one :class:`Installed`, and then the end.
     """
 
     name: str
     source: str = ""
     owners: tuple[Owner, ...] = ()
     used_ms: int = 0
+    exact: bool = False
+
+
+class Installed(msgspec.Struct, frozen=True, omit_defaults=True):
+    """All volumes of a node, and what its file systems did not keep of the new ones."""
+
+    items: tuple[Kept, ...]
+    losses: tuple[str, ...] = ()
 
 
 class ArchiveTarget(StreamTarget, frozen=True, tag="archive"):

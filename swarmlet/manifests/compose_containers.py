@@ -56,12 +56,16 @@ class Container(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class Adopted(NamedTuple):
-    """The data of one volume: a ``path`` in a ``container``, without the mounts ``below`` that path."""
+    """The data of one volume: a ``path`` in a ``container``, without the mounts ``below`` that path.
+
+    If the path leads to a single file, the volume holds it under the name ``file``.
+    """
 
     tree: str
     container: Container
     path: str
     below: tuple[str, ...]
+    file: str = ""
 
 
 class Ran(NamedTuple):

@@ -26,11 +26,15 @@ INTERRUPTED: Final = frozenset({"SWL-518", "SWL-570", "SWL-572"})
 
 
 class BackupPlan(View, frozen=True, kw_only=True):
-    """The backup of the application ``name``: who sends its parts, and the time that it is named after."""
+    """The backup of the application ``name``: who sends its parts, and the time that it is named after.
+
+    ``warnings`` say what it will lack.
+    """
 
     name: str
     sources: tuple[str, ...]
     now_ms: int
+    warnings: tuple[str, ...] = ()
 
 
 class ExportRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -104,7 +108,7 @@ class TransferView(msgspec.Struct, frozen=True, kw_only=True):
     """A backup, restore or move that the coordinator carries out; it forgets them when it restarts.
 
     ``stage`` says what happens now, or what came of it. A failure has a ``code`` of the catalogue and its
-    ``fields``. ``changes`` are those that a restore deployed.
+    ``fields``. ``changes`` are those that a restore deployed; ``warnings`` say what a copy lacks.
     """
 
     id: str
@@ -114,6 +118,7 @@ class TransferView(msgspec.Struct, frozen=True, kw_only=True):
     code: str = ""
     fields: dict[str, str] = {}
     changes: tuple[ChangeView, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 class TransferList(View, frozen=True, kw_only=True):

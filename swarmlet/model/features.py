@@ -81,6 +81,9 @@ VOLUMES: Final = "volumes"
 #: Sends and receives volumes, and writes backups.
 TRANSFERS: Final = "transfers"
 
+#: Copies holes, extended attributes and fractions of seconds too, and tells what it cannot keep.
+EXACT_COPIES: Final = "exact-copies"
+
 #: Fetches an image on request.
 FETCHES: Final = "fetches"
 
@@ -256,6 +259,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature("python", "workloads that are Python", lambda spec: spec.kind is Kind.PYTHON),
     Feature(VOLUMES, "volumes", lambda spec: bool(spec.volumes)),
     Feature(TRANSFERS, "way to copy volumes", _none),
+    Feature(EXACT_COPIES, "way to copy holes and extended attributes", _none),
     Feature("mounts", "volumes that several workloads share, or that begin with files", _needs_mounts),
     Feature(VOTES, "way to vote among coordinators", _none),
     Feature(UPDATES, "way to update itself", _none),

@@ -7,6 +7,7 @@ from typing import Final, get_args
 
 from msgspec.structs import asdict, replace
 
+from swarmlet.model.oci import untagged
 from swarmlet.model.pulls import Finding
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import REGISTRY, SET_BY_COORDINATOR, Mode
@@ -59,7 +60,52 @@ def _request_of(spec: WorkloadSpec, own_names: Mapping[str, str]) -> SubmitReque
     return SubmitRequest(**fields)
 
 
-def renamed(request: DeployRequest, name: str) -> DeployRequest:
+def as_copy(request: DeployRequest, name: str, images: Mapping[str, str]) -> DeployRequest:
+    """Return the request for a copy of an application that changes nothing outside itself.
+
+    It pulls no images and makes no backups by itself, and only reads lent folders. ``images`` has its own
+    names for pushed images.
+    """
+    workloads = tuple(
+        replace(
+            workload,
+            image=workload.image and images.get(workload.image, workload.image),
+            before=workload.before
+            and tuple(
+                replace(step, image=step.image and images.get(step.image, step.image))
+                for step in workload.before
+            ),
+            folders=workload.folders
+            and tuple(replace(folder, read_only=True) for folder in workload.folders),
+            backup=workload.backup and replace(workload.backup, schedule=""),
+        )
+        for workload in request.workloads
+    )
+    return _renamed(replace(request, workloads=workloads, every=request.every and ""), name)
+
+
+def differences_of_copy(request: DeployRequest) -> list[str]:
+    """Return a sentence for each thing that :func:`as_copy` takes from a request."""
+    folders = sorted(
+        {one.name for workload in request.workloads for one in workload.folders or () if not one.read_only}
+    )
+    sentences = {
+        "the copy does not pull new images by itself": request.every,
+        "the copy makes no backups by itself": any(
+            one.backup and one.backup.schedule for one in request.workloads
+        ),
+        f"the copy can only read the lent folders of the original: {', '.join(folders)}": folders,
+    }
+    return [sentence for sentence, applies in sentences.items() if applies]
+
+
+def image_of_copy(image: str, name: str) -> str:
+    """Return the name that a pushed image has for the copy ``name``."""
+    repository = untagged(image)
+    return f"{repository}:{(image[len(repository) + 1 :] or 'latest')[:60]}-{name}"
+
+
+def _renamed(request: DeployRequest, name: str) -> DeployRequest:
     """Return a request with another name for its application, or for its only workload if it has none."""
     if request.app:
         return replace(request, app=name)

@@ -11,26 +11,29 @@ import hashlib
 import os
 import re
 import shlex
-import tarfile
 import time
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import IO, Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from swarmlet.config.saving import sync
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import error
+from swarmlet.transfer.holes import data_size
+from swarmlet.transfer.listing import ListingCheck, trees_of
 from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree
-from swarmlet.transfer.reading import Item, archive_items
+from swarmlet.transfer.reading import Item
 from swarmlet.transfer.staging import Contents, Staging
-from swarmlet.transfer.writing import END, tar_members, trees_of
+from swarmlet.transfer.tar import BLOCK, END, DamagedError, Member, member_bytes, members
 
 #: The newest format that this version reads, and the one that it writes.
-FORMAT: Final = 1
+FORMAT: Final = 2
 _MANIFEST: Final = "backup.json"
 _CHECKSUM: Final = "checksum"
 _UNFINISHED: Final = "archive"
-_MOST_MANIFEST: Final = 16 * 1024 * 1024
+_MOST_MANIFEST: Final = 4 * 1024 * 1024
 #: The first bytes of compressed files, with the command that unpacks each.
 _PACKED: Final = {
     b"\x1f\x8b": "gunzip",
@@ -41,7 +44,7 @@ _PACKED: Final = {
 
 
 class Listed(msgspec.Struct, frozen=True):
-    """A tree of a backup, as :class:`Tree`, with the bytes of its files."""
+    """A tree of a backup, as :class:`Tree`, with the bytes of its files without their holes."""
 
     name: str
     in_engine: bool
@@ -80,7 +83,7 @@ def write_archive(staged: Staging, sources: Sequence[str], path: str, name: str,
         OSError: The disk cannot be written.
     """
     trees = tuple(
-        Listed(tree.name, tree.in_engine, tree.held, sum(entry.size for entry in entries))
+        Listed(tree.name, tree.in_engine, tree.held, sum(map(data_size, entries)))
         for tree, entries in trees_of(staged.listing(sources))
     )
     manifest, checksum = Manifest(FORMAT, name, made_ms, trees), hashlib.sha256()
@@ -105,12 +108,16 @@ def write_archive(staged: Staging, sources: Sequence[str], path: str, name: str,
 def _members(manifest: Manifest, listing: Iterator[Tree | Entry], contents: Contents) -> Iterator[bytes]:
     yield from _small_file(manifest, _MANIFEST, msgspec.json.format(msgspec.json.encode(manifest)) + b"\n")
     for tree, entries in trees_of(listing):
-        yield from tar_members(entries, f"{manifest.name}/{tree.name}", contents.of)
+        for entry in entries:
+            try:
+                yield from member_bytes(entry, f"{manifest.name}/{tree.name}".encode(), contents.of(entry))
+            except ValueError as fault:
+                raise error("SWL-576", detail=str(fault)) from None
 
 
 def _small_file(manifest: Manifest, name: str, data: bytes) -> Iterator[bytes]:
     entry = Entry(name.encode(), EntryKind.FILE, 0o644, mtime=manifest.made_ms // 1000, size=len(data))
-    return tar_members([entry], manifest.name, lambda _: [data])
+    return member_bytes(entry, manifest.name.encode(), [data])
 
 
 def prune(folder: str, name: str, keep: int, newest: str) -> list[str]:
@@ -138,8 +145,23 @@ class Archive(NamedTuple):
 
     def items(self, tree: str) -> Iterator[Item]:
         """Yield the entries of a tree."""
-        self.file.seek(self.offsets[tree])
-        return archive_items(self.file, f"{self.manifest.name}/{tree}")
+        root, file = f"{self.manifest.name}/{tree}".encode(), self.file.fileno()
+        for member in members(file, self.offsets[tree]):
+            entry = _in_tree(member.entry, root)
+            if entry is None:
+                return
+            content = partial(member.content, file) if entry.kind is EntryKind.FILE else None
+            yield Item(entry if self.manifest.format > 1 else replace(entry, holes=None), content)
+
+
+def _in_tree(entry: Entry, root: bytes) -> Entry | None:
+    """Return an entry with its paths in the tree at ``root``; ``None`` for one elsewhere."""
+    if entry.path != root and not entry.path.startswith(root + b"/"):
+        return None
+    link = entry.link
+    if entry.kind is EntryKind.HARD_LINK:
+        link = link.removeprefix(root + b"/") if link.startswith(root + b"/") else b""
+    return replace(entry, path=entry.path[len(root) + 1 :], link=link)
 
 
 def check_archive(file: IO[bytes], path: str) -> Archive:
@@ -153,14 +175,13 @@ def check_archive(file: IO[bytes], path: str) -> Archive:
     if program := next((program for magic, program in _PACKED.items() if start.startswith(magic)), ""):
         detail = f"it was packed once more: unpack it with  {program} < {shlex.quote(path)} > backup.tar"
         raise error("SWL-573", path=path, detail=detail)
+    manifest, offset = _read_manifest(file.fileno(), path)
     try:
-        with tarfile.open(fileobj=file, mode="r:", encoding="utf-8") as members:
-            manifest = _read_manifest(members, path)
-            offsets, last = _find_trees(members, manifest, path)
-            expected = os.pread(file.fileno(), 64, last.offset_data)
-    except tarfile.TarError:
-        raise _no_backup(path) from None
-    rest = os.pread(file.fileno(), len(END) + 1, last.offset_data + tarfile.BLOCKSIZE)
+        offsets, last = _find_trees(members(file.fileno(), offset), manifest, path)
+    except DamagedError:
+        raise error("SWL-573", path=path, detail="it is cut off or damaged") from None
+    expected = os.pread(file.fileno(), 64, last.content_offset)
+    rest = os.pread(file.fileno(), len(END) + 1, last.content_offset + BLOCK)
     if _sha256(file, last.offset).encode() != expected or rest.strip(b"\0"):
         raise error("SWL-573", path=path, detail="it was altered, or its disk is damaged")
     if len(offsets) != len(manifest.trees):
@@ -168,38 +189,33 @@ def check_archive(file: IO[bytes], path: str) -> Archive:
     return Archive(file, manifest, offsets)
 
 
-def _no_backup(path: str) -> SwarmletError:
-    return error("SWL-573", path=path, detail="it is no backup of volumes, or it was packed once more")
+def _read_manifest(file: int, path: str) -> tuple[Manifest, int]:
+    """Return the manifest, and the offset of the member behind it."""
+    with contextlib.suppress(DamagedError, msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+        first = next(members(file))
+        if first.entry.path.endswith(f"/{_MANIFEST}".encode()) and first.entry.size <= _MOST_MANIFEST:
+            data = b"".join(first.content(file))
+            found = msgspec.json.decode(data, type=_Format).format
+            if found > FORMAT:
+                raise error("SWL-574", path=path, found=str(found), known=str(FORMAT))
+            return msgspec.json.decode(data, type=Manifest), first.end
+    raise error("SWL-573", path=path, detail="it is no backup of volumes, or it was packed once more")
 
 
-def _read_manifest(members: tarfile.TarFile, path: str) -> Manifest:
-    first = members.next()
-    is_manifest = first is not None and first.name.endswith(f"/{_MANIFEST}") and first.size <= _MOST_MANIFEST
-    content = members.extractfile(first) if first is not None and is_manifest else None
-    data = b"" if content is None else content.read()
-    try:
-        found = msgspec.json.decode(data, type=_Format).format
-        if found > FORMAT:
-            raise error("SWL-574", path=path, found=str(found), known=str(FORMAT))
-        return msgspec.json.decode(data, type=Manifest)
-    except (msgspec.MsgspecError, UnicodeDecodeError):
-        raise _no_backup(path) from None
-
-
-def _find_trees(
-    members: tarfile.TarFile, manifest: Manifest, path: str
-) -> tuple[dict[str, int], tarfile.TarInfo]:
-    """Return the offset of each tree, and the member with the checksum."""
-    trees = {f"{manifest.name}/{tree.name}": tree.name for tree in manifest.trees}
+def _find_trees(found: Iterator[Member], manifest: Manifest, path: str) -> tuple[dict[str, int], Member]:
+    """Return the offset of each tree, and the member with the checksum; refuse a member of no tree."""
+    trees = {f"{manifest.name}/{tree.name}".encode(): tree.name for tree in manifest.trees}
     offsets: dict[str, int] = {}
-    with contextlib.suppress(tarfile.TarError):
-        while (member := members.next()) is not None:
-            members.members.clear()  # type: ignore[attr-defined]  # or it would keep them all
-            if member.name == f"{manifest.name}/{_CHECKSUM}":
-                return offsets, member
-            if member.name in trees:
-                offsets[trees[member.name]] = member.offset
-    raise error("SWL-573", path=path, detail="it is cut off or damaged")
+    check, root = ListingCheck(), b"/"
+    while (member := next(found)).entry.path != f"{manifest.name}/{_CHECKSUM}".encode():
+        fault = ""
+        if (name := trees.pop(member.entry.path, None)) is not None:
+            root, offsets[name] = member.entry.path, member.offset
+            fault = check.fault_of(Tree(name))
+        entry = _in_tree(member.entry, root)
+        if fault := fault or check.fault_of(entry or replace(member.entry, path=b"/" + member.entry.path)):
+            raise error("SWL-573", path=path, detail=fault)
+    return offsets, member
 
 
 def _sha256(file: IO[bytes], size: int) -> str:

@@ -5,29 +5,19 @@ from __future__ import annotations
 import contextlib
 import select
 import socket
-import struct
 from collections.abc import Callable, Iterator
 from typing import Final, TypeVar
 
 import msgspec
 
 from swarmlet.errors import SwarmletError, error, retold
-from swarmlet.transfer.messages import AnyMessage, Failed, Message
+from swarmlet.transfer.messages import LENGTH, MOST_BYTES, AnyMessage, Failed, Message, packed
 
-#: The longest message: the digests of a terabyte.
-MOST_BYTES: Final = 64 * 1024 * 1024
-_LENGTH: Final = struct.Struct(">I")
 #: Seconds in which the other side may read a failure.
 _PARTING_S: Final = 10.0
 _DECODER: Final = msgspec.msgpack.Decoder(AnyMessage)
 
 _Expected = TypeVar("_Expected", bound=Message)
-
-
-def packed(message: Message) -> bytes:
-    """Return a message behind its length."""
-    data = msgspec.msgpack.encode(message)
-    return _LENGTH.pack(len(data)) + data
 
 
 def read_message(read: Callable[[int], bytes]) -> AnyMessage | None:
@@ -36,10 +26,10 @@ def read_message(read: Callable[[int], bytes]) -> AnyMessage | None:
     Raises:
         SwarmletError: ``SWL-576``: the bytes are no message.
     """
-    head = read(_LENGTH.size)
-    if len(head) < _LENGTH.size:
+    head = read(LENGTH.size)
+    if len(head) < LENGTH.size:
         return None
-    (length,) = _LENGTH.unpack(head)
+    (length,) = LENGTH.unpack(head)
     if length > MOST_BYTES:
         raise error("SWL-576", detail="it has more than a terabyte, or more than four million files")
     data = read(length)

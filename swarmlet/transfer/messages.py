@@ -10,6 +10,7 @@ from __future__ import annotations
 import bisect
 import enum
 import hashlib
+import struct
 from collections.abc import Iterator
 from typing import Final
 
@@ -33,9 +34,13 @@ class Offer(Message, frozen=True, tag="offer"):
 
 
 class Have(Message, frozen=True, tag="have"):
-    """The digests of the chunks that the receiver has, sorted and joined."""
+    """The digests of the chunks that the receiver has, sorted and joined.
+
+    A receiver of 0.2.0 is not ``exact``: it knows no holes, attributes, sockets or devices.
+    """
 
     digests: bytes
+    exact: bool = False
 
     def __contains__(self, digest: bytes) -> bool:
         index = bisect.bisect_left(range(len(self.digests) // DIGEST), digest, key=self._digest)
@@ -66,13 +71,16 @@ class Tree(Message, frozen=True, tag="tree"):
 
 
 class EntryKind(enum.StrEnum):
-    """The kind of an entry, as tar writes it."""
+    """The kind of an entry, as tar writes it; tar has no sign for a socket."""
 
     FILE = "0"
     HARD_LINK = "1"
     SYMLINK = "2"
+    CHARACTER_DEVICE = "3"
+    BLOCK_DEVICE = "4"
     DIRECTORY = "5"
     FIFO = "6"
+    SOCKET = "s"
 
 
 class Entry(Message, frozen=True, tag="entry"):
@@ -86,8 +94,12 @@ class Entry(Message, frozen=True, tag="entry"):
         gid: The group.
         mtime: The time of the last change, in Unix seconds.
         link: The target of a symbolic link, or the earlier path of a hard link's file.
-        size: The bytes of the content.
-        chunks: The digests of the content's chunks, joined.
+        size: The bytes of the content, with its holes.
+        chunks: The digests of the chunks between the holes, joined.
+        nanoseconds: The rest of ``mtime``.
+        attributes: The extended attributes by their names; access lists are among them.
+        holes: The ranges of the content that take no room (``holes.py``); ``None`` if nobody looked.
+        device: The number of a device.
     """
 
     path: bytes
@@ -99,6 +111,15 @@ class Entry(Message, frozen=True, tag="entry"):
     link: bytes = b""
     size: int = 0
     chunks: bytes = b""
+    nanoseconds: int = 0
+    attributes: dict[bytes, bytes] = {}
+    holes: bytes | None = None
+    device: int = 0
+
+    @property
+    def mtime_ns(self) -> int:
+        """The time of the last change, in Unix nanoseconds."""
+        return self.mtime * 1_000_000_000 + self.nanoseconds
 
 
 class Done(Message, frozen=True, tag="done"):
@@ -119,6 +140,16 @@ class Failed(Message, frozen=True, tag="failed"):
 
 
 AnyMessage = Offer | Have | Chunk | Tree | Entry | Done | Stored | Failed
+#: Precedes each message: its length.
+LENGTH: Final = struct.Struct(">I")
+#: The longest message: the digests of a terabyte.
+MOST_BYTES: Final = 64 * 1024 * 1024
+
+
+def packed(message: Message) -> bytes:
+    """Return a message behind its length."""
+    data = msgspec.msgpack.encode(message)
+    return LENGTH.pack(len(data)) + data
 
 
 def digest_of(data: bytes) -> bytes:

@@ -8,8 +8,10 @@ from typing import Final
 
 from swarmlet.errors import error
 from swarmlet.model.sizes import amount
-from swarmlet.transfer.channel import Channel, packed
-from swarmlet.transfer.messages import Chunk, Done, Entry, EntryKind, Offer, Stored, Tree
+from swarmlet.transfer.channel import Channel
+from swarmlet.transfer.holes import with_guessed_holes
+from swarmlet.transfer.listing import ListingCheck
+from swarmlet.transfer.messages import Chunk, Done, Entry, Offer, Stored, Tree, packed
 from swarmlet.transfer.staging import Staging, listing_name
 
 #: Bytes that stay free for the chunks in use, and for other programs; beside a small copy, its size and more.
@@ -36,7 +38,7 @@ def receive(
         SwarmletError: ``SWL-571``: there is no room; else as :meth:`Channel.expect`.
         OSError: The disk cannot be written.
     """
-    offer, paths = channel.expect(Offer), _Paths()
+    offer, check = channel.expect(Offer), ListingCheck()
     _check_room(staged, offer.size, most)
     staged.delete(listing_name(offer.source))
     channel.send(packed(staged.have()))
@@ -46,8 +48,9 @@ def receive(
                 staged.add(message.data)
                 on_progress(staged.size, offer.size)
             elif isinstance(message, Tree | Entry):
-                paths.add(message)
-                listing.write(packed(message))
+                if fault := check.fault_of(message):
+                    raise error("SWL-576", detail=fault)
+                listing.write(packed(message if isinstance(message, Tree) else with_guessed_holes(message)))
             else:  # the next pass begins
                 channel.send(packed(staged.have()))
     staged.close()
@@ -70,41 +73,3 @@ def _check_room(staged: Staging, size: int, most: int | None) -> None:
         if staged.size < SPARE:  # so little is not worth going on with
             staged.discard()
         raise error("SWL-571", path=os.path.dirname(staged.path), detail=detail)  # noqa: PTH120 - a text
-
-
-class _Paths:
-    """Checks that each entry lies in a directory that was listed before it, and so behind no link."""
-
-    def __init__(self) -> None:
-        self._folders: set[bytes] | None = None
-
-    def add(self, message: Tree | Entry) -> None:
-        """Accept the next part of a listing.
-
-        Raises:
-            SwarmletError: ``SWL-576``: its path leads elsewhere.
-        """
-        if isinstance(message, Tree):
-            path, self._folders = message.name.encode(), set()
-            is_valid = all(map(_is_name, path.split(b"/")))
-        else:
-            path, is_valid = message.path, self._add_entry(message)
-        if not is_valid:
-            raise error("SWL-576", detail=f"{os.fsdecode(path)[:200]!r} lies outside its volume")
-
-    def _add_entry(self, entry: Entry) -> bool:
-        if self._folders is None or entry.path in self._folders:
-            return False
-        is_folder = entry.kind is EntryKind.DIRECTORY
-        is_inside = self._is_inside(entry.path) if entry.path else is_folder
-        if is_folder:
-            self._folders.add(entry.path)
-        return is_inside and (entry.kind is not EntryKind.HARD_LINK or self._is_inside(entry.link))
-
-    def _is_inside(self, path: bytes) -> bool:
-        folder, _, name = path.rpartition(b"/")
-        return _is_name(name) and not path.startswith(b"/") and folder in (self._folders or ())
-
-
-def _is_name(name: bytes) -> bool:
-    return name not in {b"", b".", b".."} and b"\0" not in name

@@ -9,12 +9,26 @@ from typing import IO, Final
 
 from msgspec.structs import replace
 
-from swarmlet.transfer.channel import Channel, packed
-from swarmlet.transfer.messages import CHUNK, Chunk, Done, Have, Offer, Stored, Tree, digest_of, split
+from swarmlet.transfer.channel import Channel
+from swarmlet.transfer.holes import with_zeros
+from swarmlet.transfer.messages import (
+    CHUNK,
+    Chunk,
+    Done,
+    EntryKind,
+    Have,
+    Offer,
+    Stored,
+    Tree,
+    digest_of,
+    packed,
+    split,
+)
 from swarmlet.transfer.reading import Item, Stamp
 
 #: Smaller files are read again in each pass: remembering them would take more memory than it saves time.
 _REMEMBERED_BYTES: Final = 32 * 1024
+_NEWER_KINDS: Final = frozenset({EntryKind.SOCKET, EntryKind.CHARACTER_DEVICE, EntryKind.BLOCK_DEVICE})
 
 
 class Sender:
@@ -51,13 +65,13 @@ class Sender:
 
     def send_ahead(self, items: Iterable[Item]) -> None:
         """Send the content of a tree that may still change."""
-        for item in items:
+        for item in self._known_to_receiver(items):
             self._send_content(item)
 
     def send_tree(self, tree: Tree, items: Iterable[Item]) -> None:
         """Send a tree with its content."""
         self._write(packed(tree))
-        for item in items:
+        for item in self._known_to_receiver(items):
             self._write(packed(replace(item.entry, chunks=self._send_content(item))))
 
     @contextlib.contextmanager
@@ -81,6 +95,9 @@ class Sender:
         self._channel.send(packed(Done(whole)))
         self._channel.expect(Stored)
 
+    def _known_to_receiver(self, items: Iterable[Item]) -> Iterable[Item]:
+        return items if self._have.exact else _for_older_receiver(items)
+
     def _send_content(self, item: Item) -> bytes:
         """Send the chunks of a file that the receiver lacks; return the digests of all."""
         self._channel.check()
@@ -97,10 +114,22 @@ class Sender:
     def _send_chunk(self, data: bytes) -> bytes:
         self._channel.check()
         digest = digest_of(data)
-        if digest != self._last and digest not in self._have:  # equal neighbours are holes, mostly
+        if digest != self._last and digest not in self._have:  # equal neighbours are zeros, mostly
             self._write(packed(Chunk(data)))
             self.sent += len(data)
         self._last = digest
         self.read += len(data)
         self._on_read(self.read)
         return digest
+
+
+def _for_older_receiver(items: Iterable[Item]) -> Iterator[Item]:
+    """Yield entries as a receiver of 0.2.0 takes them: holes as zeros, and no sockets or devices."""
+    left_out = set[bytes]()
+    for entry, content, stamp in items:
+        if entry.kind in _NEWER_KINDS or (entry.kind is EntryKind.HARD_LINK and entry.link in left_out):
+            left_out.add(entry.path)
+        elif entry.holes and content is not None:
+            yield Item(replace(entry, holes=None), partial(with_zeros, entry, content()), stamp)
+        else:
+            yield Item(entry, content, stamp)

@@ -17,6 +17,7 @@ from typing import IO, Final
 
 from swarmlet.errors import SwarmletError, error
 from swarmlet.transfer.channel import read_message
+from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.messages import DIGEST, Entry, Have, Tree, digest_of, split
 
 #: Bytes of a file of chunks. Each is deleted after its last use, so using the chunks takes little more room.
@@ -132,7 +133,7 @@ class Staging:
 
     def have(self) -> Have:
         """Return the digests of all chunks."""
-        return Have(b"".join(sorted(self._places)))
+        return Have(b"".join(sorted(self._places)), exact=True)
 
     def add(self, data: bytes) -> None:
         """Store a chunk, unless it is stored."""
@@ -186,7 +187,7 @@ class Staging:
         uses, total = dict.fromkeys(self._segments, 0), 0
         for entry in self.listing(sources):
             if isinstance(entry, Entry):
-                total += entry.size
+                total += data_size(entry)
                 for digest in split(entry.chunks):
                     if digest not in self._places:
                         raise error("SWL-576", detail="a part of a file is missing")
@@ -213,19 +214,19 @@ class Contents:
             self._free(segment)
 
     def of(self, entry: Entry) -> Iterator[bytes]:
-        """Yield the content of an entry.
+        """Yield the content of an entry, without its holes.
 
         Raises:
             SwarmletError: ``SWL-576``: it is damaged. The next transfer sends the damaged part again.
         """
-        size = 0
+        size, expected = 0, data_size(entry)
         for digest in split(entry.chunks):
             data = self._read(digest)
             size += len(data)
-            if size > entry.size:
+            if size > expected:
                 break
             yield data
-        if size != entry.size:
+        if size != expected:
             raise error("SWL-576", detail=f"{os.fsdecode(entry.path)} does not have its size")
 
     def _read(self, digest: bytes) -> bytes:

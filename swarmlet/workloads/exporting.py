@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-import tarfile
 import tempfile
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
@@ -22,11 +21,11 @@ from swarmlet.model.text import printable
 from swarmlet.model.volumes import Key
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.messages import Tree
-from swarmlet.transfer.reading import ChangedError, Stamp
+from swarmlet.transfer.reading import ChangedError, Stamp, directory_items
 from swarmlet.transfer.sending import Sender
 from swarmlet.transfer.staging import unwritable
 from swarmlet.transfer.threads import in_thread
-from swarmlet.workloads.containers.volume_copies import Pass, VolumeCopies, directory_pass
+from swarmlet.workloads.containers.volume_copies import Pass, VolumeCopies
 from swarmlet.workloads.driver_protocol import Run
 from swarmlet.workloads.endings import Exit, describe
 from swarmlet.workloads.output import LogBuffer
@@ -85,13 +84,7 @@ class Exporter:
                 self._ahead[workloads] = known
             if target.passes is not Passes.LAST:
                 await self._volumes.measure()
-            volumes = [
-                await readers.enter_async_context(self._reader(owner, kept.key))
-                for owner in target.owners
-                for kept in self._volumes.kept()
-                if kept.key[:2] == (owner.workload, owner.replica)
-                and (kept.lost or self._volumes.stored(kept.key))
-            ]
+            volumes = await readers.enter_async_context(self._readers(target.owners))
             export = _Export(Sender(channel, target.source, known), channel, volumes, self._size(volumes))
             await export.begin_pass()  # a receiver without room refuses before anything runs
             await self._run_commands(target.commands)
@@ -118,19 +111,28 @@ class Exporter:
         return sum(kept.size for kept in self._volumes.kept() if kept.key in keys)
 
     @contextlib.asynccontextmanager
-    async def _reader(self, owner: Owner, key: Key) -> AsyncIterator[_Volume]:
-        stored = self._volumes.stored(key)
-        gone = error("SWL-576", detail=f"the volume {key[2]} of {key[0]} is not there any more")
-        if stored is None or not (stored.engine or stored.directory.is_dir()):
-            raise gone
-        tree = Tree(f"{owner.tree}/{key[2]}", bool(stored.engine), stored.held)
-        if not stored.engine:
-            yield _Volume(key, tree, partial(directory_pass, str(stored.directory)))
-            return
-        async with self._copies().reader(stored.engine, owner.image) as read:
-            if read is None:
-                raise gone
-            yield _Volume(key, tree, read)
+    async def _readers(self, owners: Sequence[Owner]) -> AsyncIterator[list[_Volume]]:
+        """Yield the volumes of some replicas, each with the way to read it."""
+        found = [
+            (owner, kept.key, stored)
+            for owner in owners
+            for kept in self._volumes.kept()
+            if kept.key[:2] == (owner.workload, owner.replica)
+            and ((stored := self._volumes.stored(kept.key)) or kept.lost)
+        ]
+        in_engine, volumes = [stored.engine for _, _, stored in found if stored and stored.engine], []
+        async with contextlib.AsyncExitStack() as reading:
+            passes = await reading.enter_async_context(self._copies().readers(in_engine)) if in_engine else {}
+            for owner, key, stored in found:
+                if stored is None or not (
+                    stored.engine in passes if stored.engine else stored.directory.is_dir()
+                ):
+                    raise error("SWL-576", detail=f"the volume {key[2]} of {key[0]} is not there any more")
+                read = passes.get(stored.engine) or partial(directory_items, str(stored.directory))
+                volumes.append(
+                    _Volume(key, Tree(f"{owner.tree}/{key[2]}", bool(stored.engine), stored.held), read)
+                )
+            yield volumes
 
     def _users(self, volumes: Sequence[_Volume]) -> list[Run]:
         ids = {user for volume in volumes for user in self._volumes.users(volume.key)}
@@ -206,10 +208,8 @@ class _Export:
         before = float("inf")
         for _ in range(_MOST_PASSES):
             for volume in self._volumes:
-                # An engine breaks its archive off at a file that shrinks; the last pass has the rest.
-                with _failures(volume), contextlib.suppress(tarfile.TarError):
-                    async with volume.read(True) as items:  # noqa: FBT003 - a callable's argument
-                        await self.do(partial(self.sender.send_ahead, items))
+                with _failures(volume):
+                    await self.do(partial(self.sender.send_ahead, volume.read(in_use=True)))
             sent = self.sender.sent
             await self.begin_pass()
             if sent < _LITTLE or sent > before / 2:
@@ -219,8 +219,7 @@ class _Export:
     async def send_trees(self) -> None:
         for volume in self._volumes:
             with _failures(volume):
-                async with volume.read(False) as items:  # noqa: FBT003 - as above
-                    await self.do(partial(self.sender.send_tree, volume.tree, items))
+                await self.do(partial(self.sender.send_tree, volume.tree, volume.read(in_use=False)))
 
     async def finish(self, *, whole: bool) -> None:
         await self.do(partial(self.sender.finish, whole=whole))
@@ -236,8 +235,6 @@ def _failures(volume: _Volume) -> Iterator[None]:
         raise error("SWL-576", detail=detail) from None
     except RecursionError:
         raise error("SWL-576", detail=f"{volume} has folders within hundreds of folders") from None
-    except tarfile.TarError as failure:
-        raise error("SWL-576", detail=f"{volume} cannot be read whole: {failure}") from failure
     except OSError as failure:
         where = f"{failure.filename} in {volume}" if failure.filename else str(volume)
         raise error("SWL-576", detail=f"{where}: {(failure.strerror or str(failure)).lower()}") from failure

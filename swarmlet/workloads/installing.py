@@ -15,16 +15,20 @@ from swarmlet import _native
 from swarmlet.errors import error
 from swarmlet.link.stream_targets import InstallTarget
 from swarmlet.model.volumes import Kept, Key, plain
-from swarmlet.transfer.messages import Entry, Tree
+from swarmlet.transfer.listing import trees_of
+from swarmlet.transfer.messages import Tree
+from swarmlet.transfer.reading import Item
 from swarmlet.transfer.staging import Contents, Staging
 from swarmlet.transfer.threads import in_thread
-from swarmlet.transfer.writing import trees_of, write_directory
-from swarmlet.workloads.containers.volume_copies import VolumeCopies
+from swarmlet.transfer.writing import write_directory
+from swarmlet.workloads.containers.volume_copies import Incoming, VolumeCopies
 from swarmlet.workloads.driver_protocol import Run
 from swarmlet.workloads.volumes import Stored, Volumes
 
 #: The owner of a process's volume until a replica gets it: no account has this number.
 _NO_USER: Final = 65533
+#: The most losses that a refusal names.
+_SHOWN: Final = 5
 
 
 class Installer:
@@ -38,11 +42,12 @@ class Installer:
         self._copies = copies
         self._runs = runs
 
-    async def install(self, target: InstallTarget, staged: Staging) -> None:
-        """Install the trees that ``target`` names.
+    async def install(self, target: InstallTarget, staged: Staging) -> tuple[str, ...]:
+        """Install the trees that ``target`` names; return what this node's file systems did not keep.
 
         Raises:
-            SwarmletError: Nothing was installed: a volume is in use, or a tree cannot be written.
+            SwarmletError: Nothing was installed: a volume is in use, a tree cannot be written, or a copy that
+                has to be exact is not.
             OSError: Likewise.
         """
         sources = [target.source]
@@ -51,35 +56,34 @@ class Installer:
         self._refuse_used(keys)
         contents = await in_thread(partial(staged.contents, sources))
         copies: dict[Key, Stored] = {}
+        in_engine: dict[Key, Incoming] = {}
+        losses: dict[Key, tuple[str, ...]] = {}
         async with contextlib.AsyncExitStack() as unfinished:
             for index, (key, tree) in enumerate(zip(keys, trees, strict=True)):
-                entries = partial(_entries, staged, target.source, index)
-                directory = Path(f"{staged.path}.{index}")
-                unfinished.push_async_callback(asyncio.to_thread, _native.remove_tree, str(directory))
-                name = await self._write(key, tree, entries, contents, directory)
-                if name:
-                    unfinished.push_async_callback(self._copies().remove, name)
-                copies[key] = Stored(name, directory, tree.held)
+                items, current = (
+                    partial(_items, staged, target.source, index, contents),
+                    self._volumes.stored(key),
+                )
+                copies[key] = Stored("", Path(f"{staged.path}.{index}"), tree.held)
+                if tree.in_engine:
+                    in_engine[key] = Incoming(current.engine if current else "", items)
+                    continue
+                directory = str(copies[key].directory)
+                await asyncio.to_thread(_native.remove_tree, directory)
+                unfinished.push_async_callback(asyncio.to_thread, _native.remove_tree, directory)
+                losses[key] = await in_thread(
+                    partial(write_directory, items(), directory, os.geteuid() or _NO_USER)
+                )
+            for key, copied in (await self._copies().write(in_engine) if in_engine else {}).items():
+                unfinished.push_async_callback(self._copies().remove, copied.name)
+                copies[key], losses[key] = copies[key]._replace(engine=copied.name), copied.losses
+            lost = tuple(f"{loss} in {key[0]}/{key[2]}" for key in keys for loss in losses[key])
+            if lost and target.exact:
+                raise error("SWL-586", losses="; ".join(lost[:_SHOWN]))
             self._refuse_used(keys)
             unfinished.pop_all()
         await asyncio.shield(self._exchange(copies, target.used_ms))
-
-    async def _write(
-        self,
-        key: Key,
-        tree: Tree,
-        entries: Callable[[], Iterator[Entry]],
-        contents: Contents,
-        directory: Path,
-    ) -> str:
-        """Write a tree into a new volume of the engine and return its name, or else into ``directory``."""
-        if tree.in_engine:
-            current = self._volumes.stored(key)
-            return await self._copies().write(key, current.engine if current else "", entries, contents.of)
-        await asyncio.to_thread(_native.remove_tree, str(directory))
-        owner = None if os.geteuid() else _NO_USER
-        await in_thread(lambda: write_directory(entries(), str(directory), contents.of, owner))
-        return ""
+        return lost
 
     async def _exchange(self, copies: Mapping[Key, Stored], used_ms: int) -> None:
         earlier = [stored.engine for key in copies if (stored := self._volumes.stored(key)) and stored.engine]
@@ -94,10 +98,10 @@ class Installer:
                 raise error("SWL-592", name=key[2], workload=key[0], replica=str(key[1]))
 
 
-def _entries(staged: Staging, source: str, index: int) -> Iterator[Entry]:
+def _items(staged: Staging, source: str, index: int, contents: Contents) -> Iterator[Item]:
     """Yield the entries of the tree with this number in a listing."""
     for _, entries in islice(trees_of(staged.listing([source])), index, index + 1):
-        yield from entries
+        yield from (Item(entry, partial(contents.of, entry)) for entry in entries)
 
 
 def _key_of(tree: Tree, target: InstallTarget) -> Key:

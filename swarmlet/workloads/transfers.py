@@ -19,6 +19,7 @@ from swarmlet.link.stream_targets import (
     ArchiveTarget,
     ExportTarget,
     FetchTarget,
+    Installed,
     InstallTarget,
     MarkTarget,
     Passes,
@@ -81,8 +82,11 @@ class Transfers:
                 stream = _conversation(partial(_send_backup, path, target.name))
             case ArchiveTarget():
                 stream = memory_source(msgspec.msgpack.encode(await self._archive(target)))
+            case InstallTarget():
+                losses = await self._install(target)
+                stream = memory_source(msgspec.msgpack.encode(Installed(self._volumes.kept(), losses)))
             case _:
-                await (self._install(target) if isinstance(target, InstallTarget) else self._mark(target))
+                await self._mark(target)
                 stream = memory_source(msgspec.msgpack.encode(NodeVolumes(self._volumes.kept())))
         async with stream as descriptors:
             yield descriptors
@@ -128,13 +132,13 @@ class Transfers:
                 return_exceptions=True,
             )
 
-    async def _install(self, target: InstallTarget) -> None:
+    async def _install(self, target: InstallTarget) -> tuple[str, ...]:
         path = await self._staging_path(target.name)
         with contextlib.ExitStack() as opened:
             staged = await in_thread(partial(opened.enter_context, staging(path)))
-            if target.owners:
-                await self._installer.install(target, staged)
+            losses = await self._installer.install(target, staged) if target.owners else ()
             await in_thread(staged.discard)
+        return losses
 
     async def _archive(self, target: ArchiveTarget) -> Written:
         path = await self._staging_path(target.name, target.folder)

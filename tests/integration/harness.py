@@ -126,12 +126,12 @@ class World:
         eventually(answers, "the coordinator answering")
 
     def stratoswarm(
-        self, *words: str, admin: bool = True, timeout_s: float = 60
+        self, *words: str, admin: bool = True, timeout_s: float = 60, **env: str
     ) -> subprocess.CompletedProcess[str]:
         """Run an administrator's command to its end."""
         place = ["--data-dir", str(self.cluster_dir)] if admin else []
         before, dashes, after = _split(words)
-        return self._run([*self.of_cluster.stratoswarm, *before, *place, *dashes, *after], {}, timeout_s)
+        return self._run([*self.of_cluster.stratoswarm, *before, *place, *dashes, *after], env, timeout_s)
 
     def stratoswarm_ok(self, *words: str, admin: bool = True) -> str:
         """Run an administrator's command that must work; return its standard output."""

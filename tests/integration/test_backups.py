@@ -110,10 +110,18 @@ def test_a_backup_is_of_one_moment_and_comes_back_anywhere(world: World, tmp_pat
         says(new, "db", "found a sesame hello")
 
 
-def test_a_backup_of_the_first_format_is_restored(world: World) -> None:
+def test_backups_of_all_formats_are_restored(world: World, tmp_path: Path) -> None:
     cluster(world, "b")
-    world.stratoswarm_ok("volume", "restore", str(Path(__file__).parents[1] / "released/volume-backup-1.tar"))
-    says(world, "db", "found a sesame hello")
+    for number in (1, 2):
+        sample = Path(__file__).parents[1] / f"released/volume-backup-{number}.tar"
+        world.stratoswarm_ok("volume", "restore", str(sample), "--as", f"format-{number}")
+        says(world, f"format-{number}/db", "found a sesame hello")
+    (file,) = tmp_path.glob("b/volumes/*/*/data/index")
+    assert (file.stat().st_size, file.stat().st_blocks, os.getxattr(file, "user.kind")) == (
+        2**30,
+        0,
+        b"index",
+    )
 
 
 def test_backups_go_to_a_lent_folder_and_a_failed_one_deletes_none(world: World, tmp_path: Path) -> None:

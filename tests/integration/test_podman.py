@@ -18,11 +18,12 @@ from msgspec.structs import replace
 from swarmlet.model import oci
 from swarmlet.model.spec import Pushed
 from swarmlet.transfer.messages import Entry, EntryKind
+from swarmlet.transfer.reading import Item
 from swarmlet.workloads.containers.delivering import Deliveries
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.filling import Filling
 from swarmlet.workloads.containers.request import image_of
-from swarmlet.workloads.containers.volume_copies import VolumeCopies
+from swarmlet.workloads.containers.volume_copies import Incoming, VolumeCopies
 from swarmlet.workloads.containers.volumes import EngineVolumes
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.persistence.contents import Contents
@@ -69,9 +70,9 @@ def test_a_volume_that_is_written_keeps_the_owner_and_mode_of_its_top(tmp_path: 
     async def run() -> Path:
         async with connected(podman) as engine:
             copies = VolumeCopies(engine, EngineVolumes(engine, NODE, Contents(tmp_path, lambda: None)))
-            name = await copies.write(
-                ("w", 0, "data"), "", lambda: iter(tree), lambda it: [b"data"[: it.size]]
-            )
+            items = (Item(tree[0]), Item(tree[1], lambda: iter([b"data"])))
+            ((name, losses),) = (await copies.write({("w", 0, "data"): Incoming("", lambda: items)})).values()
+            assert not losses
             return Path((await engine.ask(f"/volumes/{name}"))["Mountpoint"])
 
     top = asyncio.run(run())

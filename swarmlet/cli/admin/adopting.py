@@ -6,6 +6,7 @@ project is changed or removed, so it can always be started again.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 
@@ -28,6 +29,7 @@ from swarmlet.model.requests import DeployRequest
 from swarmlet.model.views import WorkloadList, WorkloadView
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.transfer.messages import Tree
+from swarmlet.transfer.reading import Item
 
 
 class Adoption:
@@ -79,23 +81,30 @@ class Adoption:
     def run(self, request: DeployRequest, follow: Callable[[Iterable[ChangeView]], Exit]) -> Exit:
         """Deploy ``request`` with the project's data; go back to Compose unless ``follow`` ends well."""
         restore = replace(self._request, deployment=replace(request, found=self._found))
-        if self._running:
-            self._render.say(f"the data of {self._app} is copied while Compose runs it")
-            self._send(ahead=True)
-        try:
-            self._render.say(f"Compose's {self._app} is stopped; what changed follows")
-            for container in reversed(self._running):
-                self._engine.stop(container)
-            self._send(ahead=False)
-            code = follow(transfers.finish_restore(self._admin, self._render, restore, self._plan).changes)
-        except (SwarmletError, KeyboardInterrupt):
-            self._go_back()
-            raise
+        with contextlib.ExitStack() as copying:
+            readers = copying.enter_context(self._engine.readers(self._app, self._volumes))
+            if self._running:
+                self._render.say(f"the data of {self._app} is copied while Compose runs it")
+                self._send(readers, ahead=True)
+            try:
+                self._render.say(f"Compose's {self._app} is stopped; what changed follows")
+                for container in reversed(self._running):
+                    self._engine.stop(container)
+                self._send(readers, ahead=False)
+                copying.close()
+                code = follow(
+                    transfers.finish_restore(self._admin, self._render, restore, self._plan).changes
+                )
+            except (SwarmletError, KeyboardInterrupt):
+                self._go_back()
+                raise
         if code is not Exit.DONE:
             self._go_back()
             return code
-        for container in self._containers:
-            self._engine.keep_stopped(container)
+        if waking := [one.service for one in self._containers if not self._engine.keep_stopped(one)]:
+            self._render.warn(
+                f"the engine may start Compose's {few(waking, 5)} at the next boot: remove them"
+            )
         self._render.say(
             f"{self._app} runs in the cluster now. Compose's containers stay stopped, with their data;"
             "  docker compose down  removes them"
@@ -124,12 +133,12 @@ class Adoption:
                 " Later builds of one that you made yourself need  stratoswarm image push IMAGE  and a deploy"
             )
 
-    def _send(self, *, ahead: bool) -> None:
+    def _send(self, readers: Sequence[Callable[..., Iterator[Item]]], *, ahead: bool) -> None:
         sources = [
-            transfers.Source(Tree(volume.tree, in_engine=True), 0, partial(self._engine.items, volume))
-            for volume in self._volumes
+            transfers.Source(Tree(volume.tree, in_engine=True), 0, partial(read, in_use=ahead))
+            for volume, read in zip(self._volumes, readers, strict=True)
         ]
-        with self._engine.reading(in_use=ahead):
+        with self._engine.reading():
             transfers.send_volumes(self._admin, self._render, self._plan, sources, ahead=ahead)
 
     def _go_back(self) -> None:

@@ -5,22 +5,24 @@ from __future__ import annotations
 import contextlib
 import http.client
 import os
-import posixpath
-import tarfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
-from typing import Any, Final, TypeVar
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 from urllib.parse import quote
 
 import msgspec
 
-from swarmlet.cli.admin.local_engine import EngineConnection, message_of
+from swarmlet.config.engine_connection import EngineConnection, message_of
 from swarmlet.errors import SwarmletError, error
 from swarmlet.manifests.compose_containers import PROJECT, Adopted, Container, Ran, image_that_ran
 from swarmlet.model.image_stores import is_containerd
 from swarmlet.model.names import to_node_name
-from swarmlet.model.paths import is_in
-from swarmlet.transfer.reading import Item, archive_items
+from swarmlet.model.paths import from_root
+
+if TYPE_CHECKING:
+    from swarmlet.transfer.copier import Copier, Mount
+    from swarmlet.transfer.reading import Item
 
 #: Seconds that the engine may be silent: a container may take an hour to end.
 _PATIENCE_S: Final = 3700.0
@@ -35,8 +37,6 @@ class ComposeEngine:
 
     def containers(self) -> list[Container]:
         """Return the containers of all Compose projects."""
-        if "podman" in str(self._get("/version", dict[str, Any]).get("Components")).lower():
-            raise self._failed("it is Podman, which does not tell the owners of files")
         filters = quote(msgspec.json.encode({"label": [PROJECT]}))
         return self._get(f"/containers/json?all=1&filters={filters}", list[Container])
 
@@ -65,24 +65,57 @@ class ComposeEngine:
             found = answer.status == http.client.OK
             return msgspec.json.decode(answer.read(), type=dict[str, Any]) if found else {}
 
-    def items(self, volume: Adopted) -> Iterator[Item]:
-        """Yield the entries of a volume; take them within :meth:`reading`."""
-        with self._answer(
-            "GET", f"/containers/{volume.container.id}/archive?path={quote(volume.path)}/."
-        ) as answer:
-            for item in archive_items(answer, "."):
-                folder = posixpath.dirname(os.fsdecode(item.entry.path))
-                if not any(is_in(folder, mount) for mount in volume.below):
-                    yield item
+    @contextlib.contextmanager
+    def readers(self, app: str, volumes: Sequence[Adopted]) -> Iterator[list[Callable[..., Iterator[Item]]]]:
+        """Yield for each volume the function that reads it, which takes ``in_use``."""
+        from swarmlet.transfer.copier import copier  # noqa: PLC0415 - other deployments only look
+
+        if not volumes:
+            yield []
+            return
+        mounts, paths = zip(*map(self._mount_of, volumes), strict=True)
+        with copier(self._path, f"swarmlet-{app}-adopting", mounts, writes=False) as running:
+            yield [
+                partial(self._items, running, number, volume, paths[number])
+                for number, volume in enumerate(volumes)
+            ]
+
+    def _mount_of(self, volume: Adopted) -> tuple[Mount, str]:
+        """Return what a container mounts at the path of a volume, and the part of it that it gets."""
+        from swarmlet.transfer.copier import Mount, mount_to_read  # noqa: PLC0415 - as above
+
+        inspected = self._get(f"/containers/{volume.container.id}/json", dict[str, Any])
+        mounted = next(one for one in inspected["Mounts"] if from_root(one["Destination"]) == volume.path)
+        if mounted["Type"] == "bind":
+            return Mount("bind", mounted["Source"]), ""
+        asked = {from_root(one["Target"]): one for one in inspected["HostConfig"].get("Mounts") or ()}
+        options = asked.get(volume.path, {}).get("VolumeOptions") or {}
+        part = options.get("Subpath") or mounted.get("SubPath") or ""
+        podman = "podman" in str(self._get("/version", dict[str, Any]).get("Components")).lower()
+        return mount_to_read(
+            self._get(f"/volumes/{quote(mounted['Name'])}", dict[str, Any]), podman=podman
+        ), part
+
+    def _items(
+        self, running: Copier, number: int, volume: Adopted, part: str, *, in_use: bool
+    ) -> Iterator[Item]:
+        covered, name = map(os.fsencode, volume.below), os.fsencode(volume.file)
+        return running.items(number, in_use=in_use, below=part, covered=covered, name=name)
 
     @contextlib.contextmanager
-    def reading(self, *, in_use: bool) -> Iterator[None]:
-        """Handle an archive that the engine breaks off, as it does at a file ``in_use`` that shrinks."""
+    def reading(self) -> Iterator[None]:
+        """Turn the failures of reading volumes during a block into errors."""
+        from swarmlet.transfer.reading import ChangedError  # noqa: PLC0415 - as above
+
         try:
             yield
-        except (tarfile.TarError, OSError, http.client.HTTPException) as failure:
-            if not in_use:
-                raise self._failed(f"a volume cannot be read whole: {failure}") from failure
+        except ChangedError as changed:
+            raise self._failed(f"{changed} changed while it was read: another program writes there") from None
+        except RecursionError:
+            raise self._failed("a volume has folders within hundreds of folders") from None
+        except OSError as failure:
+            where, why = failure.filename or "a volume", (failure.strerror or str(failure)).lower()
+            raise self._failed(f"{where} cannot be read: {why}") from failure
 
     def stop(self, container: Container) -> None:
         """Stop a container within its own grace."""
@@ -92,12 +125,17 @@ class ComposeEngine:
         """Start a container."""
         self._post(container, "start")
 
-    def keep_stopped(self, container: Container) -> None:
-        """Keep the engine from starting a container again at the next boot."""
-        self._post(container, "update", b'{"RestartPolicy": {"Name": "no"}}')
+    def keep_stopped(self, container: Container) -> bool:
+        """Keep the engine from starting a container again at the next boot; Podman 4 cannot."""
+        settings = self._get(f"/containers/{container.id}/json", dict[str, Any])["HostConfig"]
+        if (settings.get("RestartPolicy") or {}).get("Name") in {None, "", "no"}:
+            return True
+        body = b'{"RestartPolicy": {"Name": "no"}}'
+        with self._answer("POST", f"/containers/{container.id}/update", body, may_lack=True) as answer:
+            return answer.status != http.client.NOT_FOUND
 
-    def _post(self, container: Container, action: str, body: bytes | None = None) -> None:
-        with self._answer("POST", f"/containers/{container.id}/{action}", body):
+    def _post(self, container: Container, action: str) -> None:
+        with self._answer("POST", f"/containers/{container.id}/{action}"):
             pass
 
     def _get(self, target: str, kind: type[_Answer]) -> _Answer:

@@ -13,11 +13,12 @@ from swarmlet.cli.admin.bringing import Brought, bring_open
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.for_each import with_each
 from swarmlet.cli.admin.image_export import Archive, UnusableError, join
-from swarmlet.cli.admin.local_engine import EngineConnection, message_of, started_socket
+from swarmlet.cli.admin.local_engine import started_socket
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age
 from swarmlet.clock import SystemClock
+from swarmlet.config.engine_connection import EngineConnection, message_of
 from swarmlet.errors import Exit, SwarmletError, error, usage_error
 from swarmlet.model.bringing import ImageList, ImageView
 from swarmlet.model.names import few

@@ -7,14 +7,13 @@ import hashlib
 import http.client
 import os
 import shutil
-import socket
 import subprocess
 from pathlib import Path
-from typing import Any
 from urllib.parse import quote
 
 import msgspec
 
+from swarmlet.config.engine_connection import EngineConnection
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model.engines import usual_sockets
 
@@ -83,20 +82,6 @@ def _text_at(file: Path, *names: str) -> str:
     return value if isinstance(value, str) else ""
 
 
-class EngineConnection(http.client.HTTPConnection):
-    """A connection to the engine behind a unix socket."""
-
-    def __init__(self, path: str, timeout_s: float) -> None:
-        super().__init__("engine", timeout=timeout_s)
-        self._path = path
-
-    def connect(self) -> None:
-        """Connect to the socket."""
-        self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        self.sock.settimeout(self.timeout)
-        self.sock.connect(self._path)
-
-
 def has_image(name: str) -> bool:
     """Return whether the engine of this machine has an image; false when no engine answers."""
     try:
@@ -105,12 +90,3 @@ def has_image(name: str) -> bool:
             return connection.getresponse().status == http.client.OK
     except (OSError, http.client.HTTPException, SwarmletError):
         return False
-
-
-def message_of(body: bytes) -> str:
-    """Return the message in the body of an engine's refusal."""
-    try:
-        answer = msgspec.json.decode(body, type=dict[str, Any])
-    except (msgspec.DecodeError, UnicodeDecodeError):
-        answer = {}
-    return str(answer.get("message") or body[:200].decode(errors="replace")).strip() or "it does not say why"

@@ -105,6 +105,8 @@ def follow(admin: Admin, render: Renderer, job: TransferView, limit_s: float | N
     except KeyboardInterrupt:
         render.say(f"{job.name} goes on without being watched")
         raise
+    for warning in ended.warnings:
+        render.warn(warning)
     if ended.code:
         raise retold(ended.code, ended.fields)
     return ended

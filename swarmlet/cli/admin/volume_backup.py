@@ -74,6 +74,8 @@ def backup(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         deleted = archive.prune(str(path.parent), plan.name, args.keep, path.name) if args.keep else []
     render.out(str(path))
     render.say(f"backed up {plan.name} ({amount(size)}); the file holds its passwords too")
+    for warning in plan.warnings:
+        render.warn(warning)
     if deleted:
         render.say(f"deleted {few(deleted, 3)}")
     admin.change(TransferList, "POST", f"{route}/done", BackedUpRequest(made_ms=plan.now_ms))

@@ -34,7 +34,8 @@ from swarmlet.model.backups import (
 )
 from swarmlet.model.bringing import ImageList, ImageView
 from swarmlet.model.names import few, is_node_name, to_node_name
-from swarmlet.model.redeploying import renamed, unpublished
+from swarmlet.model.oci import short_name
+from swarmlet.model.redeploying import as_copy, differences_of_copy, image_of_copy, unpublished
 from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.sizes import amount
 from swarmlet.model.spec import File
@@ -44,6 +45,8 @@ from swarmlet.transfer.messages import Tree
 from swarmlet.transfer.staging import staging
 
 _OVER_DATA = "--replace  puts the backup in its place;  --as NAME  restores it beside that"
+#: The slashes in ``volumes/WORKLOAD/REPLICA/NAME``.
+_TREE_DEPTH = 3
 _Value = TypeVar("_Value")
 
 
@@ -88,21 +91,29 @@ def restore(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     with _fetched(args, admin, render) if args.folder else _opened(args.file) as (file, backup):
         manifest = backup.manifest
         trees = [tree.name for tree in manifest.trees if tree.name != APPLICATION]
+        if odd := next((tree for tree in trees if tree.count("/") != _TREE_DEPTH), None):
+            raise error("SWL-573", path=file, detail=f"{odd[:200]!r} is no name of a volume")
         chosen = _chosen(trees, args.only, manifest.name)
+        deployment = _read(backup, DEPLOYMENT, DeployRequest, file)
+        images = _read(backup, IMAGES, dict[str, str], file)
+        is_copy = args.name not in {None, manifest.name}
+        if is_copy:
+            for sentence in differences_of_copy(deployment):
+                render.say(sentence)
+            own = {image: image_of_copy(image, args.name) for image in images}
+            deployment, images = as_copy(deployment, args.name, own), {own[one]: images[one] for one in own}
+        only_workload = args.name if is_copy and not deployment.app else ""
         sources = [
             transfers.Source(
-                Tree(tree.name, tree.in_engine, tree.held), tree.size, partial(backup.items, tree.name)
+                Tree(_tree_of(tree.name, only_workload), tree.in_engine, tree.held),
+                tree.size,
+                partial(backup.items, tree.name),
             )
             for tree in manifest.trees
             if tree.name in chosen
         ]
-        deployment = _read(backup, DEPLOYMENT, DeployRequest, file)
-        is_copy = args.name not in {None, manifest.name}
-        if is_copy and deployment.every:
-            render.say("the copy does not pull new images by itself")
-            deployment = replace(deployment, every="")
         request = RestoreRequest(
-            deployment=renamed(deployment, args.name) if args.name else deployment,
+            deployment=deployment,
             trees=tuple(source.tree.name for source in sources),
             node=args.to,
             replace=args.replace,
@@ -112,13 +123,13 @@ def restore(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         request, plan = _planned(admin, render, request, partial(_advice, args, file, trees), is_copy=is_copy)
         for source in sources:
             _say_place(render, source, plan)
+        images = _images_to_name(admin, render, images, keeps_present=bool(args.only))
         if args.dry_run:
             return Exit.DONE
         _bring_content(admin, backup)
         transfers.send_volumes(admin, render, plan, sources)
-        for name, digest in _read(backup, IMAGES, dict[str, str], file).items():
-            if not args.only or not _has_image(admin, name):
-                admin.change(ImageView, "POST", "/v1/images", ImageRequest(name=name, digest=digest))
+        for name, digest in images.items():
+            admin.change(ImageView, "POST", "/v1/images", ImageRequest(name=name, digest=digest))
     job = transfers.finish_restore(admin, render, request, plan)
     render.out(f"{args.name or manifest.name} is restored")
     return Exit.DONE if args.detach else follow_changes(job.changes, admin, render, None)
@@ -207,8 +218,29 @@ def _advice(args: argparse.Namespace, file: str, trees: Sequence[str], fields: M
     return f"{command}{only}  restores only what is missing;  {_OVER_DATA}"
 
 
-def _has_image(admin: Admin, name: str) -> bool:
-    return any(image.name == name for image in admin.get(ImageList, "/v1/images").items)
+def _tree_of(tree: str, workload: str) -> str:
+    """Return a tree as that of another workload, if one is named."""
+    first, own, rest = tree.split("/", 2)
+    return f"{first}/{workload or own}/{rest}"
+
+
+def _images_to_name(
+    admin: Admin, render: Renderer, images: Mapping[str, str], *, keeps_present: bool
+) -> dict[str, str]:
+    """Return the pushed images of a backup that get their names; warn of each name that means another now."""
+    present = (
+        {image.name: image.digest for image in admin.get(ImageList, "/v1/images").items} if images else {}
+    )
+    named = {
+        name: digest for name, digest in images.items() if not (keeps_present and short_name(name) in present)
+    }
+    for name, digest in named.items():
+        if present.get(short_name(name), digest) != digest:
+            render.warn(
+                f"{name} will mean the image of the backup again, for the whole cluster;"
+                f"  stratoswarm image push {name}  brings a newer one back"
+            )
+    return named
 
 
 def _content(backup: Archive, path: str) -> Iterator[bytes]:

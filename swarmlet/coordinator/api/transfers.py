@@ -95,7 +95,11 @@ async def backup_plan(call: Call) -> BackupPlan:
     application = _application(call, call.params["ref"])
     call.services.transfers.jobs.refuse_busy(_names(application))
     sources = tuple(backups.senders(_steps(call), application))
-    return BackupPlan(name=application.name, sources=sources, now_ms=call.services.clock.wall_ms())
+    now_ms, warnings = (
+        call.services.clock.wall_ms(),
+        backups.backup_warnings(call.services.cluster, application),
+    )
+    return BackupPlan(name=application.name, sources=sources, now_ms=now_ms, warnings=warnings)
 
 
 async def export(call: Call) -> Upgrade:
@@ -190,10 +194,12 @@ async def _restore(
         async with steps.holding(replicas, "its data is restored"):
             for node_uid, owners in places.items():
                 job.report(f"{cluster.called(node_uid)} writes the volumes")
-                await steps.change_volumes(
+                losses = await steps.change_volumes(
                     node_uid, InstallTarget(transfer, VOLUMES, tuple(owners), steps.clock.wall_ms())
                 )
                 restored.append(cluster.called(node_uid))
+                job.warn(*(f"the copy on {restored[-1]} lacks {loss}" for loss in losses))
+                job.warn(*filter(None, [backups.why_inexact(cluster, cluster.nodes[node_uid])]))
             await steps.send_to(restore_plans.followers(rows, places))
             if is_kept:  # an earlier version may not read the volumes that stay
                 items = tuple(
@@ -230,11 +236,14 @@ async def _fetch_images(
         SwarmletError: A node cannot have an image.
     """
     request: RestoreRequest = call.body
-    recorded, found = {finding.name: finding for finding in request.deployment.found or ()}, []
+    found: list[Finding] = []
     for spec in specs:
-        finding = recorded.get(spec.own_name)
-        found += [replace(finding, name=spec.name)] if finding else []
-        pinned = pull_rules.with_finding(spec, finding, 0)
+        found += (
+            replace(one, name=spec.name)
+            for one in request.deployment.found or ()
+            if one.name == spec.own_name
+        )
+        pinned = pull_rules.with_findings(spec, found, 0)
         nodes = {
             uid for uid in places for owner in places[uid] if spec.together or owner.workload == spec.name
         }
@@ -277,6 +286,15 @@ async def move(call: Call) -> TransferList:
 def _requested_units(call: Call, request: MoveRequest, target: NodeRecord) -> list[Unit]:
     cluster = call.services.cluster
     application = application_named(cluster, to_node_name(request.workload) or "")
+    if application and any(row.stopping for row in application.workloads):
+        name = application.name
+        hint = (
+            f"deploy it, and then move it;  or  stratoswarm volume backup {name} {name}.tar"
+            f" && stratoswarm volume restore {name}.tar --to {target.name} --replace"
+        )
+        raise invalid_request(
+            f"{name} is stopped, and only what runs can show that it works after a move", hint
+        )
     row = next((row for row in application.workloads if row.spec.together), None) if application else None
     row = row or lookup.workload(dataclasses.replace(call, params={"ref": request.workload}))
     if not row.spec.keeps_volumes:

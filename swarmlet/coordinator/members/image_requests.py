@@ -52,6 +52,7 @@ async def fetch_image(  # noqa: PLR0913 - what is asked of whom, and how
     *,
     anew: bool = False,
     of: str = "",
+    any_origin: bool = False,
     progress: Callable[[Fetching], None] = lambda _: None,
 ) -> FetchedImage:
     """Return once a node has the image of a container, or cannot have it. Cancelling ends the node's pull.
@@ -63,13 +64,16 @@ async def fetch_image(  # noqa: PLR0913 - what is asked of whom, and how
         anew: Whether to ask the registry though the node has an image of that name. The name keeps its
             meaning on the node: only the digests lead to the new image.
         of: An assignment there: if it has a container, the answer is the image of that.
+        any_origin: Whether that holds also for an image that no registry gave.
         progress: Gets the bytes that have arrived, every second.
     """
     logins = tuple(secret for secret in spec.secrets if secret == login_of(spec))
     image = pinned_image(spec)
     wanted = WorkloadSpec(name=spec.name, kind=spec.kind, image=image, pushed=spec.pushed, secrets=logins)
     with members.streams.lending(node_uid, logins):
-        return await _request(members, node_uid, ImageTarget(wanted, anew, of), progress)
+        return await _request(
+            members, node_uid, ImageTarget(wanted, anew, of, any_origin=any_origin), progress
+        )
 
 
 async def tidy_images(

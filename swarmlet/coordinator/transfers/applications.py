@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.homes import volumes_of
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import to_node_name
@@ -34,7 +35,9 @@ def application_named(cluster: ClusterState, app: str) -> Application | None:
         map(cluster.workloads.__getitem__, cluster.names.of_app(app)), key=lambda row: row.created_ms
     )
     newest = {row.spec.own_name: row for row in rows}.values()
-    workloads = tuple(row for row in newest if not row.stopping) or tuple(newest)
+    present = tuple(row for row in newest if not row.stopping)
+    # Stopping an application leaves its ended tasks.
+    workloads = tuple(newest) if all(is_over(cluster, row) for row in present) else present
     return Application(to_node_name(app) or "app", workloads) if app and workloads else None
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.homes import volumes_of
 from swarmlet.coordinator.state.losses import loss_of
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.transfers.applications import Application, owners_by_node
@@ -16,7 +17,7 @@ from swarmlet.coordinator.transfers.steps import Open, Steps
 from swarmlet.errors import SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import ArchiveTarget, ExportTarget, MarkTarget, ReceiveTarget, Written
 from swarmlet.model.backups import COORDINATOR, BackupRequest, FetchRequest
-from swarmlet.model.features import TRANSFERS
+from swarmlet.model.features import EXACT_COPIES, TRANSFERS
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -38,6 +39,39 @@ def why_unreachable(cluster: ClusterState, node: NodeRecord) -> str:
     if TRANSFERS not in cluster.features[node.node_uid]:
         return f"the agent on {node.name} is too old to copy volumes: update swarmlet there"
     return ""
+
+
+def why_inexact(cluster: ClusterState, node: NodeRecord) -> str:
+    """Return what a copy from a node or to it lacks because its agent is older; empty if nothing."""
+    if EXACT_COPIES in cluster.features.get(node.node_uid, ()):
+        return ""
+    return (
+        f"the agent on {node.name} is too old to copy extended attributes, access lists and holes, and cuts"
+        " times to seconds"
+    )
+
+
+def backup_warnings(cluster: ClusterState, application: Application, *others: NodeRecord) -> tuple[str, ...]:
+    """Return a sentence for each thing that a backup lacks; ``others`` are further nodes that it passes."""
+    owners = owners_by_node(cluster, application)
+    nodes = (*map(cluster.nodes.__getitem__, owners), *others)
+    warnings = list(filter(None, dict.fromkeys(why_inexact(cluster, node) for node in nodes)))
+    copied = {(owner.workload, owner.replica) for on_node in owners.values() for owner in on_node}
+    first = application.workloads[0]
+    ids = cluster.names.of_app(first.spec.app) if first.spec.app else {first.workload_id}
+    own_names = {row.spec.name: row.spec.own_name for row in map(cluster.workloads.__getitem__, ids)}
+    left_out = {
+        f"{own_names[volume.workload]}/{volume.name}{f' of replica {volume.replica}' * bool(volume.replica)}"
+        for node in cluster.nodes.values()
+        for volume in volumes_of(node)
+        if volume.workload in own_names and volume.key[:2] not in copied
+    }
+    if left_out:
+        warnings.append(
+            f"the backup leaves out {few(sorted(left_out), 10)}: it has only the volumes of the replicas that"
+            f" {application.name} has now; deploy the others to include theirs"
+        )
+    return tuple(warnings)
 
 
 def why_incomplete(cluster: ClusterState, replicas: Iterable[tuple[WorkloadRecord, int]]) -> str:
@@ -160,6 +194,7 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
     lender, sources = lender_of(steps.cluster, request), senders(steps, application)
     await reserve_folder(steps, application.name, request.folder)
     made_ms, receiver = steps.clock.wall_ms(), ReceiveTarget(application.name, request.folder)
+    job.warn(*backup_warnings(steps.cluster, application, lender))
     for source, sender in sources.items():
         job.report(f"copies from {source} to {lender.name}")
         await steps.copy(sender, lender.node_uid, receiver, patience_s=_PATIENCE_S)

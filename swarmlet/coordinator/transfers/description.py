@@ -11,16 +11,14 @@ from functools import partial
 import msgspec
 
 from swarmlet.coordinator.content import Content
-from swarmlet.coordinator.members.image_requests import fetch_image
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.transfers.applications import Application
+from swarmlet.coordinator.transfers.images import findings_of
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import error
 from swarmlet.model.backups import APPLICATION, CONTENT, COORDINATOR, DEPLOYMENT, IMAGES
-from swarmlet.model.pulls import Finding, Pulled
-from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.redeploying import deployment_of
-from swarmlet.model.workload import AssignmentState, content_of, pushed_images
+from swarmlet.model.workload import content_of, pushed_images
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree
 from swarmlet.transfer.reading import Item
@@ -83,28 +81,10 @@ async def description_of(steps: Steps, application: Application) -> AsyncIterato
     pushed = {name: image.digest for spec in specs for name, image in pushed_images(spec).items()}
     images = [image for image in await steps.store.read(queries.images) if image.digest in pushed.values()]
     digests = frozenset().union(*map(content_of, specs), *(image.content for image in images))
-    found = [await _running_image(steps, row) for row in application.workloads]
-    found += (
-        Finding(row.spec.own_name, image, digest, is_new=True)
-        for row in application.workloads
-        for image, digest in (row.spec.pulled or Pulled()).steps.items()
-    )
-    deployment = deployment_of(specs, filter(None, found))
+    found = [finding for row in application.workloads for finding in await findings_of(steps, row)]
+    deployment = deployment_of(specs, found)
     texts = {
         name: msgspec.json.format(msgspec.json.encode(value)) + b"\n"
         for name, value in ((DEPLOYMENT, deployment), (IMAGES, pushed))
     }
     yield Description(texts, digests, steps.content, steps.clock.wall_ms() // 1000)
-
-
-async def _running_image(steps: Steps, row: WorkloadRecord) -> Finding | None:
-    """Return what the tag of a workload's image means for it: a later image may not read its data."""
-    spec, digest = row.spec, row.spec.pulled.digest if row.spec.pulled else ""
-    if spec.image is None or spec.pushed is not None:
-        return None
-    records = steps.cluster.latest(row.workload_id).values()
-    record = next((record for record in records if record.state is AssignmentState.RUNNING), None)
-    if not digest and record is not None:
-        fetched = await fetch_image(steps.members, record.node_uid, spec, of=record.assignment_id)
-        digest = next(iter(fetched.digests), "")
-    return Finding(spec.own_name, spec.image, digest, is_new=True) if digest else None

@@ -32,6 +32,12 @@ class Job:
             logger.info("%s: %s", self.view.name, stage)
         self.view = replace(self.view, stage=stage)
 
+    def warn(self, *warnings: str) -> None:
+        """Record what the user has to know of the result."""
+        for warning in warnings:
+            logger.warning("%s: %s", self.view.name, warning)
+        self.view = replace(self.view, warnings=(*self.view.warnings, *warnings))
+
 
 class Jobs:
     """The jobs of this coordinator. They end with it: each leaves all data usable at every step."""

@@ -1,8 +1,8 @@
 """Moves replicas to another node with their volumes, and back if they do not get well there.
 
 The content goes ahead while they run. They then stop, the rest follows, and one command makes the new node
-theirs. The earlier volumes are removed once they are well, on a node that still answers and has the data.
-The way back takes what they wrote meanwhile.
+theirs. The earlier volumes are removed once they are well, on a node that still answers and has an exact
+copy. The way back takes what they wrote meanwhile.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ import hashlib
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from swarmlet.coordinator.members.image_requests import fetch_image
 from swarmlet.coordinator.scheduling.failures import MOST_RESTARTS
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_in_place, is_live
 from swarmlet.coordinator.transfers.applications import volumes_on
-from swarmlet.coordinator.transfers.backups import why_incomplete
+from swarmlet.coordinator.transfers.backups import why_incomplete, why_inexact
+from swarmlet.coordinator.transfers.images import bring_images, pin_images
 from swarmlet.coordinator.transfers.jobs import Job
-from swarmlet.coordinator.transfers.move_plans import Unit, unit_of
+from swarmlet.coordinator.transfers.move_plans import Unit, removal, unit_of
 from swarmlet.coordinator.transfers.steps import Replica, Steps
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link.stream_targets import (
@@ -41,6 +41,8 @@ from swarmlet.model.workload import AssignmentState, ends_by_itself
 _RUNNING_S, _STOPPED_S = 300.0, 30.0
 #: Seconds in which the scheduler places a replica that fits.
 _PLACE_S: Final = 30.0
+#: Failures for which trying again does not help.
+_WITH_ADVICE: Final = frozenset({"SWL-586", "SWL-587"})
 
 
 class Move:
@@ -68,11 +70,14 @@ class Move:
             well = [record for record in self._steps.records(self._unit.replicas) if self._is_well(record)]
             await self._exchange(source, target)
         except SwarmletError as failure:
-            raise self._failed(failure.what, f"it stays on {source.name}, with its data") from failure
+            refusal = self._failed(failure.what, f"it stays on {source.name}, with its data")
+            if failure.code in _WITH_ADVICE:
+                refusal.fields["instead"] = failure.next
+            raise refusal from failure
         self._job.report(f"{name} begins on {target.name}")
         reason = await self._why_unwell(well)
         if not reason:
-            await self._remove_volumes(source)
+            await self._remove_original(source)
             self._job.report(f"{name} runs on {target.name}, with its data")
             return
         if self._silence():
@@ -83,7 +88,7 @@ class Move:
         except SwarmletError as failure:
             state = f"it stays on {target.name} and cannot go back ({failure.what})"
             raise self._failed(reason, f"{state}; {source.name} has its earlier data") from failure
-        await self._remove_volumes(target)
+        await self._remove_original(target)
         raise self._failed(reason, f"it went back to {source.name}, with all that it wrote meanwhile")
 
     def _volumes_on(self, node: NodeRecord) -> list[Kept]:
@@ -95,11 +100,10 @@ class Move:
     async def _send_ahead(self) -> None:
         """Bring images and content to the target while the replicas run."""
         unit, target = self._unit, self._target
-        for row in {row.workload_id: row for row, _ in unit.members if row.spec.kind.needs_engine}.values():
+        rows = {row.workload_id: row for row, _ in unit.members if row.spec.kind.needs_engine}
+        if rows:
             self._job.report(f"{target.name} fetches the images of {unit.name}")
-            fetched = await fetch_image(self._steps.members, target.node_uid, row.spec)
-            if fetched.failure is not None:
-                raise fetched.failure
+        digests = await bring_images(self._steps, rows.values(), self._source, target)
         size = sum(volume.size for volume in self._volumes_on(self._source))
         about = f" (some {amount(size)})" if size else ""
         self._job.report(f"the data of {unit.name}{about} is copied to {target.name} while it runs")
@@ -113,6 +117,12 @@ class Move:
         )
         if now is None or not is_same or any(row.changing for row, _ in now.members):
             raise error("SWL-576", detail=f"{unit.name} was changed meanwhile")
+        await pin_images(self._steps, digests)
+        for row in map(rows.__getitem__, digests):
+            self._job.warn(
+                f"{row.spec.own_name} keeps the image that it ran, though {row.spec.image} means another one"
+                " now;  deploy --pull  updates it"
+            )
 
     async def _copy(self, source: NodeRecord, target: NodeRecord, passes: Passes, patience_s: float) -> None:
         owners = self._unit.owners
@@ -131,7 +141,7 @@ class Move:
             await self._copy(source, target, Passes.LAST, _STOPPED_S)
             try:
                 await steps.change_volumes(
-                    target.node_uid, InstallTarget(self._transfer, VOLUMES, unit.owners)
+                    target.node_uid, InstallTarget(self._transfer, VOLUMES, unit.owners, exact=True)
                 )
                 if any(map(is_live, steps.records(unit.replicas))):
                     raise error("SWL-576", detail=f"{unit.name} may still run on {source.name}")
@@ -233,6 +243,15 @@ class Move:
                     (f"{row.spec.own_name}: {record.reason or 'it does not get well'}", has_failed)
                 )
         return max(troubles, key=lambda trouble: (trouble[1], bool(trouble[0])))
+
+    async def _remove_original(self, node: NodeRecord) -> None:
+        """Remove the volumes that were copied, unless an agent cannot tell whether their copy is the same."""
+        inexact = filter(None, (why_inexact(self._cluster, one) for one in (self._source, self._target)))
+        if reason := next(inexact, ""):
+            commands = removal(self._unit, self._cluster.nodes[node.node_uid])
+            self._job.warn(f"{reason}. So {node.name} keeps the original until:  {commands}")
+        else:
+            await self._remove_volumes(node)
 
     async def _remove_volumes(self, node: NodeRecord) -> None:
         """Remove the volumes that the replicas no longer use; those of a node that is away stay."""

@@ -26,11 +26,10 @@ from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignments, Steer
 from swarmlet.errors import SwarmletError, error
-from swarmlet.link.stream_targets import AnyTarget, ReceiveTarget
+from swarmlet.link.stream_targets import AnyTarget, Installed, ReceiveTarget
 from swarmlet.model.backups import INTERRUPTED
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.rollout import Moved
-from swarmlet.model.volumes import NodeVolumes
 
 #: Seconds between two tries to copy, and between two looks at the cluster.
 _RETRY_S, _LOOK_S = 1.0, 0.05
@@ -95,12 +94,17 @@ class Steps:
             name = self.members.streams.name_of(node_uid)
             raise error("SWL-518", node=name, detail="its answer is damaged") from None
 
-    async def change_volumes(self, node_uid: str, target: AnyTarget) -> None:
-        """Let a node change its volumes, and record those that it has then: its own report comes later."""
-        volumes = (await self.ask(node_uid, target, NodeVolumes)).items
+    async def change_volumes(self, node_uid: str, target: AnyTarget) -> tuple[str, ...]:
+        """Let a node change its volumes, and record those that it has then: its own report comes later.
+
+        Returns:
+            What the node did not keep of volumes that it installed.
+        """
+        answer = await self.ask(node_uid, target, Installed)
         await self.state_writer.apply(
-            volumes_command(self.cluster.nodes[node_uid], volumes, self.clock.wall_ms())
+            volumes_command(self.cluster.nodes[node_uid], answer.items, self.clock.wall_ms())
         )
+        return answer.losses
 
     @contextlib.asynccontextmanager
     async def holding(self, replicas: Collection[Replica], reason: str) -> AsyncIterator[None]:

@@ -97,7 +97,7 @@ class Fetcher:
             if image is not None and image.filled_from:
                 image = await self._engine.image(image.filled_from)
             fetched = None if image is None else await pulled.describe(self._engine, name, image)
-            if fetched is not None and fetched.digests:
+            if fetched is not None and (fetched.digests or target.any_origin):
                 return fetched
         return None
 

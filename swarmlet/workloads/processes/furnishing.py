@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import stat
 from collections.abc import Iterable
 
 from swarmlet.workloads.granting import HostPath
@@ -81,4 +82,17 @@ def set_owner(path: str, uid: int) -> None:
                 status = os.stat(name, dir_fd=folder_fd, follow_symlinks=False)
                 if status.st_uid == old_owner:
                     os.chown(name, uid, uid, dir_fd=folder_fd, follow_symlinks=False)
+                    if not stat.S_ISDIR(status.st_mode) and status.st_mode & (stat.S_ISUID | stat.S_ISGID):
+                        _set_mode(name, folder_fd, status)  # a new owner clears these bits
     os.chown(path, uid, uid, follow_symlinks=False)
+
+
+def _set_mode(name: str, folder: int, status: os.stat_result) -> None:
+    """Give a file the mode of ``status`` again, unless another file has its name by now."""
+    with contextlib.suppress(OSError):
+        file = os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=folder)
+        try:
+            if os.path.samestat(os.fstat(file), status):
+                os.chmod(f"/proc/self/fd/{file}", stat.S_IMODE(status.st_mode))  # noqa: PTH101 - a text
+        finally:
+            os.close(file)

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import io
+import json
 import os
 import random
 import socket
+import stat
 import subprocess
 import tarfile
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -20,12 +24,15 @@ from hypothesis import strategies as st
 from swarmlet.errors import SwarmletError
 from swarmlet.transfer import archive, reading
 from swarmlet.transfer.channel import Channel, read_message
-from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree
-from swarmlet.transfer.reading import ChangedError, Item, archive_items, directory_items
+from swarmlet.transfer.listing import trees_of
+from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Have, Tree
+from swarmlet.transfer.reading import ChangedError, Item, directory_items
 from swarmlet.transfer.receiving import receive
 from swarmlet.transfer.sending import Sender
 from swarmlet.transfer.staging import Staging, staging
-from swarmlet.transfer.writing import trees_of, write_directory
+from swarmlet.transfer.tar import END, member_bytes
+from swarmlet.transfer.writing import write_directory
+from tests.trees import CAPABILITY, access_list, create_tree, described, trees
 
 TREE = Tree("volumes/db/0/data")
 
@@ -56,21 +63,8 @@ def send(path: Path, items: Iterable[Item], **more: object) -> int:
 def unpack(path: Path, target: Path) -> None:
     with staging(str(path)) as staged:
         for _, entries in trees_of(staged.listing(["a"])):
-            write_directory(entries, str(target), staged.contents(["a"]).of)
-
-
-def described(root: Path) -> dict[bytes, tuple[object, ...]]:
-    found = {}
-    for path in (root, *root.rglob("*")):
-        status = path.lstat()
-        content = path.readlink() if path.is_symlink() else path.read_bytes() if path.is_file() else None
-        found[os.fsencode(path.relative_to(root))] = (
-            status.st_mode,
-            status.st_nlink,
-            int(status.st_mtime),
-            content,
-        )
-    return found
+            contents = staged.contents(["a"])
+            assert not write_directory((Item(one, partial(contents.of, one)) for one in entries), str(target))
 
 
 @pytest.fixture
@@ -85,7 +79,12 @@ def volume(tmp_path: Path) -> Path:
     (root / "outside").symlink_to("/etc")
     os.mkfifo(root / "pipe")
     with (root / "holes").open("wb") as file:
+        file.seek(3 * CHUNK - 4096)
+        file.write(b"h" * 8192)
         file.truncate(8 * CHUNK)
+    os.setxattr(root / "table", "user.type=%3D", b"\xff\0\n")
+    os.setxattr(root, "system.posix_acl_default", access_list(1001))
+    os.utime(root / "empty folder", ns=(0, -1_500_000_001))
     (root / "closed").mkdir()
     (root / "closed" / "secret").write_text("kept")
     (root / "closed").chmod(0o500)
@@ -104,14 +103,16 @@ def test_every_kind_of_file_arrives_as_it_was(volume: Path, tmp_path: Path) -> N
     assert send(tmp_path / "staged", directory_items(str(volume))) < 6 * CHUNK
     unpack(tmp_path / "staged", tmp_path / "copy")
     assert described(tmp_path / "copy") == described(volume)
-    assert (tmp_path / "copy" / "holes").stat().st_blocks == 0
+    assert (tmp_path / "copy" / "holes").stat().st_blocks == 16
 
 
 def test_tar_opens_a_backup_and_a_restore_gives_the_same(volume: Path, tmp_path: Path) -> None:
     path = backup_of(volume, tmp_path)
     assert not (tmp_path / "staged").exists()
     assert path.stat().st_mode & 0o077 == 0
-    subprocess.run(["tar", "-xpf", str(path), "-C", str(tmp_path)], check=True)
+    subprocess.run(
+        ["tar", "--xattrs", "--xattrs-include=*", "-xpf", str(path), "-C", str(tmp_path)], check=True
+    )
     assert described(tmp_path / "shop" / TREE.name) == described(volume)
     with path.open("rb") as file:
         send(tmp_path / "again", archive.check_archive(file, "shop.tar").items(TREE.name))
@@ -133,8 +134,8 @@ def test_a_backup_with_any_byte_changed_or_missing_is_refused(volume: Path, tmp_
 
 def test_a_backup_of_a_newer_format_is_named_as_such(volume: Path, tmp_path: Path) -> None:
     path = backup_of(volume, tmp_path)
-    path.write_bytes(path.read_bytes().replace(b'"format": 1', b'"format": 2', 1))
-    with path.open("rb") as file, pytest.raises(SwarmletError, match=r"SWL-574.*format 2"):
+    path.write_bytes(path.read_bytes().replace(b'"format": 2', b'"format": 3', 1))
+    with path.open("rb") as file, pytest.raises(SwarmletError, match=r"SWL-574.*format 3"):
         archive.check_archive(file, "shop.tar")
 
 
@@ -222,15 +223,104 @@ def test_a_file_that_changes_while_it_is_read_is_named(volume: Path) -> None:
         read(in_use=False)
 
 
-def test_an_archive_that_an_engine_broke_off_is_no_whole_tree(volume: Path) -> None:
-    packed = io.BytesIO()
-    with tarfile.open(fileobj=packed, mode="w") as tar:
-        tar.add(volume / "closed", "data")
-        end = tar.offset
-    assert len(list(archive_items(io.BytesIO(packed.getvalue()), "data"))) == 2
-    for size in range(0, end + 512, 256):
-        with pytest.raises(tarfile.TarError):
-            list(archive_items(io.BytesIO(packed.getvalue()[:size]), "data"))
+@settings(max_examples=25, deadline=None)
+@given(trees())
+def test_any_tree_is_the_same_after_a_copy_and_after_a_backup(tmp_path_factory, tree) -> None:
+    folder = tmp_path_factory.mktemp("tree")
+    create_tree(tree, folder / "volume")
+    with backup_of(folder / "volume", folder).open("rb") as file:
+        send(folder / "restored", archive.check_archive(file, "shop.tar").items(TREE.name))
+    send(folder / "moved", directory_items(str(folder / "volume")))
+    for name in ("restored", "moved"):
+        unpack(folder / name, folder / f"{name} copy")
+        assert described(folder / f"{name} copy") == described(folder / "volume")
+
+
+def test_a_terabyte_of_holes_is_neither_read_nor_stored(tmp_path: Path) -> None:
+    (tmp_path / "volume").mkdir()
+    with (tmp_path / "volume/disk").open("wb") as file:
+        file.seek(10**12)
+        file.write(b"end")
+    assert backup_of(tmp_path / "volume", tmp_path).stat().st_size < 20_000
+
+
+def test_what_a_disk_does_not_keep_is_counted(tmp_path: Path) -> None:
+    root, odd = Entry(b"", EntryKind.DIRECTORY, 0o700), {b"unknown.kind": b"1"}
+    entries = [
+        Entry(b"a", EntryKind.FILE, 0o600, attributes=odd),
+        Entry(b"b", EntryKind.FILE, 0o600, attributes={b"security.capability": CAPABILITY}),
+        Entry(b"c", EntryKind.FILE, 0o600, attributes={b"system.posix_acl_access": b"?"}),
+        Entry(b"disk", EntryKind.BLOCK_DEVICE, 0o600, device=os.makedev(8, 0)),
+        Entry(b"same disk", EntryKind.HARD_LINK, 0o600, link=b"disk"),
+    ]
+    assert write_directory(map(Item, [root, *entries]), str(tmp_path / "copy"), os.geteuid() or 65533) == (
+        "the extended attributes of 2 files, such as 'a'",
+        "the access list of 'c'",
+        "the device of 2 files, such as 'disk'",
+    )
+    assert sorted(path.name for path in (tmp_path / "copy").iterdir()) == ["a", "b", "c"]
+
+
+def test_a_receiver_of_an_earlier_version_gets_whole_files_and_only_kinds_that_it_knows(
+    volume: Path, tmp_path: Path, monkeypatch
+) -> None:
+    os.mknod(volume / "socket", stat.S_IFSOCK | 0o600)
+    (volume / "same socket").hardlink_to(volume / "socket")
+    monkeypatch.setattr(Staging, "have", lambda _: Have(b""))
+    send(tmp_path / "staged", directory_items(str(volume)))
+    unpack(tmp_path / "staged", tmp_path / "copy")
+    assert (tmp_path / "copy/holes").read_bytes() == (volume / "holes").read_bytes()
+    assert not list((tmp_path / "copy").glob("*socket"))
+
+
+def crafted(path: Path, tree: str, *parts: Entry | bytes) -> None:
+    """Write a backup with a right checksum around some entries, or the bytes of members."""
+    manifest = json.dumps(
+        {"format": 2, "name": "shop", "made_ms": 0}
+        | {"trees": [{"name": tree, "in_engine": False, "held": False, "size": 0}]}
+    ).encode()
+
+    def file(name: bytes, data: bytes) -> bytes:
+        return b"".join(member_bytes(Entry(name, EntryKind.FILE, 0o600, size=len(data)), b"shop", [data]))
+
+    whole = file(b"backup.json", manifest) + b"".join(
+        part if isinstance(part, bytes) else b"".join(member_bytes(part, f"shop/{tree}".encode(), []))
+        for part in (Entry(b"", EntryKind.DIRECTORY, 0o700), *parts)
+    )
+    path.write_bytes(whole + file(b"checksum", hashlib.sha256(whole).hexdigest().encode()) + END)
+
+
+def header(kind: bytes, size: int, data: bytes = b"") -> bytes:
+    member = tarfile.TarInfo(f"shop/{TREE.name}/x")
+    member.type, member.size = kind, size
+    return member.tobuf(tarfile.GNU_FORMAT) + data + bytes(-len(data) % 512)
+
+
+SPARSE = b"22 GNU.sparse.major=1\n22 GNU.sparse.minor=0\n21 GNU.sparse.name=x\n25 GNU.sparse.realsize=9\n"
+
+
+@pytest.mark.parametrize(
+    ("tree", "part"),
+    [
+        ("volumes/db/0/../../../x", b""),
+        (TREE.name, Entry(b"pages/../../x", EntryKind.FILE, 0o600)),
+        (TREE.name, Entry(b"twin", EntryKind.HARD_LINK, 0o600, link=b"../x")),
+        (TREE.name, Entry(b"owner", EntryKind.FILE, 0o600, uid=2**40)),
+        (TREE.name, header(tarfile.XHDTYPE, 7 * 10**9)),
+        (TREE.name, header(tarfile.GNUTYPE_LONGNAME, 7 * 10**9)),
+        (TREE.name, header(tarfile.XHDTYPE, 6, b"0 a=b\n") + header(tarfile.REGTYPE, 0)),
+        (TREE.name, header(tarfile.XHDTYPE, len(SPARSE), SPARSE) + header(b"0", 512, b"9" * 15 + b"\n")),
+        (TREE.name, header(tarfile.XHDTYPE, len(SPARSE), SPARSE) + header(b"0", 512, b"1\n5\n7\n")),
+    ],
+    ids=range(9),
+)
+def test_a_backup_with_a_member_that_cannot_be_restored_is_refused(tmp_path: Path, tree: str, part) -> None:
+    crafted(tmp_path / "whole.tar", TREE.name)
+    with (tmp_path / "whole.tar").open("rb") as file:
+        assert len(list(archive.check_archive(file, "shop.tar").items(TREE.name))) == 1
+    crafted(tmp_path / "shop.tar", tree, part)
+    with (tmp_path / "shop.tar").open("rb") as file, pytest.raises(SwarmletError, match="SWL-573"):
+        archive.check_archive(file, "shop.tar")
 
 
 @pytest.mark.parametrize(

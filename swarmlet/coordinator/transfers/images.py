@@ -1,0 +1,116 @@
+"""Finds the images that wrote a workload's data, so that a copy of the data meets the same ones."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.members.image_requests import FetchedImage, fetch_image
+from swarmlet.coordinator.state.replicas import HEARD_OF
+from swarmlet.coordinator.store.command import ACTOR
+from swarmlet.coordinator.store.work_commands import Adjust, Deploy
+from swarmlet.coordinator.transfers.applications import node_of
+from swarmlet.coordinator.transfers.steps import Steps
+from swarmlet.errors import error
+from swarmlet.model.pulls import Finding, Pulled
+from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.steps import all_images, step_images
+from swarmlet.model.workload import WorkloadSpec, pinned_image
+
+
+def _goes_by_tag(spec: WorkloadSpec) -> bool:
+    """Return whether each node runs what it has under the name of a workload's image."""
+    return spec.image is not None and spec.pushed is None and "@" not in (pinned_image(spec) or "")
+
+
+async def _image_that_ran(steps: Steps, row: WorkloadRecord, node: NodeRecord) -> FetchedImage:
+    """Return the image of a workload's container on a node; without a container, what its tag means there."""
+    records = steps.cluster.latest(row.workload_id).values()
+    of = next((record.assignment_id for record in records if record.node_uid == node.node_uid), "")
+    return await fetch_image(steps.members, node.node_uid, row.spec, of=of, any_origin=True)
+
+
+async def findings_of(steps: Steps, row: WorkloadRecord) -> list[Finding]:
+    """Return what the tags of a workload's images mean for it, as far as a registry has given them."""
+    spec, pulled = row.spec, row.spec.pulled or Pulled()
+    nodes = filter(None, (node_of(steps.cluster, row, number) for number in row.numbers))
+    node = next((node for node in nodes if node.state in HEARD_OF), None)
+    digests = pulled.steps | {spec.image or "": pulled.digest if spec.pushed is None else ""}
+    if node is not None and _goes_by_tag(spec):
+        digests[spec.image or ""] = next(iter((await _image_that_ran(steps, row, node)).digests), "")
+    return [Finding(spec.own_name, name, digest, is_new=True) for name, digest in digests.items() if digest]
+
+
+async def bring_images(
+    steps: Steps, rows: Iterable[WorkloadRecord], source: NodeRecord, target: NodeRecord
+) -> dict[str, str]:
+    """Let ``target`` fetch the images that workloads have on ``source``.
+
+    Returns:
+        The digests by which workloads have to go there, by their ids.
+
+    Raises:
+        SwarmletError: It cannot have an image; ``SWL-587``: it can have only another one of that name.
+    """
+    digests = {}
+    for row in rows:
+        for spec in all_images(row.spec):
+            if not _goes_by_tag(spec):
+                if failure := (await fetch_image(steps.members, target.node_uid, spec)).failure:
+                    raise failure
+            elif spec.image in step_images(row.spec):  # a step has no container that outlasts its run
+                ran = await fetch_image(steps.members, source.node_uid, spec)
+                await _bring_same(steps, spec, ran._replace(digests=()), source, target)
+            elif digest := await _bring_same(
+                steps, spec, await _image_that_ran(steps, row, source), source, target
+            ):
+                digests[row.workload_id] = digest
+    return digests
+
+
+async def _bring_same(
+    steps: Steps, spec: WorkloadSpec, ran: FetchedImage, source: NodeRecord, target: NodeRecord
+) -> str:
+    """Bring the image that ``ran`` to ``target``; return its digest, unless its tag means it there too."""
+    if ran.failure is not None and ran.may_pass:
+        raise ran.failure
+    by_tag = await fetch_image(steps.members, target.node_uid, spec)
+    is_same = by_tag.identity == ran.identity or set(by_tag.digests) & set(ran.digests)
+    if by_tag.failure is None and (is_same or ran.failure is not None):
+        return ""
+    detail = "that name means another one there"
+    for digest in ran.digests if spec.pull != "never" else ():
+        pinned = replace(spec, pulled=Pulled(digest))
+        failure = (await fetch_image(steps.members, target.node_uid, pinned)).failure
+        if failure is None:
+            return digest
+        detail = failure.what
+    raise by_tag.failure or error(
+        "SWL-587",
+        node=target.name,
+        source=source.name,
+        name=spec.own_name,
+        image=spec.image or "",
+        detail=detail,
+    )
+
+
+async def pin_images(steps: Steps, digests: dict[str, str]) -> None:
+    """Let the replicas of workloads that begin from now on go by these digests."""
+    rows = [row for row in map(steps.cluster.workloads.get, digests) if row and not row.stopping]
+    adjust = tuple(
+        Adjust(
+            row.workload_id,
+            row.version,
+            replace(
+                row.spec,
+                pulled=replace(row.spec.pulled or Pulled(), digest=digests[row.workload_id]),
+                replicas=row.wanted,
+            ),
+        )
+        for row in rows
+    )
+    if adjust:
+        command = Deploy(at_ms=steps.clock.wall_ms(), actor=ACTOR, app=rows[0].spec.app, adjust=adjust)
+        await steps.state_writer.apply(command)

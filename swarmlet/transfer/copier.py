@@ -1,0 +1,246 @@
+"""Reads and writes volumes of a container engine through the copier, a container that mounts them.
+
+The archives of engines have no extended attributes, holes or fractions of seconds, and Podman's no owners.
+The copier has the code that copies every other directory, and sees owners as the application does.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import select
+import socket
+from collections.abc import Iterable, Iterator, Sequence
+from typing import IO, Any, Final, NamedTuple
+from urllib.parse import quote
+
+import msgspec
+
+from swarmlet.config.engine_connection import EngineConnection, message_of
+from swarmlet.errors import SwarmletError, error
+from swarmlet.transfer.copier_image import copier_image
+from swarmlet.transfer.copier_main import End, Raised, Read, Write, receive, received_items, send_items
+from swarmlet.transfer.messages import CHUNK, packed
+from swarmlet.transfer.reading import ChangedError, Item
+
+#: Each mount lies below this, by its number.
+_MOUNTS: Final = "/swarmlet-volumes"
+#: Seconds for one request to the engine, on a slow card.
+_CALL_S: Final = 600.0
+_TO_READ: Final = ("DAC_OVERRIDE",)
+_TO_WRITE: Final = (*_TO_READ, "CHOWN", "FOWNER", "FSETID", "SETFCAP")
+_STDERR: Final = 2
+
+
+class Mount(NamedTuple):
+    """A ``volume`` of the engine by its name, or a ``bind`` of a path of its machine."""
+
+    type: str
+    source: str
+
+
+def mount_to_read(volume: dict[str, Any], *, podman: bool) -> Mount:
+    """Return the mount for the inspection of a volume; Podman would give an empty one a new owner."""
+    is_plain = not volume.get("Options") and volume.get("Driver", "local") == "local"
+    return Mount("bind", volume["Mountpoint"]) if podman and is_plain else Mount("volume", volume["Name"])
+
+
+class Copier:
+    """A running copier. One thread uses it; another may :meth:`abort` it.
+
+    Its methods raise what ``reading.py`` and ``writing.py`` raise, and ``SWL-576`` if it ends.
+    """
+
+    def __init__(self, connection: socket.socket, output: IO[bytes]) -> None:
+        self._connection = connection
+        self._output = output
+        self._received = bytearray()
+        self._last_words = b""
+        self._unread: Iterator[Item] = iter(())
+
+    def items(
+        self, mount: int, *, in_use: bool, below: str = "", covered: Iterable[bytes] = (), name: bytes = b""
+    ) -> Iterator[Item]:
+        """Yield the entries of a mount, or of the path ``below`` it, until the next call.
+
+        ``in_use`` and ``covered`` are as in ``directory_items``. With a ``name`` the mount is a single file.
+        """
+        path = f"{_MOUNTS}/{mount}/{below}".rstrip("/")
+        with contextlib.suppress(ChangedError, OSError):
+            for _ in self._unread:
+                pass
+        self._send(packed(Read(path, in_use, tuple(covered), name)))
+        self._unread = received_items(self._read)
+        for item in self._unread:  # noqa: UP028 - that would close it with this iterator
+            yield item
+
+    def write(self, mount: int, items: Iterable[Item]) -> tuple[str, ...]:
+        """Write a tree into an empty mount; return what was not kept."""
+        pending, answers = bytearray(packed(Write(f"{_MOUNTS}/{mount}"))), select.poll()
+        answers.register(self._connection, select.POLLIN)
+
+        def gather(data: bytes) -> None:
+            pending.extend(data)
+            if len(pending) >= CHUNK:
+                self._send(pending)
+                pending.clear()
+                if answers.poll(0):  # it answers early only with a failure
+                    self.answer()
+
+        send_items(gather, items)
+        self._send(pending)
+        return self.answer()
+
+    def answer(self) -> tuple[str, ...]:
+        """Wait for the copier's answer; return the losses in it."""
+        message = receive(self._read)
+        if isinstance(message, Raised):
+            raise message.exception()
+        return message.losses if isinstance(message, End) else ()
+
+    def abort(self) -> None:
+        """Let the thread that uses the copier fail at its next step."""
+        with contextlib.suppress(OSError):
+            self._connection.shutdown(socket.SHUT_RDWR)
+
+    def _send(self, data: bytes | bytearray) -> None:
+        try:
+            self._connection.sendall(data)
+        except OSError:
+            raise self._ended() from None
+
+    def _read(self, count: int) -> bytes:
+        """Return bytes of the copier's output; the engine sends it in frames, with its errors between."""
+        try:
+            while len(self._received) < count and len(head := self._output.read(8)) == 8:
+                data = self._output.read(int.from_bytes(head[4:], "big"))
+                if head[0] == _STDERR:
+                    self._last_words = (self._last_words + data)[-1000:]
+                else:
+                    self._received += data
+        except OSError:
+            raise self._ended() from None
+        if len(self._received) < count:
+            raise self._ended()
+        data = bytes(self._received[:count])
+        del self._received[:count]
+        return data
+
+    def _ended(self) -> SwarmletError:
+        last = self._last_words.decode(errors="replace").strip().rpartition("\n")[2]
+        return error("SWL-576", detail=f"the container that copies them ended{last and ': '}{last[:200]}")
+
+
+@contextlib.contextmanager
+def copier(engine: str, name: str, mounts: Sequence[Mount], *, writes: bool) -> Iterator[Copier]:
+    """Run a copier during a block, and remove it with its image afterwards.
+
+    Args:
+        engine: The socket of the engine.
+        name: The name of its container; an earlier one of this name is removed.
+        mounts: What it reads or writes.
+        writes: Whether it writes.
+
+    Raises:
+        SwarmletError: ``SWL-576``: it cannot start.
+    """
+    container = f"/containers/{quote(name)}"
+    with contextlib.ExitStack() as undo:
+        try:
+            remove_copier(engine, name)
+            image = _import_image(engine, name)
+            undo.callback(_discard, engine, f"/images/{image}?force=true")
+            connection = undo.enter_context(socket.socket(socket.AF_UNIX))
+            output = undo.enter_context(connection.makefile("rb"))
+            undo.callback(remove_copier, engine, name)
+            settings = msgspec.json.encode(_settings(image, mounts, writes=writes))
+            _ask(engine, "POST", f"/containers/create?name={quote(name)}", settings)
+            _attach(connection, output, engine, container)
+            _ask(engine, "POST", f"{container}/start")
+        except (OSError, http.client.HTTPException) as failure:
+            why = getattr(failure, "strerror", None) or str(failure)
+            raise error(
+                "SWL-576", detail=f"the container that copies them does not start: {why}"
+            ) from failure
+        running = Copier(connection, output)
+        running.answer()
+        connection.settimeout(None)
+        yield running
+
+
+def remove_copier(engine: str, name: str) -> None:
+    """Remove the container of a copier, if it is there; that of a program that was killed may be."""
+    _discard(engine, f"/containers/{quote(name)}?force=true")
+
+
+def _settings(image: str, mounts: Sequence[Mount], *, writes: bool) -> dict[str, Any]:
+    host = {
+        "Mounts": [
+            {
+                "Type": mount.type,
+                "Source": mount.source,
+                "Target": f"{_MOUNTS}/{number}",
+                "ReadOnly": not writes,
+            }
+            for number, mount in enumerate(mounts)
+        ],
+        "NetworkMode": "none",
+        "CapDrop": ["ALL"],
+        "CapAdd": _TO_WRITE if writes else _TO_READ,
+        # SELinux gives the folder of another container to that one alone.
+        "SecurityOpt": ["no-new-privileges", *(() if writes else ("label=disable",))],
+        "LogConfig": {"Type": "none"},
+        "AutoRemove": True,
+    }
+    program = copier_image()
+    streams = dict.fromkeys(("OpenStdin", "StdinOnce", "AttachStdin", "AttachStdout", "AttachStderr"), True)
+    return streams | {
+        "Image": image,
+        "Entrypoint": program.command,
+        "Env": program.env,
+        "User": "0:0",
+        "StopSignal": "SIGKILL",
+        "HostConfig": host,
+    }
+
+
+def _import_image(engine: str, name: str) -> str:
+    """Return the id of a new image of the copier; ``name`` makes it another than that of other copiers."""
+    target = f"/images/create?fromSrc=-&message={quote(name)}"
+    lines = _ask(engine, "POST", target, copier_image().archive()).strip().splitlines()
+    try:
+        last = msgspec.json.decode(lines[-1], type=dict[str, Any])
+    except (IndexError, msgspec.MsgspecError, UnicodeDecodeError):
+        last = {}
+    if last.get("error") or not last.get("status"):
+        raise OSError(0, str(last.get("error") or "the engine does not take its image"))
+    return str(last["status"])
+
+
+def _attach(connection: socket.socket, output: IO[bytes], engine: str, container: str) -> None:
+    connection.settimeout(_CALL_S)
+    connection.connect(engine)
+    connection.sendall(
+        f"POST {container}/attach?stream=1&stdin=1&stdout=1&stderr=1 HTTP/1.1\r\nHost: engine\r\n"
+        "Connection: Upgrade\r\nUpgrade: tcp\r\nContent-Length: 0\r\n\r\n".encode()
+    )
+    status = output.readline(1000).decode(errors="replace").split()
+    if status[1:2] not in (["101"], ["200"]):
+        raise OSError(0, f"the engine answers {' '.join(status[1:]) or 'nothing'}")
+    while output.readline(1000).strip():
+        pass
+
+
+def _ask(engine: str, method: str, target: str, body: bytes | Iterable[bytes] = b"") -> bytes:
+    kind = "application/json" if isinstance(body, bytes) else "application/x-tar"
+    with contextlib.closing(EngineConnection(engine, _CALL_S)) as connection:
+        connection.request(method, target, body, {"Content-Type": kind})
+        with connection.getresponse() as answer:
+            if answer.status >= http.client.BAD_REQUEST:
+                raise OSError(0, message_of(answer.read(4096)))
+            return answer.read()
+
+
+def _discard(engine: str, target: str) -> None:
+    with contextlib.suppress(OSError, http.client.HTTPException):
+        _ask(engine, "DELETE", target)

@@ -1,0 +1,131 @@
+"""The copier: reads and writes directories inside a container, for the program that started it.
+
+Requests come on its standard input, answers go to its standard output. It ends with its input.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from typing import IO, Final
+
+import msgspec
+
+from swarmlet.transfer.messages import LENGTH, MOST_BYTES, Chunk, Entry, EntryKind, Message, packed
+from swarmlet.transfer.reading import ChangedError, Item, directory_items, file_items
+from swarmlet.transfer.writing import OwnerError, write_directory
+
+
+class Read(Message, frozen=True, tag="read"):
+    """Asks for the entries of a directory, as ``directory_items``, or of the single file ``name``."""
+
+    path: str
+    in_use: bool = False
+    covered: tuple[bytes, ...] = ()
+    name: bytes = b""
+
+
+class Write(Message, frozen=True, tag="write"):
+    """Precedes the entries for an empty directory."""
+
+    path: str
+
+
+class End(Message, frozen=True, tag="end"):
+    """Follows the last entry; it also answers :class:`Write`, with what was not kept."""
+
+    losses: tuple[str, ...] = ()
+
+
+class Raised(Message, frozen=True, tag="raised"):
+    """Answers a request with the exception that ended it."""
+
+    kind: str
+    text: bytes
+    number: int = 0
+    path: bytes = b""
+
+    def exception(self) -> Exception:
+        """Return that exception."""
+        text = os.fsdecode(self.text)
+        if self.kind in _EXCEPTIONS:
+            return _EXCEPTIONS[self.kind](text)
+        return OSError(self.number, text, os.fsdecode(self.path) or None)
+
+
+_EXCEPTIONS: Final = {kind.__name__: kind for kind in (ChangedError, OwnerError, RecursionError)}
+_Any = Read | Write | Entry | Chunk | End | Raised
+_DECODER: Final = msgspec.msgpack.Decoder(_Any)
+
+
+def receive(read: Callable[[int], bytes]) -> _Any:
+    """Return the next message of the other side.
+
+    Raises:
+        EOFError: It has ended.
+    """
+    head = read(LENGTH.size)
+    length = LENGTH.unpack(head)[0] if len(head) == LENGTH.size else MOST_BYTES + 1
+    if length > MOST_BYTES or len(data := read(length)) < length:
+        raise EOFError
+    message: _Any = _DECODER.decode(data)
+    return message
+
+
+def send_items(write: Callable[[bytes], object], items: Iterable[Item]) -> None:
+    """Send entries, each before its chunks, and the end."""
+    for item in items:
+        write(packed(item.entry))
+        for data in item.content() if item.content else ():
+            write(packed(Chunk(data)))
+    write(packed(End()))
+
+
+def received_items(read: Callable[[int], bytes]) -> Iterator[Item]:
+    """Yield what :func:`send_items` sent, and raise what the sender raised."""
+    message = receive(read)
+
+    def content() -> Iterator[bytes]:
+        nonlocal message
+        while isinstance(message, Chunk):
+            yield message.data
+            message = receive(read)
+        if isinstance(message, Raised):
+            raise message.exception()
+
+    while isinstance(message, Entry):
+        entry, message = message, receive(read)
+        yield Item(entry, content if entry.kind is EntryKind.FILE else None)
+        for _ in content():
+            pass
+    if isinstance(message, Raised):
+        raise message.exception()
+
+
+def serve(source: IO[bytes], sink: IO[bytes]) -> None:
+    """Answer requests until they end. The rest of a request that failed is passed over."""
+    while True:
+        sink.flush()
+        try:
+            match receive(source.read):
+                case Read(path, in_use, _, name) if name:
+                    send_items(sink.write, file_items(path, name, in_use=in_use))
+                case Read(path, in_use, covered):
+                    send_items(sink.write, directory_items(path, in_use=in_use, covered=covered))
+                case Write(path):
+                    sink.write(packed(End(write_directory(received_items(source.read), path))))
+        except EOFError:
+            return
+        except OSError as failure:
+            text, path_of = os.fsencode(failure.strerror or str(failure)), os.fsencode(failure.filename or "")
+            sink.write(packed(Raised("", text, failure.errno or 0, path_of)))
+        except (ChangedError, OwnerError, RecursionError) as failure:
+            sink.write(packed(Raised(type(failure).__name__, os.fsencode(str(failure)))))
+
+
+def main() -> None:
+    """Say that the copier runs, and serve."""
+    with open(1, "wb", 1 << 16) as sink:
+        sink.write(packed(End()))
+        serve(sys.stdin.buffer, sink)
