@@ -35,7 +35,8 @@ class Converted(NamedTuple):
 
     ``secrets`` has, by their names in the cluster, the secrets whose values come from here; ``builds``, by
     workload, the images that are built here; ``asks`` what owners of devices have to allow;
-    ``volumes`` the names of the volumes that belong to the whole project.
+    ``volumes`` the names of the volumes that belong to the whole project; ``spare`` as in
+    ``compose_volumes.Placed``.
     """
 
     root: Value
@@ -45,6 +46,7 @@ class Converted(NamedTuple):
     builds: Mapping[str, Build] = MappingProxyType({})
     asks: Sequence[Ask] = ()
     volumes: tuple[str, ...] = ()
+    spare: Mapping[Fault, bool] = MappingProxyType({})
 
 
 def is_compose(root: Value) -> bool:
@@ -130,9 +132,9 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     else:
         workloads = connected(workloads, readers, faults)
     workloads = {to_node_name(name) or name: workload for name, workload in workloads.items()}
-    workloads, not_kept, refused, named = placed(workloads, parts_of(top.get("volumes")), paths, text_of(app))
+    volumes = parts_of(fill(top.get("volumes", app), variables, Missing([], []), budget))
+    workloads, not_kept, refused, named, spare = placed(workloads, volumes, paths, text_of(app))
     lost += not_kept
-    faults += refused
     backup = {"backup": fill(top["x-backup"], variables, missing, budget)} if "x-backup" in top else {}
     if is_own:
         missing.report()
@@ -144,11 +146,12 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     return Converted(
         Value(1, "", {"app": app, "workloads": top["services"]._replace(content=workloads), **backup}),
         [value for value in lost if value.path not in places],
-        faults + typos,
+        faults + refused + typos,
         {name: source for name, source in sources.items() if name in used},
         builds,
         [ask for service in readers.values() for ask in service.asks],
         named,
+        spare,
     )
 
 

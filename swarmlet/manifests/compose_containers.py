@@ -11,7 +11,7 @@ from swarmlet.model.image_stores import registry_digests, was_pulled
 from swarmlet.model.names import to_node_name
 from swarmlet.model.oci import digests_of, short_name, untagged
 from swarmlet.model.paths import from_root, is_in
-from swarmlet.model.volume_paths import declared_volumes
+from swarmlet.model.volume_paths import SINGLE_FILE, declared_volumes
 from swarmlet.model.volumes import key_of
 from swarmlet.model.workload import WorkloadSpec
 
@@ -132,4 +132,4 @@ def _volumes_of(spec: WorkloadSpec, container: Container) -> Iterator[Adopted]:
         if mounted.get(path) in {"volume", "bind"}:
             tree = "volumes/" + "/".join(map(str, key_of(spec, container.replica, volume)))
             below = tuple(other[len(path) + 1 :] for other in mounted if other != path and is_in(other, path))
-            yield Adopted(tree, container, path, below)
+            yield Adopted(tree, container, path, below, SINGLE_FILE if volume.file else "")

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import enum
 import posixpath
+from collections.abc import Sequence
 from typing import Final, NamedTuple, Protocol
 
 from swarmlet.manifests.compose_values import parts_of, text_of
 from swarmlet.manifests.document import Value
+from swarmlet.model.spec import Access
 
 
 class PathKind(enum.Enum):
@@ -33,6 +35,10 @@ class Paths(Protocol):
         """Return what a path leads to; a relative one begins at the folder of the Compose file."""
         ...
 
+    def access(self, path: str) -> Access:
+        """Return the mode and the owner of a file."""
+        ...
+
     def trouble(self, path: str) -> str:
         """Return why a folder cannot be brought to a node; empty when it can."""
         ...
@@ -41,8 +47,28 @@ class Paths(Protocol):
         """Return a path without ``~``; one beside the file as the user's shell needs it."""
         ...
 
+    def real(self, path: str) -> str:
+        """Return a path from the root, without the links that this machine has in it."""
+        ...
+
+    def spellings(self, path: str) -> Sequence[str]:
+        """Return other paths to the same place; a relative one only inside the folder of the Compose file."""
+        ...
+
     def lent(self, path: str) -> LentPath | None:
         """Return the folder that a device lends under a path from the root, if there is one."""
+        ...
+
+    def lent_around(self, path: str) -> str:
+        """Return the path of a lent folder that holds a path from the root, or lies in it; else nothing."""
+        ...
+
+    def has_volume(self, app: str, volume: str) -> bool:
+        """Return whether an application has a volume, whatever it began with."""
+        ...
+
+    def was_file(self, app: str, volume: str) -> bool:
+        """Return whether an application has a volume that holds one file."""
         ...
 
     def has_data(self, app: str, volume: str) -> bool:
@@ -54,9 +80,15 @@ class Paths(Protocol):
         ...
 
 
-class _NoPaths:
+class NoPaths:
+    """A machine where nothing is there."""
+
+    # ruff: noqa: D102 - as in ``Paths``
     def kind(self, path: str) -> PathKind:  # noqa: ARG002 - as above
         return PathKind.MISSING
+
+    def access(self, path: str) -> Access:  # noqa: ARG002 - as above
+        return Access()
 
     def trouble(self, path: str) -> str:  # noqa: ARG002 - as above
         return ""
@@ -67,6 +99,21 @@ class _NoPaths:
     def lent(self, path: str) -> LentPath | None:  # noqa: ARG002 - as above
         return None
 
+    def real(self, path: str) -> str:
+        return path
+
+    def spellings(self, path: str) -> Sequence[str]:  # noqa: ARG002 - as above
+        return ()
+
+    def lent_around(self, path: str) -> str:  # noqa: ARG002 - as above
+        return ""
+
+    def has_volume(self, app: str, volume: str) -> bool:  # noqa: ARG002 - as above
+        return False
+
+    def was_file(self, app: str, volume: str) -> bool:  # noqa: ARG002 - as above
+        return False
+
     def has_data(self, app: str, volume: str) -> bool:  # noqa: ARG002 - as above
         return False
 
@@ -74,8 +121,7 @@ class _NoPaths:
         return set()
 
 
-#: A machine where nothing is there.
-NO_PATHS: Final = _NoPaths()
+NO_PATHS: Final = NoPaths()
 
 
 class Mount(NamedTuple):
@@ -116,10 +162,10 @@ def mount_of(entry: Value) -> Mount:
         source, target = (first, others[0]) if others else ("", first)
         read_only = "ro" in ",".join(others[1:]).split(",")
     is_path = text_of(parts.get("type")) == "bind" or source.startswith(("/", ".", "~"))
-    return Mount(entry, _normal(source) if is_path else source, target, read_only, is_path)
+    return Mount(entry, normal_path(source) if is_path else source, target, read_only, is_path)
 
 
-def _normal(path: str) -> str:
+def normal_path(path: str) -> str:
     """Return a path in one form; a relative one begins with a dot, which no name of a volume does."""
     path = posixpath.normpath(path)
     return path if path.startswith(("/", "~", "..")) or path == "." else f"./{path}"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Final
 
@@ -13,38 +13,50 @@ from swarmlet.manifests.document import Fault, Value
 _OPTIONAL: Final = frozenset({
     "cap_add", "cgroup", "cgroup_parent", "credential_spec", "device_cgroup_rules", "devices", "gpus",
     "group_add", "ipc", "network_mode", "pid", "privileged", "runtime", "security_opt", "sysctls",
-    "use_api_socket", "userns_mode", "uts", "volumes", "volumes_from",
+    "use_api_socket", "userns_mode", "uts", "volumes",
 })  # fmt: skip
 
 #: The line and path of a value.
 _Place = tuple[int, str]
 
 
-def refused_keys(root: Value, faults: Iterable[Fault]) -> tuple[list[str], bool]:
-    """Return the refused keys that services can do without, and whether these are all faults."""
+def refused_keys(root: Value, faults: Iterable[Fault], spare: Mapping[Fault, bool]) -> tuple[list[str], bool]:
+    """Return the refused keys that services can do without, and whether these are all faults.
+
+    ``volumes`` is among them only if it would leave out nothing but parts of the device; ``spare`` is that of
+    ``compose_volumes.Placed``.
+    """
     places, keys, explained = _places(faults), set[str](), set[_Place]()
+    of_device = _places(spare) if all(spare.values()) else set()
     for service in parts_of(parts_of(root).get("services")).values():
         for key, value in parts_of(service).items():
-            if key in _OPTIONAL and (found := places.intersection(_places_in(value))):
+            optional = places & of_device if key == "volumes" else places
+            if key in _OPTIONAL and (found := optional.intersection(_places_in(value))):
                 keys.add(key)
                 explained |= found
     return sorted(keys), explained == places
 
 
-def leave_out(root: Value, faults: Iterable[Fault], keys: Collection[str]) -> tuple[Value, list[Fault]]:
+def leave_out(
+    root: Value, faults: Iterable[Fault], keys: Collection[str], spare: Iterable[Fault]
+) -> tuple[Value, list[Fault]]:
     """Return a Compose file without the values that are refused, and a notice for each.
 
     Args:
         root: The file.
         faults: What is refused.
         keys: The keys of services that may be left out; their other values stay.
+        spare: The faults of entries of ``volumes`` that hold no data; all other entries stay.
     """
     places, notices = _places(faults), list[Fault]()
+    of_volumes = places & _places(spare)
     top = parts_of(root)
     services = {}
     for name, service in parts_of(top.get("services")).items():
         content = {
-            key: _without(value, places, notices) if key in keys else value
+            key: _without(value, of_volumes if key == "volumes" else places, notices)
+            if key in keys
+            else value
             for key, value in parts_of(service).items()
         }
         present = {key: value for key, value in content.items() if value is not None}

@@ -8,11 +8,16 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from msgspec.structs import asdict
+
 from swarmlet.manifests.compose_mounts import LentPath, Mount, PathKind, Paths, mount_of
+from swarmlet.manifests.compose_sources import bound_path, in_one_spelling
 from swarmlet.manifests.compose_values import is_external, items_of, parts_of, text_of
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.model.names import few, to_node_name
+from swarmlet.model.paths import is_in
 from swarmlet.model.volume_paths import free_name, name_of
+from swarmlet.model.workload import MOST_VOLUMES
 
 _ENGINE: Final = (
     "with the engine's socket it could do anything on the device. Instead,  ports  publishes services, "
@@ -40,7 +45,12 @@ _ARE_COPIED: Final = (
     "and others begin with what is in {paths} now. To bring later changes of the first:  {first}",
 )
 _IS_COPIED: Final = "nocopy  is not kept: a new volume begins with what the image has in that folder"
-
+_IS_PLAIN: Final = (
+    "does not keep what is written to it, because {why}. Write  :ro  if the file is only read, or else"
+    " keep it in a volume"
+)
+#: Folders of a device whose files no service expects to find.
+_TEMPORARY: Final = ("/tmp", "/var/tmp", "/var/cache", "/run", "/var/run")  # noqa: S108 - not used here
 
 _ZONE: Final = "does not bring the device's time zone: write  TZ: Europe/Berlin  in  environment"
 #: Paths of a device that containers do without, with what changes.
@@ -72,13 +82,15 @@ _CLOSED: Final = {
 class Placed(NamedTuple):
     """The fields of workloads with their volumes and files; ``lost`` is not kept, ``faults`` cannot be.
 
-    ``named`` has the volumes of the whole project: all that have a source.
+    ``named`` has the volumes of the whole project: all that have a source. ``spare`` has the faults of
+    entries that hold no data of a service, each with whether the entry is a part of the device itself.
     """
 
     workloads: dict[str, Value]
     lost: list[Fault]
     faults: list[Fault]
     named: tuple[str, ...]
+    spare: Mapping[Fault, bool]
 
 
 def placed(
@@ -96,14 +108,39 @@ def placed(
         name: [mount_of(entry) for entry in items_of(parts_of(fields).get("volumes"))]
         for name, fields in workloads.items()
     }
-    placing = _Placing(mounts, volumes, paths, app)
+    as_written = {mount.source for own in mounts.values() for mount in own}
+    mounts = in_one_spelling(mounts, volumes, paths, app, _is_of_device)
+    as_paths = as_written - {mount.source for own in mounts.values() for mount in own}
+    placing = _Placing(mounts, volumes, paths, app, _plain_files(workloads, mounts))
     changed = {name: placing.workload(name, fields) for name, fields in workloads.items()}
-    empty = [value for name, value in volumes.items() if not _is_adopted(value, name, paths, app)]
+    empty = [
+        value
+        for name, value in volumes.items()
+        if name not in as_paths and not _is_adopted(value, name, paths, app)
+    ]
     lost = [*placing.lost, *placing.notices(), *placing.nested(), *_begun_empty(empty)]
     lost += _unshared(
         [value for name, value in volumes.items() if name_of(name) in placing.named], paths, app
     )
-    return Placed(changed, lost, placing.faults, tuple(sorted(placing.named)))
+    return Placed(changed, lost, placing.faults, tuple(sorted(placing.named)), placing.spare)
+
+
+def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[Mount]]) -> dict[str, str]:
+    """Return the sources that cannot be volumes if they are files, each with the reason."""
+    reasons: dict[str, str] = {}
+    for name, workload in workloads.items():
+        fields = parts_of(workload)
+        others = {mount.source for other, own in mounts.items() if other != name for mount in own}
+        for source in (mount.source for mount in mounts[name]):
+            if text_of(parts_of(fields.get("update")).get("order")) == "start-first":
+                reasons[source] = f"two copies of {name} run side by side in an update (start-first)"
+            elif "together" not in fields and (
+                source in others or text_of(fields.get("replicas")) not in {"", "1"}
+            ):
+                reasons[source] = "its users are spread over nodes"
+            elif len(mounts[name]) > MOST_VOLUMES:
+                reasons[source] = f"{name} has more than {MOST_VOLUMES} entries in volumes"
+    return reasons
 
 
 def _is_adopted(volume: Value, name: str, paths: Paths, app: str) -> bool:
@@ -119,7 +156,7 @@ class _Told(NamedTuple):
 
 
 class _Folder(NamedTuple):
-    """A folder that a service mounts, with its path without ``~``."""
+    """A folder or a file that a service mounts, with its real path."""
 
     service: str
     mount: Mount
@@ -131,8 +168,15 @@ class _Placing:
     """Decides what becomes of each mount, by those of all services."""
 
     def __init__(
-        self, mounts: Mapping[str, Sequence[Mount]], volumes: Mapping[str, Value], paths: Paths, app: str
+        self,
+        mounts: Mapping[str, Sequence[Mount]],
+        volumes: Mapping[str, Value],
+        paths: Paths,
+        app: str,
+        plain: Mapping[str, str],
     ) -> None:
+        self._plain = plain
+        self.spare: dict[Fault, bool] = {}
         self._app = app
         self.lost: list[Fault] = []
         self.faults: list[Fault] = []
@@ -167,14 +211,13 @@ class _Placing:
             becomes = "" if lent else self._becomes(mount)
             if lent is not None:
                 folders.append(self._folder(mount, lent))
-            if mount.is_path and (lent or (becomes and self._paths.kind(mount.source) is not PathKind.FILE)):
-                path = mount.source if mount.is_beside else self._paths.whole(mount.source)
-                self._folders.append(_Folder(name, mount, path, lent is not None))
+            if mount.is_path and (lent or becomes):
+                self._folders.append(_Folder(name, mount, self._paths.real(mount.source), lent is not None))
             match becomes:
                 case "volume":
                     volumes.append(self._volume(mount, name))
                 case "file":
-                    files[mount.target] = _map(mount.where, file=mount.source)
+                    files[posixpath.normpath(mount.target)] = _map(mount.where, file=mount.source)
         if folders:
             content["folders"] = entries._replace(content=folders)
         if volumes:
@@ -208,17 +251,33 @@ class _Placing:
             if why != _ZONE or not self._has_zone:
                 self.lost.append(mount.where.fault(why))
         elif why := _reason(mount.source, _CLOSED):
-            self.faults.append(mount.where.fault(why))
+            self._refuse(mount, why, is_of_device=True)
         elif self._is_missed(mount):
             notice = f"there is no {mount.source} here, and  create_host_path  is false: bring it first"
-            self.faults.append(mount.where.fault(notice))
-        elif mount.is_beside:
-            return self._beside(mount)
+            self._refuse(mount, notice)
         elif self._paths.kind(mount.source) is PathKind.FILE:
-            return "file"
+            return self._file(mount)
+        elif mount.source in self._written and self._paths.was_file(self._app, self._names[mount.source]):
+            self._refuse(
+                mount, f"{mount.source} was a file at the last deployment, and is none now: bring it back"
+            )
         else:
-            return self._elsewhere(mount)
+            return self._beside(mount) if mount.is_beside else self._elsewhere(mount)
         return ""
+
+    def _refuse(self, mount: Mount, why: str, *, is_of_device: bool = False) -> None:
+        fault = mount.where.fault(why)
+        self.faults.append(fault)
+        is_no_file = self._paths.kind(mount.source) is PathKind.MISSING and _FILE_NAME.search(mount.source)
+        if is_of_device or is_no_file or mount.source not in self._written:
+            self.spare[fault] = is_of_device
+
+    def _file(self, mount: Mount) -> str:
+        """Return what becomes of a file: a volume, if any service may write to it."""
+        why = self._plain.get(mount.source)
+        if why and not mount.read_only:
+            self.lost.append(mount.where.fault(_IS_PLAIN.format(why=why)))
+        return "volume" if mount.source in self._written and not why else "file"
 
     def _is_missed(self, mount: Mount) -> bool:
         """Return whether a path is not there although the file says that it has to be."""
@@ -236,12 +295,12 @@ class _Placing:
         if kind is PathKind.FOLDER and self._has_data(mount):
             return "volume"
         if kind is PathKind.FOLDER and (trouble := self._paths.trouble(path)):
-            self.faults.append(mount.where.fault(trouble))
+            self._refuse(mount, trouble)
             return ""
-        if kind is PathKind.FILE or (kind is PathKind.FOLDER and not is_written):
+        if kind is PathKind.FOLDER and not is_written:
             return "file"
         if kind is PathKind.MISSING and _FILE_NAME.search(path):
-            self.faults.append(mount.where.fault(f"there is no file {path} beside this file: bring it first"))
+            self._refuse(mount, f"there is no file {path} beside this file: bring it first")
             return ""
         if not is_written:
             self._missing.append(_Told(mount.where, path))
@@ -251,12 +310,17 @@ class _Placing:
         """Return what becomes of a folder of a device that nobody lends."""
         path = self._paths.whole(mount.source)
         if _FILE_NAME.search(path):
-            notice = f"there is no file {path} on this machine: put it there, and it comes along"
-            self.faults.append(mount.where.fault(notice))
+            self._refuse(mount, f"there is no file {path} on this machine: put it there, and it comes along")
             return ""
         name = to_node_name(posixpath.basename(path)) or "files"
         if self._has_data(mount):
             return "volume"
+        if mount.source in self._written and (why := self._why_expected(mount, path)):
+            lends = f"Set  SWARM_FOLDERS={name}={path}  on the device that has it, and start its agent again"
+            self._refuse(
+                mount, f"{why}. {lends}; or write  {name}:{mount.target}  to begin with an empty volume"
+            )
+            return ""
         if mount.source in self._written:
             if any(entry.path != path and entry.advice.startswith(f"{name}=") for entry in self._unlent):
                 name = to_node_name(self._names[mount.source]) or name
@@ -264,7 +328,17 @@ class _Placing:
             return "volume"
         lends = f"SWARM_FOLDERS={name}={path}:ro"
         notice = f"no device lends {path}. Set  {lends}  on the one that has it, and start its agent again"
-        self.faults.append(mount.where.fault(notice))
+        self._refuse(mount, notice)
+        return ""
+
+    def _why_expected(self, mount: Mount, path: str) -> str:
+        """Return why a new volume in place of a folder would lack data that its service expects."""
+        if self._paths.has_volume(self._app, self._names[mount.source]):
+            return ""
+        if around := self._paths.lent_around(path):
+            return f"a device lends {around}, and none lends {path} itself, whose files would be missing"
+        if self._paths.kind(mount.source) is PathKind.FOLDER and path not in _TEMPORARY:
+            return f"no device lends {path}, and the files that it has on this machine would be missing"
         return ""
 
     def notices(self) -> Iterator[Fault]:
@@ -305,7 +379,9 @@ class _Placing:
 
     def _is_apart(self, inner: _Folder, outer: _Folder) -> bool:
         """Return whether one of two mounts misses what is written to the other, as it would not in Docker."""
-        is_inside = inner.path.startswith(f"{outer.path}/") and not inner.path.endswith("/..")
+        is_inside = (
+            inner.path != outer.path and is_in(inner.path, outer.path) and not inner.path.endswith("/..")
+        )
         is_written = not self._written.isdisjoint((inner.mount.source, outer.mount.source))
         if not is_inside or not is_written or (inner.is_lent and outer.is_lent):
             return False
@@ -319,10 +395,16 @@ class _Placing:
         if mount.source:
             self.named.add(fields["name"])
         owner = self._owners.get(mount.source, workload)
+        access: dict[str, Value] = {}
         if owner != workload:
             fields["of"] = owner
+        if mount.is_path and self._paths.kind(mount.source) is PathKind.FILE:
+            fields["initial"] = mount.source
+            parts = asdict(self._paths.access(mount.source))
+            access["file"] = _map(mount.where, **{key: str(number) for key, number in parts.items()})
         elif (
-            mount.is_beside
+            owner == workload
+            and mount.is_beside
             and self._paths.kind(mount.source) is PathKind.FOLDER
             and not self._has_data(mount)
         ):
@@ -334,7 +416,7 @@ class _Placing:
             self._copied.append(_Told(mount.where, mount.source, copy))
         if mount.read_only:
             fields["read_only"] = "true"
-        return _map(mount.where, **fields)
+        return mount.where._replace(content=parts_of(_map(mount.where, **fields)) | access)
 
 
 def _place_of(inner: _Folder, outer: _Folder) -> str:
@@ -372,6 +454,10 @@ def _words(name: str) -> str:
     return re.sub(r"[._-]+", " ", f"-{name}-")
 
 
+def _is_of_device(path: str) -> bool:
+    return any(_reason(path, table) for table in (_NEEDLESS, _LEFT_OUT, _CLOSED))
+
+
 def _reason(path: str, table: Mapping[str, str]) -> str:
     """Return the words about a path, or a path above it; empty when the table has none."""
     if path == "/" or path.endswith("/docker.sock"):
@@ -407,5 +493,18 @@ def _begun_empty(volumes: Iterable[Value]) -> Iterator[Fault]:
             yield volume.fault(
                 "begins empty:  deploy --adopt  takes its data along, and  stratoswarm cp  brings some later"
             )
+        elif share := bound_path(volume) or _share_of(volume):
+            yield volume.fault(
+                f"is kept on the node of its service, without a driver: the files of {share} are missing"
+                " in it. To use them, lend their folder on a device that has it mounted"
+                " (SWARM_FOLDERS=NAME=/PATH), and write that path in place of the volume"
+            )
         elif "driver_opts" in parts or text_of(parts.get("driver")) not in {"", "local"}:
             yield volume.fault("is kept on the node of its service, without a driver")
+
+
+def _share_of(volume: Value) -> str:
+    """Return the disk or the share that the driver of a volume mounts; empty when it mounts none."""
+    options = parts_of(parts_of(volume).get("driver_opts"))
+    source = text_of(options.get("device")) or text_of(options.get("share"))
+    return "" if text_of(options.get("type")) in {"tmpfs", "ramfs"} else source.rpartition("@")[2].lstrip(":")

@@ -268,10 +268,11 @@ def _wrong_place(place: str, volume: Volume, kind: Kind) -> str:
     if place == "/" or {".", ".."} & {*place.split("/")} or any(ord(letter) < 32 for letter in place):
         return f"the volume {volume.name} has the path {volume.path[:80]!r}: it may be a folder"
     if kind is Kind.CONTAINER:
-        return ""
+        is_whole = not volume.file or (volume.initial and not volume.initial.unpack)
+        return "" if is_whole else f"the volume {volume.name} holds one file, and initial names none"
     if place == "/tmp":  # noqa: S108 - in its own directory
         return f"the volume {volume.name} is at tmp, which a process has for temporary files"
-    for name in ("of", "read_only", "initial", "per_replica"):
+    for name in ("of", "read_only", "initial", "per_replica", "file"):
         if getattr(volume, name):
             return f"{name} of the volume {volume.name} is for containers, and this is a {kind}"
     return ""

@@ -74,7 +74,7 @@ def with_owners(specs: Sequence[WorkloadSpec], before: Iterable[WorkloadSpec] = 
         own = _own(by_name[key[0]], key[1]) if key in shared else None
         if own is None:
             return volume
-        return replace(volume, of=owners[key], initial=own.initial, size_mb=own.size_mb)
+        return replace(volume, of=owners[key], initial=own.initial, file=own.file, size_mb=own.size_mb)
 
     return [
         replace(spec, volumes=tuple(complete(spec, volume) for volume in spec.volumes))
@@ -90,10 +90,15 @@ def _keys(spec: WorkloadSpec) -> set[tuple[str, str]]:
 
 
 def begun_before(before: WorkloadSpec, after: WorkloadSpec) -> WorkloadSpec:
-    """Return a new version of a workload whose volumes begin as before: those that are there have begun."""
-    begun = {(volume.of or before.name, volume.name): volume.initial for volume in before.volumes}
+    """Return a new version of a workload whose volumes begin as before: those that are there have begun.
+
+    A single file follows each deployment, until its node finds that a program has changed it.
+    """
+    begun = {(one.of or before.name, one.name): one.initial for one in before.volumes if not one.file}
     volumes = tuple(
-        replace(volume, initial=begun.get((volume.of or after.name, volume.name), volume.initial))
+        volume
+        if volume.file
+        else replace(volume, initial=begun.get((volume.of or after.name, volume.name), volume.initial))
         for volume in after.volumes
     )
     return after if volumes == after.volumes else replace(after, volumes=volumes)

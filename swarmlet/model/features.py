@@ -78,6 +78,9 @@ SETTLES: Final = "settles"
 #: Stores volumes, and reports them.
 VOLUMES: Final = "volumes"
 
+#: Keeps single files that containers write to.
+FILE_VOLUMES: Final = "file-volumes"
+
 #: Sends and receives volumes, and writes backups.
 TRANSFERS: Final = "transfers"
 
@@ -261,6 +264,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature(TRANSFERS, "way to copy volumes", _none),
     Feature(EXACT_COPIES, "way to copy holes and extended attributes", _none),
     Feature("mounts", "volumes that several workloads share, or that begin with files", _needs_mounts),
+    Feature(FILE_VOLUMES, "way to keep single files", lambda spec: any(one.file for one in spec.volumes)),
     Feature(VOTES, "way to vote among coordinators", _none),
     Feature(UPDATES, "way to update itself", _none),
     Feature(SETTLES, "way to hear of other coordinators while it is connected", _none),

@@ -242,6 +242,14 @@ class Secret(msgspec.Struct, frozen=True, gc=False):
         return b"swarmlet/secret/v1\0" + msgspec.msgpack.encode((node_uid, self.name, self.version))
 
 
+class Access(msgspec.Struct, frozen=True, gc=False):
+    """The permission bits, the owner and the group of a file."""
+
+    mode: Annotated[int, limits(ge=0, le=0o777)] = 0o644
+    uid: Annotated[int, limits(ge=0, le=2**32 - 2)] = 0
+    gid: Annotated[int, limits(ge=0, le=2**32 - 2)] = 0
+
+
 class Volume(msgspec.Struct, frozen=True, gc=False):
     """A directory that outlives its replica and stays on its node.
 
@@ -255,6 +263,8 @@ class Volume(msgspec.Struct, frozen=True, gc=False):
         initial: The folder whose content the volume begins with when it is new.
         per_replica: Whether each replica uses the volume of the owner's replica with its number, and not that
             of the first.
+        file: The owner and the mode of the one file that the volume holds; the container has that file at
+            ``path``, and ``initial`` is its deployed content.
     """
 
     name: Called
@@ -266,6 +276,7 @@ class Volume(msgspec.Struct, frozen=True, gc=False):
     read_only: bool | UnsetType = UNSET
     initial: File | UnsetType = UNSET
     per_replica: bool | UnsetType = UNSET
+    file: Access | UnsetType = UNSET
 
 
 class Folder(msgspec.Struct, frozen=True, gc=False):

@@ -46,6 +46,8 @@ from swarmlet.model.update_policy import UpdatePolicy
 
 #: Replicas that a workload may have.
 MOST_REPLICAS: Final = 10_000
+#: Volumes that a workload may have.
+MOST_VOLUMES: Final = 32
 #: Megabytes below which an engine refuses a container: Docker's least is 6,291,456 bytes.
 LEAST_CONTAINER_MB: Final = 7
 #: Shared by all workloads without ports of their own.
@@ -216,7 +218,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         limits(max_length=32, flag="--device"),
     ] = ()
     secrets: Any = ()
-    volumes: Annotated[tuple[Volume, ...], limits(max_length=32, flag="--volume")] = ()
+    volumes: Annotated[tuple[Volume, ...], limits(max_length=MOST_VOLUMES, flag="--volume")] = ()
     schedule: Any = None
     isolation: Annotated[Isolation, limits(flag="--isolation")] = Isolation.DEFAULT
     network: Annotated[Network, limits(flag="--network")] = Network.DEFAULT

@@ -16,7 +16,8 @@ _NOTHING: Mapping[str, str] = MappingProxyType({})
 
 
 #: Arguments: the engine's name of the replica's image, and the user of the replica as ``UID:GID``.
-Begin = Callable[[str, str], Awaitable[None]]
+#: It returns a warning, or an empty text.
+Begin = Callable[[str, str], Awaitable[str]]
 
 
 class HostPath(NamedTuple):

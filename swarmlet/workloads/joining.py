@@ -62,7 +62,7 @@ async def _files(run: Run, target: FilesTarget, spec: WorkloadSpec) -> ExecSessi
     """Start the copying of files, with the first command that can be run in the replica."""
     from swarmlet.workloads import copying  # noqa: PLC0415 - rarely needed
 
-    volumes = [volume.path for volume in spec.volumes]
+    volumes = [volume.path for volume in spec.volumes if not volume.file]
     *others, last = copying.commands(spec.kind, target.path, _PYTHON, into=target.into, brought=volumes)
     for command in others:
         with contextlib.suppress(SwarmletError):

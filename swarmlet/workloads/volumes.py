@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import enum
 import errno
 import functools
 import os
@@ -23,14 +24,15 @@ from msgspec.structs import replace
 from swarmlet import _native
 from swarmlet.clock import Clock
 from swarmlet.errors import SwarmletError, error
-from swarmlet.model.spec import File, Volume
-from swarmlet.model.volume_paths import declared_volumes
+from swarmlet.model.spec import Access, File, Volume
+from swarmlet.model.volume_paths import SINGLE_FILE, declared_volumes
 from swarmlet.model.volumes import Kept, Key, key_of
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.driver_protocol import Job, NotYetError
 from swarmlet.workloads.granting import Grant, HostPath
 from swarmlet.workloads.persistence.room import used_below
 from swarmlet.workloads.persistence.volume_notes import About, Notes, directory_name
+from swarmlet.workloads.single_files import User, why_busy, why_kept
 
 _DATA: Final = "data"
 _EARLIER: Final = "earlier"
@@ -40,6 +42,17 @@ _MARK: Final = "user.swarmlet.volume"
 LABEL: Final = "stratoswarm.image-volumes"
 #: Prefix of the name under which the bytes of an unused volume count.
 FREE: Final = "volume "
+#: The place of the volume of a single file in a container: an engine removes no volume that is mounted.
+_HELD_AT: Final = "/dev/.swarmlet-volume-"
+
+
+class FileState(enum.Enum):
+    """The state of the file of a volume, compared with the deployed content."""
+
+    CURRENT = "it has that content, or what programs have made of it"
+    WRITTEN = "a program has changed an earlier content"
+    BUSY = "other containers run with an earlier content"
+    MISSING = "it was removed from the volume"
 
 
 class EngineVolumes(Protocol):
@@ -70,6 +83,16 @@ class EngineVolumes(Protocol):
 
         ``image`` is any image of the engine; ``owner`` becomes the owner of the files, as ``UID:GID``.
         """
+        ...
+
+    async def settle_file(
+        self, name: str, content: File, access: Access, image: str, user: User
+    ) -> FileState:
+        """Give the one file of a volume its deployed content, unless a program has changed it."""
+        ...
+
+    async def directory_of(self, name: str) -> str:
+        """Return the path of a volume on the engine's machine."""
         ...
 
     async def remove(self, name: str) -> None:
@@ -142,9 +165,10 @@ class Volumes:
             # A workload that was a container before does not need the engine's volume.
             is_needed = spec.kind.needs_engine or not self._known.get(key, _NEW).engine
             if is_needed and await self._is_lost(key):
-                name, last = f"{key[0]}/{key[2]}", "it was there at an earlier start"
-                raise NotYetError(error("SWL-589", volume=name, node="this node", last=last))
+                raise _lost(key)
         places = [await self._mount(spec, volume, key) for volume, key in wanted]
+        files = dict.fromkeys(self._known[key].engine for volume, key in wanted if volume.file)
+        places += (HostPath(name, f"{_HELD_AT}{number}") for number, name in enumerate(files))
         names = [volume.name for volume in declared]
         self._take(job.assignment, names)
         return Grant(places=tuple(places), labels={LABEL: ",".join(names)} if names else {})
@@ -160,12 +184,32 @@ class Volumes:
                 await asyncio.to_thread(self._make, key, name, empty=True)
         name = await self._engine.make(key, self._known.get(key, _NEW).engine)
         await asyncio.to_thread(self._make, key, name)
+        if volume.file:
+            source = f"{await self._engine.directory_of(name)}/{SINGLE_FILE}"
+            return HostPath(
+                source, f"/{target}", writable, begin=functools.partial(self._settle, spec, key, volume)
+            )
         begin = functools.partial(self._begin, key, volume) if self._known[key].empty else None
         # Services that share a volume have users of their own.
         held = self._known[key].held and not volume.of
         return HostPath(name, f"/{target}", writable, held=held, shared=bool(volume.of), begin=begin)
 
-    async def _begin(self, key: Key, volume: Volume, image: str, owner: str) -> None:
+    async def _settle(self, spec: WorkloadSpec, key: Key, volume: Volume, image: str, owner: str) -> str:
+        """Prepare the file of a volume for a container; return why it lacks the deployed content, if so."""
+        if not (volume.initial and volume.file):
+            return ""
+        async with self._beginning[key]:
+            about, user = self._known[key], User(owner, shares=bool(volume.of))
+            state = await self._engine.settle_file(about.engine, volume.initial, volume.file, image, user)
+            if about.empty:
+                await asyncio.to_thread(self._make, key, about.engine, empty=False)
+        if state is FileState.MISSING:
+            raise _lost(key)
+        if state is FileState.WRITTEN:
+            return why_kept(volume.path, f"{key[0]}/{key[2]}", spec.app)
+        return why_busy(volume.path, spec.app) if state is FileState.BUSY else ""
+
+    async def _begin(self, key: Key, volume: Volume, image: str, owner: str) -> str:
         """Put the first content into a new volume, all or nothing: what an earlier try left there goes.
 
         Replicas that share the volume may begin together. The first one that may write there gets the files:
@@ -174,13 +218,14 @@ class Volumes:
         async with self._beginning[key]:
             about = self._known[key]
             if not about.empty or (about.read and volume.read_only):
-                return
+                return ""
             if not about.read:
                 await self._engine.renew(key, about.engine)
             if volume.initial:
                 await self._engine.fill(about.engine, volume.initial, image, owner)
             is_read = bool(volume.read_only)
             await asyncio.to_thread(self._make, key, about.engine, empty=is_read, read=is_read)
+        return ""
 
     async def recall(self, job: Job, labels: Mapping[str, str]) -> None:
         """Record the volumes of a container that runs on."""
@@ -450,6 +495,11 @@ class Volumes:
             for key, limit in volumes.items():
                 if limit is not None:
                     yield name, key, limit
+
+
+def _lost(key: Key) -> NotYetError:
+    name, last = f"{key[0]}/{key[2]}", "it was there at an earlier start"
+    return NotYetError(error("SWL-589", volume=name, node="this node", last=last))
 
 
 def _mark(directory: Path) -> bool:

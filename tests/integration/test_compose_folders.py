@@ -108,7 +108,8 @@ def test_a_folder_of_a_device_is_found_on_the_device_that_lends_it(
     films = tmp_path / "films"
     films.mkdir()
     (films / "list").write_text("Metropolis")
-    (tmp_path / "compose.yaml").write_text(f"""
+    (tmp_path / "cinema").mkdir()
+    (tmp_path / "cinema/compose.yaml").write_text(f"""
 services:
   player:
     image: {image}
@@ -116,7 +117,7 @@ services:
     command: [read, /films/list, write, /films/new, sleep, forever]
     volumes: ["{films}:/films:ro"]
 """)
-    deploy = ("deploy", str(tmp_path / "compose.yaml"))
+    deploy = ("deploy", str(tmp_path / "cinema"))
     for more in ("--detach", "--dry-run"):
         refused = home.stratoswarm(*deploy, more)
         assert refused.returncode == 2

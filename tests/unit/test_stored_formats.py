@@ -32,10 +32,12 @@ from swarmlet.model.membership import NodeState
 from swarmlet.model.node_updates import Stage
 from swarmlet.model.people import Granted, PrincipalKind, Proof
 from swarmlet.model.rollout import Phase
+from swarmlet.model.spec import Access
 from swarmlet.tokens.access import read_token
 from swarmlet.workloads.persistence.journal import Journal
 from swarmlet.workloads.persistence.sealed import Sealed
 from swarmlet.workloads.persistence.volume_notes import About, Notes
+from swarmlet.workloads.single_files import Note, read_note
 
 RELEASED = Path(__file__).parents[1] / "released"
 SAMPLE = RELEASED / "store-3.tar.gz"
@@ -248,6 +250,11 @@ def test_a_node_knows_a_volume_by_the_file_that_lies_apart(tmp_path: Path) -> No
     )
     about = About(1798200000000, "swarmlet-db.0.data-0a1b2c3d", held=False, backed_up_ms=1798100000000)
     assert Notes(tmp_path / "volumes/cluster").read() == {("db", 0, "data"): about}
+
+
+def test_a_node_knows_what_was_deployed_to_a_single_file() -> None:
+    note = read_note((RELEASED / "deployed-1.json").read_bytes())
+    assert note == Note(("ab" * 32,), Access(0o600, 1000, 1000), ("1000:1000",))
 
 
 def test_a_coordinator_that_was_outranked_still_knows_by_whom(tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.errors import CATALOGUE, CatalogueEntry, SwarmletError, WorkError, error
 from swarmlet.model.rollout import Phase
 from swarmlet.model.views import FINISHED, AssignmentView, WaitsFor, WorkloadState, WorkloadView
-from swarmlet.model.volume_paths import DATA_ELSEWHERE
+from swarmlet.model.volume_paths import DATA_ELSEWHERE, FILE_KEPT
 from swarmlet.model.workload import TERMINAL
 
 #: Seconds for a workload to be placed and started when the user does not wait for its end.
@@ -182,9 +182,10 @@ def push_adviser(render: Renderer) -> Callable[[WorkloadView], None]:
 
 
 def warn_of_volumes(item: WorkloadView, render: Renderer) -> None:
-    """Warn if the volume of a workload is not where its image keeps data."""
-    for reason in {replica.reason for replica in item.assignments if DATA_ELSEWHERE in replica.reason}:
-        render.warn(f"{item.name}: {reason}")
+    """Warn if the volume of a workload is not where its image keeps data, or a file stays as it was."""
+    for reason in {replica.reason for replica in item.assignments}:
+        if DATA_ELSEWHERE in reason or FILE_KEPT in reason:
+            render.warn(f"{item.name}: {reason}")
 
 
 def _waiting(item: WorkloadView) -> str:

@@ -6,6 +6,7 @@ import hashlib
 import os
 import posixpath
 import shlex
+import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -52,8 +53,9 @@ class Brought(NamedTuple):
 class Around:
     """Files that a deploy file names (``sources.py``): read when named, uploaded when it is valid."""
 
-    def __init__(self, folder: str) -> None:
-        """Resolve relative paths from ``folder``."""
+    def __init__(self, folder: str, *, in_use: bool = False) -> None:
+        """Resolve relative paths from ``folder``; programs may be writing to files that are ``in_use``."""
+        self._in_use = in_use
         self.folder = Path(folder)
         self._files: dict[str, Local] = {}
         #: Secrets of the application, by their names in the cluster (``kept_secrets.py``).
@@ -71,7 +73,9 @@ class Around:
         local = self._files.get(str(full_path))
         if local is None:
             try:
-                local = self._files[str(full_path)] = look(full_path, ".")
+                local = self._files[str(full_path)] = (
+                    _copied(full_path) if self._in_use else look(full_path, ".")
+                )
             except SwarmletError as failure:
                 raise ValueError(str(failure.fields["detail"])) from None
         return replace(local.request, path=target or own_name(full_path))
@@ -209,17 +213,37 @@ def look(path: Path, target: str) -> Local:
         raise _unreadable(path, failure) from failure
 
 
+def _copied(path: Path) -> Local:
+    """Read as :func:`look` does; keep a copy of a file, which may change before it is sent."""
+    if not path.is_file():
+        return look(path, ".")
+    import tempfile  # noqa: PLC0415 - for adoption alone
+
+    try:
+        copy = tempfile.TemporaryFile()  # noqa: SIM115 - it is closed with the function below
+        copy.writelines(_parts_of(path))
+    except OSError as failure:
+        raise _unreadable(path, failure) from failure
+    read = partial(_parts_from_start, copy)
+    weakref.finalize(read, copy.close)
+    digest, size = _measure(read())
+    return Local(
+        File(path=".", digest=digest, size=size, executable=os.access(path, os.X_OK)), str(path), read
+    )
+
+
+def _parts_from_start(file: IO[bytes]) -> Iterator[bytes]:
+    file.seek(0)
+    yield from iter(partial(file.read, _PART), b"")
+
+
 def bring_open(admin: Admin, file: IO[bytes], name: str) -> Brought:
     """Upload an open file, and return its digest and size; ``name`` is its name in errors.
 
     Raises:
         SwarmletError: As :func:`bring`.
     """
-
-    def read() -> Iterator[bytes]:
-        file.seek(0)
-        yield from iter(partial(file.read, _PART), b"")
-
+    read = partial(_parts_from_start, file)
     digest, size = _measure(read())
     request = File(path=name, digest=digest, size=size)
     return Brought(digest, size, bring(admin, Local(request, name, read)))

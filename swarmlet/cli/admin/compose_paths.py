@@ -3,7 +3,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
+import itertools
 import os
 import stat
 from pathlib import Path
@@ -12,11 +14,13 @@ from typing import Final
 from swarmlet.cli.admin import packing
 from swarmlet.cli.admin.client import Admin
 from swarmlet.errors import RefusedError, SwarmletError
-from swarmlet.manifests.compose_mounts import LentPath, PathKind
+from swarmlet.manifests.compose_mounts import LentPath, PathKind, normal_path
 from swarmlet.model.folder_list import FolderList, FolderView
 from swarmlet.model.names import to_node_name
+from swarmlet.model.paths import is_in
 from swarmlet.model.sizes import amount
-from swarmlet.model.views import WorkloadList
+from swarmlet.model.spec import Access
+from swarmlet.model.views import FINISHED, WorkloadList, WorkloadView
 from swarmlet.model.volume_list import VolumeList, VolumeView
 from swarmlet.model.workload import WorkloadSpec
 
@@ -49,6 +53,14 @@ class KnownPaths:
             # What is there and cannot be read counts as a file, which is refused with the reason.
             return PathKind.FILE if os.path.lexists(full_path) else PathKind.MISSING
 
+    def access(self, path: str) -> Access:
+        """Return the mode and the owner of a file."""
+        try:
+            status = os.stat(os.path.join(self._folder, os.path.expanduser(path)))
+        except OSError:  # it is refused when it is read
+            return Access()
+        return Access(status.st_mode & 0o777, status.st_uid, status.st_gid)
+
     def trouble(self, path: str) -> str:
         """Return why a folder cannot be brought to a node; empty when it can."""
         folder = Path(self._folder, os.path.expanduser(path))
@@ -73,9 +85,59 @@ class KnownPaths:
             return os.path.expanduser(path)
         return os.path.relpath(os.path.join(self._folder, path))
 
+    def real(self, path: str) -> str:
+        """Return a path from the root, without the links that this machine has in it."""
+        with contextlib.suppress(ValueError):  # it has a zero byte
+            return os.path.realpath(os.path.join(self._folder, os.path.expanduser(path)))
+        return path
+
+    def spellings(self, path: str) -> list[str]:
+        """Return other paths to the same place; a relative one only inside the folder of the Compose file."""
+        # The shell's name of the working directory may have links in it, as ``${PWD}`` has.
+        folders = (os.path.join(os.environ.get("PWD", ""), self._folder), self._folder, self.real("."))
+        folders_here = [
+            os.path.abspath(one) for one in folders if self.real(os.path.abspath(one)) == folders[-1]
+        ]
+        rooted = [os.path.normpath(os.path.join(one, os.path.expanduser(path))) for one in folders_here]
+        rooted.append(self.real(path))
+        inside = [os.path.relpath(one, top) for one in rooted for top in folders_here if is_in(one, top)]
+        home = os.path.expanduser("~")
+        at_home = [f"~/{os.path.relpath(one, home)}" for one in rooted if is_in(one, home)]
+        rooted += (os.path.normpath(os.path.join(top, one)) for one in inside for top in folders_here)
+        return [*dict.fromkeys((*map(normal_path, inside), *rooted, *at_home))]
+
+    def lent_around(self, path: str) -> str:
+        """Return the path of a lent folder that holds a path from the root, or lies in it; else nothing."""
+        for folder in self._lent:
+            pairs = (path, folder.path), (self.real(path), self.real(folder.path))
+            if any(is_in(one, other) or is_in(other, one) for one, other in pairs):
+                return folder.path
+        return ""
+
+    def has_volume(self, app: str, volume: str) -> bool:
+        """Return whether an application has a volume, whatever it began with."""
+        users = [
+            item
+            for item in self._workloads
+            if item.spec.app == app and any(own.name == volume for own in item.spec.volumes)
+        ]
+        if any(item.state not in FINISHED for item in users):  # its node may not have reported it yet
+            return True
+        names = {item.spec.name for item in users}
+        return bool(names) and any(kept.name == volume and kept.workload in names for kept in self._volumes)
+
+    def was_file(self, app: str, volume: str) -> bool:
+        """Return whether an application has a volume that holds one file."""
+        newest = sorted(self._workloads, key=lambda item: item.state in FINISHED)
+        own = (
+            own for item in newest if item.spec.app == app for own in item.spec.volumes if own.name == volume
+        )
+        return any(one.file for one in itertools.islice(own, 1)) and self.has_volume(app, volume)
+
     def lent(self, path: str) -> LentPath | None:
         """Return the folder that a device lends under a path from the root, if there is one."""
         found = [folder for folder in self._lent if folder.path == path]
+        found = found or [folder for folder in self._lent if self.real(folder.path) == self.real(path)]
         # Where owners differ, those who let containers write come first.
         found.sort(key=lambda folder: (folder.read_only, folder.name))
         return LentPath(found[0].name, found[0].read_only) if found else None
@@ -96,9 +158,13 @@ class KnownPaths:
         others = (spec for spec in self._specs if spec.app and spec.app != app)
         return {volume.name for spec in others for volume in spec.volumes}
 
-    @functools.cached_property
+    @property
     def _specs(self) -> list[WorkloadSpec]:
-        return [item.spec for item in self._admin.get(WorkloadList, "/v1/workloads", all="true").items]
+        return [item.spec for item in self._workloads]
+
+    @functools.cached_property
+    def _workloads(self) -> tuple[WorkloadView, ...]:
+        return self._admin.get(WorkloadList, "/v1/workloads", all="true").items
 
     @functools.cached_property
     def _volumes(self) -> tuple[VolumeView, ...]:

@@ -185,6 +185,7 @@ class Project:
         self.asks: list[Fault] = []
         #: Devices that no node lends.
         self.unlent: list[Fault] = []
+        self._spare: Mapping[Fault, bool] = {}
         if not self._advice:
             self._load_variables([".env"] if env_files is None else env_files)
         relative = [self._relative(path) for path in self.paths]
@@ -287,6 +288,7 @@ class Project:
             if ask.right not in self._allowed
         ]
         faults += self.asks
+        self._spare = converted.spare
         self.unlent = [*self._unlent(converted.root)]
         if self.unlent:
             paths = few([fault.text for fault in self.unlent], _NAMED)
@@ -374,10 +376,10 @@ class Project:
 
     def leave_out(self, faults: Iterable[Fault], keys: Collection[str]) -> bool:
         """Leave refused values of some keys out of the project; return whether there were any."""
-        self.root, notices = compose_refusals.leave_out(self.root, faults, keys)
+        self.root, notices = compose_refusals.leave_out(self.root, faults, keys, self._spare)
         self._lost += notices
         return bool(notices)
 
     def refused_keys(self, faults: Iterable[Fault]) -> tuple[list[str], bool]:
         """Return the refused keys without which the project may run, and whether these are all faults."""
-        return compose_refusals.refused_keys(self.root, faults)
+        return compose_refusals.refused_keys(self.root, faults, self._spare)

@@ -156,7 +156,7 @@ def _read_files(
     """
     path, budget = chosen.paths[0], Budget()
     name = "stdin" if path == "-" else path
-    around = Around(compose_project.folder_of(path))
+    around = Around(compose_project.folder_of(path), in_use=args.adopt)
     data = read(path)
     try:
         root, faults = compose_project.read_first(data, "" if path == "-" else path, budget)
@@ -174,7 +174,9 @@ def _read_files(
         deploy_file.count_workloads(workloads, Budget(), ("files", "volumes"))
         return _Files(root, faults, around)
     project = compose_project.Project(chosen, (root, faults), budget, admin, adopts=args.adopt)
-    root, notices, faults, secrets, builds, _, volumes = _converted(project, around, args.without.split(","))
+    root, notices, faults, secrets, builds, _, volumes, _ = _converted(
+        project, around, args.without.split(",")
+    )
     around.secrets, around.builds = project.values_of(secrets, faults), builds
     if len(project.paths) > len(args.file):
         render.say(f"reads {' and '.join(project.paths)}")

@@ -94,7 +94,7 @@ def _volume(volume: Value, local_files: Around, faults: list[Fault]) -> Value:
     except ValueError as wrong:
         faults.append(initial.fault(str(wrong)))
         request = None
-    if request is not None and not request.unpack:
+    if request is not None and not request.unpack and "file" not in fields:
         faults.append(initial.fault("it has to be a folder, whose content a new volume begins with"))
     rest = {name: entry for name, entry in fields.items() if name != "initial"}
     return volume._replace(content=rest if request is None else rest | {"initial": _told(initial, request)})

@@ -12,7 +12,7 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.api import pull_rules
+from swarmlet.coordinator.api import file_volumes, pull_rules
 from swarmlet.coordinator.api.applications import in_application, limited_neighbours, seat_for, why_spread
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.changes import submitted_spec
@@ -179,7 +179,7 @@ async def _completed(
     """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
     store, publishing = call.services.store, call.services.publishing
     named = in_application(call.services.cluster, request.app, requested, request.app_volumes or ())
-    allowed = await permitted(call, named)
+    allowed = file_volumes.for_agents(call.services.cluster.whole, request.app, await permitted(call, named))
     renewed, now_ms = request.new_secrets or () if is_trial else (), call.services.clock.wall_ms()
     specs = [await with_secrets(store, await with_image(store, spec), renewed, now_ms) for spec in allowed]
     # Those that end with this deployment give up their ports.
@@ -277,7 +277,7 @@ def steer_of(row: WorkloadRecord, rollout: Rollout, version: int | None = None) 
 
 
 def _deployment_view(
-    call: Call, request: DeployRequest, diffs: Iterable[Difference], ids: dict[str, str]
+    call: Call, request: DeployRequest, diffs: Sequence[Difference], ids: dict[str, str]
 ) -> DeploymentView:
     cluster, trial = call.services.cluster, None
     if request.dry_run:
@@ -287,11 +287,12 @@ def _deployment_view(
     backups = folder_warnings(cluster, (workload.backup or None for workload in request.workloads))
     # A section has no people, so limited people get no such warning.
     others = limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
+    files = file_volumes.warnings(request.workloads, diffs)
     return DeploymentView(
         app=request.app,
         items=tuple(_change_view(call, diff, ids, trial) for diff in diffs),
         dry_run=request.dry_run,
-        warnings=tuple(filter(None, (*backups, spread, *(() if request.prune else others)))),
+        warnings=tuple(filter(None, (*backups, spread, *files, *(() if request.prune else others)))),
     )
 
 

@@ -154,7 +154,11 @@ def _files(before: WorkloadSpec, after: WorkloadSpec) -> str:
 
 def _volumes(before: WorkloadSpec, after: WorkloadSpec) -> str:
     removed = {volume.name for volume in before.volumes} - {volume.name for volume in after.volumes}
-    return f"volumes ({_few(sorted(removed))} stays behind with what is in it)" if removed else "volumes"
+    if removed:
+        return f"volumes ({_few(sorted(removed))} stays behind with what is in it)"
+    changed = [volume for volume in after.volumes if volume not in before.volumes]
+    is_files = changed and all(volume.file for volume in changed)
+    return f"files {_few([volume.path.strip('/') for volume in changed])}" if is_files else "volumes"
 
 
 def _pushed(before: WorkloadSpec, after: WorkloadSpec) -> str:

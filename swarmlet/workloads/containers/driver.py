@@ -158,6 +158,7 @@ class ContainerDriver:
         for container in present:
             await self._engine.remove(container.container_id)
         places, grant = await self._places(job, image, facts)
+        kept = [await place.begin(image.identity, places.owner) for place in grant.places if place.begin]
         program = self._program(assignment, image, facts, lacks_root=places.wants_root)
         if program.is_for_kernel_alone and not await asyncio.to_thread(is_emulated, image.made_for):
             raise ends.other_processor(program)
@@ -173,10 +174,10 @@ class ContainerDriver:
                 raise unseen or _explained(failure, program) from failure
             self.sharing.add(container_id, job, bounds)
         self._measure(container_id, assignment)
-        own = [] if job.step else [volume.path for volume in assignment.spec.volumes]
+        own = [] if job.step else [volume.path for volume in assignment.spec.volumes if not volume.file]
         if missed := features.missed_volumes(image.volumes, own, [place.target for place in grant.places]):
             warnings = (*warnings, missed)
-        note = features.note(assignment.spec.resources, facts, warnings)
+        note = features.note(assignment.spec.resources, facts, (*kept, *warnings))
         run = self._register(
             ContainerRun(
                 self._engine,
@@ -223,9 +224,6 @@ class ContainerDriver:
         grant = grant.plus(await self._scratch.grant(job))
         held = not step.image and any(place.held for place in grant.places)
         places = with_root(assignment.spec, image, places, allowed=self._allows_root(facts), held=held)
-        for place in grant.places:
-            if place.begin is not None:
-                await place.begin(image.identity, places.owner)
         return places, grant
 
     async def _create(self, assignment: Assignment, body: dict[str, Any]) -> tuple[str, tuple[str, ...]]:

@@ -187,7 +187,7 @@ def _volumes(image: Image, spec: WorkloadSpec) -> tuple[str, ...]:
 
 
 def _paths(spec: WorkloadSpec) -> Iterator[str]:
-    return (volume.path for volume in spec.volumes)
+    return (volume.path for volume in spec.volumes if not volume.file)
 
 
 def _outside(volumes: tuple[str, ...], path: str) -> str | None:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import hashlib
 import io
 import os
 import tarfile
-from collections.abc import Collection, Mapping
+from collections.abc import AsyncIterator, Collection, Mapping
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote
@@ -15,7 +16,7 @@ from urllib.parse import quote
 import msgspec
 
 from swarmlet.errors import SwarmletError, error
-from swarmlet.model.spec import File
+from swarmlet.model.spec import Access, File
 from swarmlet.model.tar_limits import BoundedTar
 from swarmlet.model.volumes import Key
 from swarmlet.workloads.containers.engine import Engine
@@ -27,6 +28,8 @@ from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.granting import HostPath
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.persistence.room import used_below
+from swarmlet.workloads.single_files import User
+from swarmlet.workloads.volumes import FileState
 
 #: The label that identifies a volume, as ``WORKLOAD.REPLICA.NAME``.
 LABEL_VOLUME: Final = "stratoswarm.volume"
@@ -34,11 +37,13 @@ LABEL_VOLUME: Final = "stratoswarm.volume"
 _LONG_S: Final = 1800
 #: Number of attempts to remove a volume in use, and seconds between them.
 REMOVAL_LOOKS, LOOK_S = 40, 0.25
+#: The words of Docker and of Podman for a volume that a container has.
+_IN_USE: Final = ("in use", "being used")
 #: Bytes of an archive that always include its first header.
 _HEAD: Final = 4096
 _NOT_FOUND: Final = 404
 #: The path of a volume in the container that fills it.
-_INSIDE: Final = "/swarmlet-volume"
+INSIDE: Final = "/swarmlet-volume"
 
 
 class EngineVolumes:
@@ -104,7 +109,29 @@ class EngineVolumes:
         archive = await archive_of({folder: path}, owner=ids, folders=True)
         if archive is None:
             return
-        mount = {"Type": "volume", "Source": name, "Target": _INSIDE}
+        async with self._filling(name, image, owner) as helper:
+            await ask_engine(self._engine, "PUT", f"/containers/{helper}/archive?path={INSIDE}", feed=archive)
+
+    async def settle_file(
+        self, name: str, content: File, access: Access, image: str, user: User
+    ) -> FileState:
+        """Give the one file of a volume its deployed content, unless a program has changed it."""
+        from swarmlet.workloads.containers.single_files import SingleFile  # noqa: PLC0415 - it imports this
+
+        async with self._filling(name, image, "0:0") as helper:
+            return await SingleFile(self._engine, self._contents, name, helper).settle(content, access, user)
+
+    async def directory_of(self, name: str) -> str:
+        """Return the path of a volume on the engine's machine."""
+        place = (await ask_engine(self._engine, "GET", f"/volumes/{quote(name)}") or {}).get("Mountpoint")
+        if not place:
+            raise error("SWL-507", detail=f"the engine does not tell where it keeps the volume {name}")
+        return str(place)
+
+    @contextlib.asynccontextmanager
+    async def _filling(self, name: str, image: str, owner: str) -> AsyncIterator[str]:
+        """Have a container with a volume during a block; it never runs."""
+        mount = {"Type": "volume", "Source": name, "Target": INSIDE}
         body = {
             "Image": image,
             "Entrypoint": ["-"],
@@ -114,9 +141,7 @@ class EngineVolumes:
         await self._discard_helper(name)
         await ask_engine(self._engine, "POST", f"/containers/create?name={_helper(name)}", body)
         try:
-            await ask_engine(
-                self._engine, "PUT", f"/containers/{_helper(name)}/archive?path={_INSIDE}", feed=archive
-            )
+            yield _helper(name)
         finally:
             await self._discard_helper(name)
 
@@ -130,7 +155,7 @@ class EngineVolumes:
             try:
                 await ask_engine(self._engine, "DELETE", f"/volumes/{quote(name)}")
             except SwarmletError as failure:
-                if not looks or "in use" not in str(failure):
+                if not looks or not any(text in str(failure) for text in _IN_USE):
                     raise
                 await asyncio.sleep(LOOK_S)
             else:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from swarmlet.manifests.compose import convert
-from swarmlet.manifests.compose_mounts import LentPath, PathKind
+from swarmlet.manifests.compose_mounts import LentPath, NoPaths, PathKind
 from swarmlet.manifests.compose_values import parts_of
 from swarmlet.manifests.document import read
 
@@ -20,12 +20,12 @@ HERE = {
 LENT = {"/srv/films": LentPath("films", read_only=True), "/home/ana/papers": LentPath("papers")}
 
 
-class Machine:
+class Machine(NoPaths):
     def kind(self, path: str) -> PathKind:
         return HERE.get(path, PathKind.MISSING)
 
-    def has_data(self, app: str, volume: str) -> bool:
-        return False
+    def real(self, path: str) -> str:
+        return self.whole(path)
 
     def volumes_of_others(self, app: str) -> set[str]:
         return {"shop_old"}
@@ -98,7 +98,9 @@ def test_two_folders_never_become_one_volume() -> None:
 
 
 def test_files_and_folders_to_read_that_are_there_are_brought() -> None:
-    web, lost, refused = one("./app.conf:/etc/app.conf", "/srv/app/app.conf:/etc/b:ro", "./conf/:/conf:ro")
+    web, lost, refused = one(
+        "./app.conf:/etc/app.conf:ro", "/srv/app/app.conf:/etc/b:ro", "./conf/:/conf/:ro"
+    )
     assert web == {
         "files": {
             "/etc/app.conf": {"file": "./app.conf"},
@@ -112,7 +114,7 @@ def test_files_and_folders_to_read_that_are_there_are_brought() -> None:
 def test_files_lie_beside_configs() -> None:
     workloads, _, refused = read_all("""
 services:
-  web: {image: web, volumes: ["./app.conf:/a"], configs: [{source: b, target: /b}]}
+  web: {image: web, volumes: ["./app.conf:/a:ro"], configs: [{source: b, target: /b}]}
 configs: {b: {content: hi}}
 """)
     assert workloads["web"] == {"files": {"/a": {"file": "./app.conf"}, "/b": {"content": "hi"}}}
@@ -247,7 +249,7 @@ def test_folders_that_miss_nothing_of_each_other_get_no_notice() -> None:
     assert not apart("./data:/data", "./database:/d, ./data:/m")
     assert not apart("./data:/data, ./data/x:/data/x/", "./data/x:/x")
     assert not apart("./conf:/c:ro", "./conf/x:/x:ro")
-    assert not apart("/srv/app:/app", "/srv/app/app.conf:/app.conf")
+    assert not apart("./conf:/conf:ro", "./app.conf:/conf/app.conf")
 
 
 def test_a_fixed_name_that_another_application_may_mean_is_said_not_to_be_shared() -> None:

@@ -33,8 +33,8 @@ def write(folder: Path, **texts: str) -> None:
 class NothingLent:
     """A cluster without nodes."""
 
-    def get(self, kind: type, path: str) -> object:
-        assert path in {"/v1/folders", "/v1/nodes"}
+    def get(self, kind: type, path: str, **_: str) -> object:
+        assert path in {"/v1/folders", "/v1/nodes", "/v1/workloads"}
         return kind(items=())
 
 

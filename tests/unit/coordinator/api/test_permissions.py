@@ -42,7 +42,8 @@ PLAIN = {
     "Interpreter": "abi platform",
     "LogsPolicy": "keep_s",
     "Secret": "version",
-    "Volume": "path size_mb read_only initial per_replica",
+    "Volume": "path size_mb read_only initial per_replica file",
+    "Access": "mode uid gid",
     "Schedule": "at timezone overlap shifts since asked",
     "ContainerOptions": """entrypoint init directory numbered never_root shm_mb hosts read_only net_admin
         sysctls ulimits pids scratch_mb stdin""",

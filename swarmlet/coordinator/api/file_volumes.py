@@ -1,0 +1,75 @@
+"""Lets applications with files that they write to run on agents which cannot keep such files. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.api.differences import Difference
+from swarmlet.coordinator.fitting.filters import excluded
+from swarmlet.coordinator.scheduling.together import current_seat, members_of, total_of
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.model.deployment_view import Change
+from swarmlet.model.features import FILE_VOLUMES
+from swarmlet.model.names import few
+from swarmlet.model.paths import from_root
+from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload_requests import SubmitRequest
+
+
+def for_agents(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
+    """Return workloads with plain files in place of their files' volumes, if their nodes know only those."""
+    if not any(volume.file for spec in specs for volume in spec.volumes):
+        return [*specs]
+    together = [spec for spec in specs if spec.together]
+    is_plain = bool(together) and _is_too_old(cluster, app, together)
+    return [
+        _plain(spec) if (is_plain if spec.together else _is_too_old(cluster, app, [spec])) else spec
+        for spec in specs
+    ]
+
+
+def _is_too_old(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> bool:
+    """Return whether no node that workloads can run on keeps single files."""
+    demand = total_of((_plain(spec), 1) for spec in specs)
+    seat = current_seat(cluster, app, list(members_of(cluster, app))) if specs[0].together else None
+    nodes = cluster.nodes.values() if seat is None or seat.node is None else [seat.node]
+    members = ((node, cluster.groups.find(node.node_uid)) for node in nodes)
+    able = [
+        FILE_VOLUMES in member[1].facts.features
+        for node, member in members
+        if member is not None and excluded(demand, node, member[1].facts) is None
+    ]
+    return bool(able) and not any(able)
+
+
+def _plain(spec: WorkloadSpec) -> WorkloadSpec:
+    files = (
+        replace(volume.initial, path=volume.path.strip("/"))
+        for volume in spec.volumes
+        if volume.file and volume.initial
+    )
+    volumes = tuple(volume for volume in spec.volumes if not volume.file)
+    return replace(spec, files=(*spec.files, *files), volumes=volumes)
+
+
+def warnings(requests: Sequence[SubmitRequest], diffs: Sequence[Difference]) -> Iterator[str]:
+    """Yield a warning for each workload that loses what it writes to files, or has written so far."""
+    for request, diff in zip(requests, diffs, strict=False):
+        asked = {from_root(volume.path) for volume in request.volumes if volume.file and not volume.read_only}
+        if lost := asked & _plain_paths(diff.spec):
+            yield (
+                f"what {request.name} writes to {few(sorted(lost), 3)} is gone at its next start: the agent"
+                " of its node is too old to keep single files. Update it (stratoswarm nodes update), and"
+                " deploy again"
+            )
+        elif diff.row and diff.change is not Change.CREATE and (new := asked & _plain_paths(diff.row.spec)):
+            yield (
+                f"what {request.name} writes to {few(sorted(new), 3)} stays from this version on, which"
+                " begins with the deployed content: what it has written there so far is not kept"
+            )
+
+
+def _plain_paths(spec: WorkloadSpec) -> set[str]:
+    return {from_root(file.path) for file in spec.files}
