@@ -1257,6 +1257,12 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "{who} {most} watches open, and more are not served",
         NOTHING, "end a program that watches or follows output, or close a page of the dashboard; then try again",
     ),
+    "SWL-719": CatalogueEntry(
+        "keeps-sealed-values", RefusedError, Exit.REFUSED,
+        "{name} has sealed variables, and a change of {part} could show their values to {user}, who may not exec",
+        NOTHING,
+        "apply or deploy its file with all values, or ask an administrator for  stratoswarm users grant {user} operator --exec",
+    ),
     "SWL-720": CatalogueEntry(
         "coordinator-name-taken", WorkError, Exit.FAILED,
         "another coordinator of this cluster is called {name}",

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+#: Replaces a sealed value that is not shown.
+HIDDEN = "(sealed)"
+
 
 def printable(text: str, most: int | None = None) -> str:
     """Return text without control characters, so that a name from the wire cannot control a terminal.

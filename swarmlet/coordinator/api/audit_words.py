@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from swarmlet.coordinator.sealing.copies import without_marks
 from swarmlet.coordinator.store.audit import AuditRecord
 from swarmlet.coordinator.store.commands import RepeatCount
 from swarmlet.model.views import AuditView
@@ -52,7 +53,7 @@ def _fields(payload: bytes | None) -> dict[str, object]:
     if isinstance(spec, dict):
         # A workload's environment may hold what its owner calls a secret: only names are shown.
         decoded["name"] = spec.get("name", "")
-        decoded["command"] = spec.get("image") or " ".join(map(str, spec.get("command", ())))
+        decoded["command"] = spec.get("image") or " ".join(map(without_marks, spec.get("command", ())))
     for field in ("submit", "update", "adjust"):
         if isinstance(decoded.get(field), list):
             decoded[field] = " ".join(str(entry["spec"].get("name", "")) for entry in decoded[field])

@@ -6,10 +6,10 @@ import secrets
 
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.contents import refuse_missing
-from swarmlet.coordinator.api.deploying import asked_of
 from swarmlet.coordinator.api.permissions import permitted
 from swarmlet.coordinator.api.reads import show_workload
 from swarmlet.coordinator.api.secrets import with_secrets
+from swarmlet.coordinator.api.storing import sealer_for
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store.work_commands import SubmitWorkload
 from swarmlet.errors import SwarmletError, error, invalid_request
@@ -30,7 +30,7 @@ async def run_again(call: Call, row: WorkloadRecord) -> WorkloadView:
     spec = await with_secrets(services.store, allowed)
     services.publishing.refuse_taken([spec])
     await refuse_missing(services, [spec])
-    asked = asked_of(call, secrets.token_hex(8), spec)
+    asked = (await sealer_for(services, [spec])).asked(secrets.token_hex(8), spec)
     command = SubmitWorkload(
         at_ms=services.clock.wall_ms(),
         actor=call.actor,

@@ -12,10 +12,10 @@ from swarmlet.coordinator.api.permissions import permitted
 from swarmlet.coordinator.api.reads import show_node, show_pairing, show_token, show_workload
 from swarmlet.coordinator.api.roles import Role
 from swarmlet.coordinator.api.secrets import with_secrets
+from swarmlet.coordinator.api.storing import sealer_for
 from swarmlet.coordinator.fitting.user_scopes import key_of
 from swarmlet.coordinator.host import zones
 from swarmlet.coordinator.joining.minting import capability
-from swarmlet.coordinator.sealing.environment import close
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import (
     AllowHardware,
@@ -40,7 +40,7 @@ from swarmlet.model.requests import (
     ReadmitRequest,
     RevokeRequest,
 )
-from swarmlet.model.steps import all_env, with_env
+from swarmlet.model.steps import all_env
 from swarmlet.model.views import (
     ClusterView,
     EventList,
@@ -181,9 +181,9 @@ async def set_availability(call: Call) -> NodeView:
 async def submit(call: Call) -> WorkloadView:
     """``POST /v1/workloads``."""
     workload_id = secrets.token_hex(8)
-    keys = call.services.keys
     spec = await submitted_spec(call, workload_id)
     await refuse_missing(call.services, [spec])
+    asked = (await sealer_for(call.services, [spec])).asked(workload_id, spec)
     result = await call.services.state_writer.apply(
         SubmitWorkload(
             at_ms=_now_ms(call),
@@ -191,8 +191,8 @@ async def submit(call: Call) -> WorkloadView:
             key=call.key,
             intent=call.intent(secret=bool(all_env(spec))),
             workload_id=workload_id,
-            spec=with_env(spec, {}),
-            env=close(keys, workload_id, all_env(spec)),
+            spec=asked.spec,
+            env=asked.env,
         )
     )
     # A repeated request returns the workload of the first one.

@@ -23,6 +23,7 @@ from swarmlet.coordinator.api.image_survey import Errand
 from swarmlet.coordinator.api.images import with_image
 from swarmlet.coordinator.api.permissions import permitted
 from swarmlet.coordinator.api.secrets import with_secrets
+from swarmlet.coordinator.api.storing import Sealer, sealer_for
 from swarmlet.coordinator.fitting.facts import Demand, demand_of
 from swarmlet.coordinator.fitting.filters import barred, refuse
 from swarmlet.coordinator.host import zones
@@ -32,7 +33,6 @@ from swarmlet.coordinator.scheduling.rollout import starts_first
 from swarmlet.coordinator.scheduling.together import Seat
 from swarmlet.coordinator.scheduling.update_window import wait_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
-from swarmlet.coordinator.sealing.environment import close
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
@@ -50,7 +50,7 @@ from swarmlet.model.requests import (
 )
 from swarmlet.model.rollout import Rollout, sized
 from swarmlet.model.spec import Mode
-from swarmlet.model.steps import all_env, with_env
+from swarmlet.model.steps import all_env
 from swarmlet.model.workload import WorkloadSpec
 
 #: Tries of a decision while the scheduler changes the same workload.
@@ -119,7 +119,8 @@ async def enact(
 
     await note(call, request.app, noted(Change.UPDATE))
     if _changes(diffs):
-        await call.services.state_writer.apply(_command(call, request, diffs, ids))
+        sealer = await sealer_for(call.services, (diff.spec for diff in diffs))
+        await call.services.state_writer.apply(_command(call, request, diffs, ids, sealer))
     await note(call, request.app, noted(Change.UNCHANGED, Change.ADJUST, Change.SCALE))
 
 
@@ -228,22 +229,25 @@ def _specs(request: DeployRequest, ids: list[str]) -> list[WorkloadSpec]:
     return specs
 
 
-def _command(call: Call, request: DeployRequest, diffs: Iterable[Difference], ids: dict[str, str]) -> Deploy:
+def _command(
+    call: Call, request: DeployRequest, diffs: Iterable[Difference], ids: dict[str, str], sealer: Sealer
+) -> Deploy:
     submit, update, stop = list[Asked](), list[Asked](), list[str]()
     steer, adjust = list[Steer](), list[Adjust]()
     for diff in diffs:
+        stored = sealer.stored(diff.spec)
         if diff.change in {Change.REPLACE, Change.REMOVE} and diff.row is not None:
             stop.append(diff.row.workload_id)
         if diff.change in {Change.CREATE, Change.REPLACE}:
-            submit.append(asked_of(call, ids[diff.spec.name], diff.spec))
+            submit.append(sealer.asked(ids[diff.spec.name], diff.spec))
         elif diff.change is Change.UPDATE and diff.row is not None:
             wait = wait_of(diff.spec.update, call.services.clock.wall_ms())
-            new_version = asked_of(call, diff.row.workload_id, diff.spec)
+            new_version = sealer.asked(diff.row.workload_id, diff.spec)
             update.append(replace(new_version, **wait._asdict()) if wait is not None else new_version)
-        elif diff.change is Change.SCALE and diff.row is not None and _only_scales(diff.row, diff.spec):
+        elif diff.change is Change.SCALE and diff.row is not None and _only_scales(diff.row, stored):
             steer.append(steer_of(diff.row, sized(diff.row.rollout, diff.row.numbers, diff.spec.replicas)))
         elif diff.change in {Change.SCALE, Change.ADJUST} and diff.row is not None:
-            adjust.append(Adjust(diff.row.workload_id, diff.row.version, with_env(diff.spec, {})))
+            adjust.append(Adjust(diff.row.workload_id, diff.row.version, stored))
     return Deploy(
         at_ms=call.services.clock.wall_ms(),
         actor=call.actor,
@@ -258,13 +262,8 @@ def _command(call: Call, request: DeployRequest, diffs: Iterable[Difference], id
     )
 
 
-def _only_scales(row: WorkloadRecord, spec: WorkloadSpec) -> bool:
-    return replace(with_env(spec, {}), replicas=row.spec.replicas) == row.spec
-
-
-def asked_of(call: Call, workload_id: str, spec: WorkloadSpec) -> Asked:
-    """Return a workload in the form of a command, with its environment sealed."""
-    return Asked(workload_id, with_env(spec, {}), close(call.services.keys, workload_id, all_env(spec)))
+def _only_scales(row: WorkloadRecord, stored: WorkloadSpec) -> bool:
+    return replace(stored, replicas=row.spec.replicas) == row.spec
 
 
 def steer_of(row: WorkloadRecord, rollout: Rollout, version: int | None = None) -> Steer:

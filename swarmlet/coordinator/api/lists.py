@@ -19,11 +19,11 @@ from swarmlet.coordinator.api.present import claims_of, node_row, node_view, tok
 from swarmlet.coordinator.api.present_work import workload_row, workload_view
 from swarmlet.coordinator.api.reached import status_of
 from swarmlet.coordinator.api.reads import show_pairing, show_token
+from swarmlet.coordinator.api.roles import Role
 from swarmlet.coordinator.fitting.facts import Demand, demand_of
 from swarmlet.coordinator.joining.pairings import Pairing
 from swarmlet.coordinator.mesh.happenings import Happening
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
-from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.audit import AuditRecord
@@ -195,7 +195,7 @@ def _shown_workloads(
     call: Call, *, brief: bool, hidden: frozenset[WorkloadState]
 ) -> Callable[[Sequence[WorkloadRecord]], list[WorkloadRow] | list[WorkloadView]]:
     cluster = call.services.cluster
-    reasons = Reasons(cluster, call.services.planning)
+    reasons, is_admin = Reasons(cluster, call.services.planning), call.role >= Role.ADMIN
 
     def show(part: Sequence[WorkloadRecord]) -> list[WorkloadRow] | list[WorkloadView]:
         # Current records; a workload that was dropped since the listing began ended long ago.
@@ -204,9 +204,9 @@ def _shown_workloads(
         statuses = [(row, status_of(call.services, row)) for row in rows]
         listed = [(row, status) for row, status in statuses if status.state not in hidden]
         if brief:
-            return [workload_row(cluster, row, status) for row, status in listed]
+            return [workload_row(cluster, row, status, is_admin=is_admin) for row, status in listed]
         return [
-            workload_view(cluster, replace(row, spec=shown_spec(row)), reasons.placement(row), status)
+            workload_view(cluster, row, reasons.placement(row), status, is_admin=is_admin)
             for row, status in listed
         ]
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.fitting.facts import demand_of
 from swarmlet.coordinator.scheduling.daemons import NO_NODE, why_left_out
 from swarmlet.coordinator.scheduling.pending_reasons import Prospect, remedy
+from swarmlet.coordinator.sealing.copies import masked
 from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.losses import loss_on, why_lost
@@ -20,11 +21,11 @@ from swarmlet.model.brief import PlaceRow, RunRow, WorkloadRow
 from swarmlet.model.coordinators import NO_ROOM
 from swarmlet.model.health import Health
 from swarmlet.model.membership import NodeState
-from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
+from swarmlet.model.records import AssignmentRecord, NodeRecord, VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, UpdateView
 from swarmlet.model.spec import Mode
 from swarmlet.model.views import AssignmentView, PlacementView, WorkloadState, WorkloadView
-from swarmlet.model.workload import OnPartition
+from swarmlet.model.workload import OnPartition, WorkloadSpec
 
 #: The scores of decisions are only in memory: decisions can be repeated, and nothing depends on the scores.
 _NOT_KEPT = (
@@ -60,12 +61,18 @@ def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadS
     return status if loss is None else status._replace(reason=why_lost(cluster, loss))
 
 
-def workload_view(
+def _whole(cluster: ClusterState, record: WorkloadRecord | VersionRecord) -> WorkloadSpec:
+    return record.spec if record.env is None else cluster.whole_spec(record.workload_id, record.version)
+
+
+def workload_view(  # noqa: PLR0913 - listings leave some out
     cluster: ClusterState,
     workload: WorkloadRecord,
     placement: tuple[PlacementView, ...],
     status: WorkloadStatus | None = None,
     prospect: Prospect | None = None,
+    *,
+    is_admin: bool = False,
 ) -> WorkloadView:
     """Return the view of one workload.
 
@@ -75,6 +82,7 @@ def workload_view(
         placement: The last decision about its replicas.
         status: The current status, if the caller has it already.
         prospect: The reason why a replica without a node waits; listings leave it out.
+        is_admin: Whether commands are shown with the values of variables that were copied into them.
     """
     status = status or current_status(cluster, workload)
     records = _current_first(cluster, workload.workload_id)
@@ -90,7 +98,7 @@ def workload_view(
         exit_code=status.exit_code,
         created_ms=workload.created_ms,
         created_by=workload.created_by,
-        spec=shown_spec(next_version) if next_version else workload.spec,
+        spec=shown_spec(_whole(cluster, next_version or workload), with_copies=is_admin),
         assignments=tuple(_assignment_view(cluster, record) for record in records),
         placement=placement,
         placement_note=_placement_note(workload) if records and not placement else "",
@@ -145,9 +153,12 @@ def update_view(cluster: ClusterState, workload: WorkloadRecord) -> UpdateView |
     )
 
 
-def workload_row(cluster: ClusterState, workload: WorkloadRecord, status: WorkloadStatus) -> WorkloadRow:
-    """Return the table row of one workload."""
-    spec, nodes = workload.spec, cluster.nodes
+def workload_row(
+    cluster: ClusterState, workload: WorkloadRecord, status: WorkloadStatus, *, is_admin: bool = False
+) -> WorkloadRow:
+    """Return the table row of one workload; ``is_admin`` as for :func:`workload_view`."""
+    whole, nodes = _whole(cluster, workload), cluster.nodes
+    spec = whole if is_admin else masked(whole)
     return WorkloadRow(
         workload_id=workload.workload_id,
         name=shown_name(cluster, spec),

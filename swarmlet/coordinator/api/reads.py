@@ -13,7 +13,6 @@ from swarmlet.coordinator.api.reached import status_of, with_ports
 from swarmlet.coordinator.api.roles import Role
 from swarmlet.coordinator.joining.pairings import Pairing
 from swarmlet.coordinator.scheduling.pending_reasons import Prospect, prospect_of
-from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.model.records import NodeRecord, TokenRecord, WorkloadRecord
 from swarmlet.model.rollout import Obstacle
 from swarmlet.model.spec import Mode
@@ -93,7 +92,7 @@ def show_node(call: Call, row: NodeRecord) -> NodeView:
 def show_workload(call: Call, row: WorkloadRecord) -> WorkloadView:
     """Return a workload's view; only administrators see the values of its environment."""
     services = call.services
-    cluster, row = services.cluster, replace(services.planning.explained(row), spec=shown_spec(row))
+    cluster, row = services.cluster, services.planning.explained(row)
     prospect = prospect_of(cluster, row) if row.workload_id in cluster.waiting else Prospect(None)
     if prospect.waits_for is None and row.rollout.obstacle is Obstacle.NO_FIT:
         prospect = Prospect(None, prospect_of(cluster, row).remedy)

@@ -27,7 +27,7 @@ from swarmlet.coordinator.members.keeping import engine_command, volumes_command
 from swarmlet.coordinator.members.node_states import NodeStates
 from swarmlet.coordinator.members.node_stream import NodeStream
 from swarmlet.coordinator.members.relay import Stream
-from swarmlet.coordinator.members.reports import Reports
+from swarmlet.coordinator.members.reports import Reports, without_sealed
 from swarmlet.coordinator.members.session import Phase, confirms_next, plain_serial
 from swarmlet.coordinator.members.streams import Streams
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -296,7 +296,7 @@ class Members:
                 at_ms=self._clock.wall_ms(),
                 actor=f"node:{peer.node_uid}",
                 node_uid=peer.node_uid,
-                observations=observations,
+                observations=tuple(without_sealed(self._cluster, item) for item in observations),
             ),
         )
         return result.taken

@@ -10,7 +10,11 @@ import logging
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from swarmlet.coordinator.members.connections import Peer
+from swarmlet.coordinator.sealing.copies import without_copies
+from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Observed, ObservedAck, Problem
 from swarmlet.model.workload import Observation
@@ -42,6 +46,16 @@ class _Pending:
 
 def _cost(observation: Observation | None) -> int:
     return 0 if observation is None else _BASE_COST * (1 + len(observation.runs)) + len(observation.reason)
+
+
+def without_sealed(cluster: ClusterState, observation: Observation) -> Observation:
+    """Return an observation without the sealed values that its reasons quote from commands."""
+    record = cluster.assignments.get(observation.assignment_id)
+    if record is None or not (observation.reason or observation.runs):
+        return observation
+    spec = cluster.whole_spec(record.workload_id, record.version)
+    runs = tuple(replace(run, reason=without_copies(run.reason, spec)) for run in observation.runs)
+    return replace(observation, reason=without_copies(observation.reason, spec), runs=runs)
 
 
 class Reports:

@@ -17,6 +17,7 @@ from swarmlet.coordinator.fitting.filters import NodeRefusal
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.choices import SHOWN, Choice, choose_any
 from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.sealing.copies import without_marks
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import lacks_command
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
@@ -38,7 +39,7 @@ def elsewhere(
         if record.version == workload.version
     ]
     tries = Counter(record.replica for record in tried)
-    refusal = NodeRefusal("command", f"it has no command {workload.spec.command[0]}")
+    refusal = NodeRefusal("command", f"it has no command {without_marks(workload.spec.command[0])}")
     lacking = dict.fromkeys((record.node_uid for record in tried), refusal)
     candidates = Candidates(demand_of(workload.spec), pool, replicas.homes, lacking)
     for number, record in replicas.latest.items():

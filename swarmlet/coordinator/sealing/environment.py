@@ -10,13 +10,12 @@ from typing import Final
 
 import msgspec
 
+from swarmlet.coordinator.sealing.copies import filled, masked
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.model.records import VersionRecord, WorkloadRecord
-from swarmlet.model.steps import with_env
+from swarmlet.model.steps import all_env, with_env
+from swarmlet.model.text import HIDDEN
 from swarmlet.model.workload import ClosedEnv, WorkloadSpec
-
-#: Replaces a value that is not shown.
-HIDDEN: Final = "(sealed)"
 
 _encoder: Final = msgspec.msgpack.Encoder()
 _values: Final = msgspec.msgpack.Decoder(tuple[str, ...])
@@ -41,17 +40,16 @@ def opened(keys: DataKeys, workload_id: str, env: ClosedEnv) -> dict[str, str]:
 
 
 def whole_spec(keys: DataKeys, workload: WorkloadRecord | VersionRecord) -> WorkloadSpec:
-    """Return a workload's specification with its environment decrypted.
+    """Return a workload's specification with its environment decrypted, also where commands have copies.
 
     Raises:
         SealError: Any error of :func:`opened`.
     """
     if workload.env is None:
         return workload.spec
-    return with_env(workload.spec, opened(keys, workload.workload_id, workload.env))
+    return filled(with_env(workload.spec, opened(keys, workload.workload_id, workload.env)))
 
 
-def shown_spec(workload: WorkloadRecord | VersionRecord) -> WorkloadSpec:
-    """Return a workload's specification with only the names of its environment."""
-    names = (*workload.spec.env, *(() if workload.env is None else workload.env.names))
-    return with_env(workload.spec, dict.fromkeys(names, HIDDEN))
+def shown_spec(whole: WorkloadSpec, *, with_copies: bool = False) -> WorkloadSpec:
+    """Return a specification with only the names of its environment; ``with_copies`` commands stay whole."""
+    return with_env(whole if with_copies else masked(whole), dict.fromkeys(all_env(whole), HIDDEN))

@@ -86,6 +86,7 @@ _HANDLERS: Final[dict[type[Command], Callable[[sqlite3.Connection, Any, Effects]
     work_commands.RemoveImage: apply_images.remove_image,
     work_commands.SetSecret: apply_secrets.set_secret,
     work_commands.RemoveSecret: apply_secrets.remove_secret,
+    work_commands.ReadSecrets: _only_log,
     work_commands.ChangeObjects: objects.change_objects,
     work_commands.PlanAssignments: apply_work.plan_assignments,
     work_commands.EnterReplica: apply_nodes.forget_volume,

@@ -21,6 +21,7 @@ from swarmlet.coordinator.store.work_commands import (
     EnterReplica,
     PlanAssignments,
     PushImage,
+    ReadSecrets,
     RemoveImage,
     RemoveSecret,
     ReportObserved,
@@ -397,6 +398,7 @@ AnyCommand = (
     | RemoveImage
     | SetSecret
     | RemoveSecret
+    | ReadSecrets
     | ChangeObjects
     | PlanAssignments
     | EnterReplica

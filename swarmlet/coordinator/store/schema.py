@@ -393,6 +393,8 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
         ) STRICT
         """,
     ),
+    # No other tables: specifications may have marks (sealing/copies.py), and the log has read-secrets.
+    (),
 )
 
 VERSION: Final = len(MIGRATIONS)

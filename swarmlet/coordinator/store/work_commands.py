@@ -113,6 +113,12 @@ class RemoveSecret(Command, frozen=True, kw_only=True, tag="remove-secret"):
     name: str
 
 
+class ReadSecrets(Command, frozen=True, kw_only=True, tag="read-secrets"):
+    """Record that an administrator gets the values of Secrets of Kubernetes; ``name`` lists these."""
+
+    name: str
+
+
 class Place(msgspec.Struct, frozen=True, omit_defaults=True):
     """The placement of one replica on one node; without ``version`` it has that of its workload."""
 

@@ -11,7 +11,7 @@ from swarmlet.coordinator.state.homes import volumes_of
 from swarmlet.coordinator.state.losses import loss_of
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.transfers.applications import Application, owners_by_node
-from swarmlet.coordinator.transfers.folder_guard import reserve_folder
+from swarmlet.coordinator.transfers.folder_guard import commands_sealed, reserve_folder
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.steps import Open, Steps
 from swarmlet.errors import SwarmletError, error, invalid_request
@@ -120,9 +120,9 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
 def _commands(cluster: ClusterState, application: Application, node_uid: str) -> dict[str, tuple[str, ...]]:
     """Return the command before a backup for each running replica on a node that has one."""
     return {
-        record.assignment_id: row.spec.backup.command
+        record.assignment_id: backup.command
         for row in application.workloads
-        if row.spec.backup and row.spec.backup.command
+        if (backup := cluster.whole_spec(row.workload_id).backup) and backup.command
         for record in cluster.latest(row.workload_id).values()
         if record.node_uid == node_uid and record.state is AssignmentState.RUNNING
     }
@@ -197,7 +197,8 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
     job.warn(*backup_warnings(steps.cluster, application, lender))
     for source, sender in sources.items():
         job.report(f"copies from {source} to {lender.name}")
-        await steps.copy(sender, lender.node_uid, receiver, patience_s=_PATIENCE_S)
+        with commands_sealed(steps.cluster, application):
+            await steps.copy(sender, lender.node_uid, receiver, patience_s=_PATIENCE_S)
     job.report(f"writes the archive on {lender.name}")
     archive = ArchiveTarget(application.name, request.folder, tuple(sources), made_ms, request.keep)
     written = await steps.ask(lender.node_uid, archive, Written)

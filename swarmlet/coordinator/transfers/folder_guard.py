@@ -1,14 +1,35 @@
-"""Keeps the folders that get backups from people who are limited to a part of the cluster."""
+"""Keeps a backup into a lent folder, and the report of its failure, from people who may not see it."""
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Iterator
+
+from swarmlet.coordinator.sealing.copies import without_copies
 from swarmlet.coordinator.state.backup_folders import limited_reader
+from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store import backup_records
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.work_commands import EnterReplica
+from swarmlet.coordinator.transfers.applications import Application
 from swarmlet.coordinator.transfers.steps import Steps
-from swarmlet.errors import invalid_request
+from swarmlet.errors import SwarmletError, error, invalid_request
+
+
+@contextlib.contextmanager
+def commands_sealed(cluster: ClusterState, application: Application) -> Iterator[None]:
+    """Take sealed values out of the failure of a command before a backup: viewers read the failure."""
+    specs = [cluster.whole_spec(row.workload_id) for row in application.workloads]
+    try:
+        yield
+    except SwarmletError as failure:
+        if failure.code != "SWL-575":
+            raise
+        fields = dict(failure.fields)
+        for spec in specs:
+            fields = {name: without_copies(text, spec) for name, text in fields.items()}
+        raise error(failure.code, **fields) from None
 
 
 async def reserve_folder(steps: Steps, application: str, folder: str) -> None:

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from swarmlet.manifests.budget import MOST_FAULTS, Budget, TooLargeError
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.drafts import Sources
-from swarmlet.manifests.kubernetes.names import Key, Manifest, app_of, secret_name
+from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, Manifest, app_of, secret_name
 from swarmlet.manifests.kubernetes.namespaces import Namespace, Options
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
 from swarmlet.manifests.kubernetes.parts import Effect, Part, Remark, Wait, part_of
@@ -26,6 +26,7 @@ from swarmlet.manifests.kubernetes.references import count_references
 from swarmlet.manifests.kubernetes.services import Service
 from swarmlet.model.names import is_node_name
 from swarmlet.model.requests import MOST_SECRET, DeployRequest
+from swarmlet.model.text import HIDDEN
 from swarmlet.model.workload_requests import SubmitRequest
 
 __all__ = ["Converted", "Options", "convert", "convert_all", "deployment", "too_large"]
@@ -217,7 +218,9 @@ def _secrets(key: Key, top: Part) -> dict[str, bytes]:
         entry, stored = top.at("stringData", name) or top.at("data", name), secret_name(*key[1:], name)
         if stored in secrets:
             entry.refuse("another key differs from it in capital letters alone: rename one")
-        elif len(value) > MOST_SECRET:
+        elif HIDDEN.encode() in value:
+            entry.refuse(f"{HIDDEN} stands for a value that was not shown: write the value")
+        elif len(value) > MOST_SECRET and top.at("type").text() != HELM_RELEASE:
             entry.refuse(f"it has {len(value)} bytes, and a secret may have {MOST_SECRET}: split it")
         elif value:
             secrets[stored] = value

@@ -10,7 +10,7 @@ import msgspec
 
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests import body
-from swarmlet.manifests.kubernetes.names import Key, app_of, secret_name
+from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, app_of, secret_name
 from swarmlet.manifests.kubernetes.namespaces import Namespace
 from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.parts import Part
@@ -59,6 +59,8 @@ class Sources:
         value = self.namespace.data("Secret", name.text()).get(key.text())
         if value or ((top is None or value is not None) and stored in self.namespace.options.stored_secrets):
             return stored
+        if top is not None and top.at("type").text() == HELM_RELEASE:
+            name.refuse("it is a release of Helm, whose values no pod gets: name another Secret")
         if value is None and name and key and not optional:
             name.wait(f"the key {key.text()} of Secret {name.text()}", stored)
         return None if value is None else ""

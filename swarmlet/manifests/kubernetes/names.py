@@ -12,6 +12,8 @@ from swarmlet.model.spec import CALLED, Mode
 from swarmlet.model.workload import OnPartition, WorkloadSpec, ends_by_itself
 
 DEFAULT: Final = "default"
+#: The type of the Secrets in which Helm keeps its releases.
+HELM_RELEASE: Final = "helm.sh/release.v1"
 #: The annotation in which kubectl keeps a copy of the whole object.
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 

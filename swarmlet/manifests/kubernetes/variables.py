@@ -7,9 +7,11 @@ import re
 from typing import Final, NamedTuple
 
 from swarmlet.manifests.kubernetes.drafts import Draft
+from swarmlet.manifests.kubernetes.names import LAST_APPLIED
 from swarmlet.manifests.kubernetes.namespaces import SPREAD
 from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.parts import Part
+from swarmlet.model.text import HIDDEN
 
 _REFERENCE: Final = re.compile(r"\$\$|\$\(([^()]{1,255})\)")
 _OF_METADATA: Final = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]\Z")
@@ -114,11 +116,12 @@ def downward(draft: Draft, source: Part) -> str | None:
 
 def _field_ref(pod: Pod, path: Part) -> str | None:
     name, metadata = path.text(), pod.template.at("metadata")
+    # What kubectl applied last has the values of variables, and files are not sealed.
     if match := _OF_METADATA.match(name):
-        return metadata.at(match[1], match[2]).text()
+        return "" if match[2] == LAST_APPLIED else metadata.at(match[1], match[2]).text()
     if name in {"metadata.labels", "metadata.annotations"}:
         entries = sorted(metadata.at(name.removeprefix("metadata.")).labels().items())
-        return "\n".join(f'{key}="{value}"' for key, value in entries)
+        return "\n".join(f'{key}="{value}"' for key, value in entries if key != LAST_APPLIED)
     if name == "metadata.name" and pod.key.kind == "StatefulSet" and pod.replicas > 1:
         path.refuse("all replicas have the same variables: let the program read $HOSTNAME", "fieldRef")
         return None
@@ -137,6 +140,8 @@ def _field_ref(pod: Pod, path: Part) -> str | None:
 
 def _expanded(draft: Draft, word: Part, variables: dict[str, _Variable]) -> str:
     """Return a text with values in place of ``$(NAME)``; unknown names stay, and ``$$`` is ``$``."""
+    if word.text() == HIDDEN:
+        word.refuse(f"{HIDDEN} stands for a value that was not shown: write the value")
 
     def value(match: re.Match[str]) -> str:
         variable = variables.get(match[1] or "")

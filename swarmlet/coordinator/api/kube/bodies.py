@@ -11,15 +11,16 @@ import msgspec
 
 from swarmlet.coordinator.api.kube import protobuf
 from swarmlet.coordinator.api.kube.field_types import type_faults, with_types
+from swarmlet.coordinator.api.kube.hiding import containers_of, without_copies, words_of
 from swarmlet.coordinator.api.kube.patches import PatchError, check_size
 from swarmlet.coordinator.api.kube.resources import BY_KIND
 from swarmlet.coordinator.api.kube.status import Object, StatusError, bad_request
 from swarmlet.coordinator.api.kube.views.controllers import REVISION
-from swarmlet.coordinator.api.kube.views.values import mappings, template_in
-from swarmlet.coordinator.sealing.environment import HIDDEN
+from swarmlet.coordinator.api.kube.views.values import mapping, mappings, template_in
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED, Key
 from swarmlet.manifests.kubernetes.parts import Effect, Remark
 from swarmlet.manifests.kubernetes.tables import KINDS
+from swarmlet.model.text import HIDDEN
 
 #: Most bytes of a manifest, with its annotations.
 MOST_BYTES: Final = 1 << 20
@@ -155,10 +156,10 @@ def _text_without_values(text: str) -> str:
 
 
 def restore_hidden(key: Key, manifest: Object, before: Object) -> None:
-    """Give the variables of ``manifest`` whose values were hidden from the sender those of ``before``.
+    """Give ``manifest`` the values of ``before`` that were hidden from the sender, in variables and words.
 
     Raises:
-        StatusError: ``before`` has no such variable.
+        StatusError: ``before`` has no such variable or word.
     """
     earlier = {place: variable.get("value") for place, variable in _variables(before)}
     for place, variable in _variables(manifest):
@@ -167,10 +168,30 @@ def restore_hidden(key: Key, manifest: Object, before: Object) -> None:
                 sentence = f"the variable {variable.get('name')} has the value {HIDDEN}: write its value"
                 raise invalid(key, [Remark("spec", sentence)])
             variable["value"] = earlier[place]
+    pod = mapping(template_in(before), "spec")
+    shown = {container.get("name"): container for container in containers_of(without_copies(pod))}
+    whole = {container.get("name"): container for container in containers_of(pod)}
+    for container in containers_of(template_in(manifest).get("spec")):
+        if (name := container.get("name")) in whole and shown[name] != whole[name]:
+            container.update(_restored(container, shown[name], whole[name]))
+        if words_of(container).count(HIDDEN) > words_of(whole.get(name)).count(HIDDEN):
+            raise invalid(key, [Remark("spec", f"a word of {name} is {HIDDEN}: write its value")])
+
+
+def _restored(part: Any, shown: Any, whole: Any) -> Any:
+    """Return a part of a container with the words of ``whole`` where it has those that were ``shown``."""
+    if part == shown:
+        return whole
+    if isinstance(part, dict) and isinstance(shown, dict):
+        return {name: _restored(item, shown.get(name), whole.get(name)) for name, item in part.items()}
+    if isinstance(part, list) and isinstance(shown, list) and 0 < part.count(HIDDEN) == shown.count(HIDDEN):
+        words = (word for word, seen in zip(whole, shown, strict=True) if seen == HIDDEN)
+        return [next(words) if item == HIDDEN else item for item in part]
+    return part
 
 
 def _variables(manifest: Object) -> Iterable[tuple[str, Object]]:
     pod = template_in(manifest).get("spec")
-    for container in (*mappings(pod, "containers"), *mappings(pod, "initContainers")):
+    for container in containers_of(pod):
         for variable in mappings(container, "env"):
             yield f"{container.get('name')} {variable.get('name')}", variable

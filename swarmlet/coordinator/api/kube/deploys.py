@@ -16,6 +16,7 @@ from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.deploying import TRIES
 from swarmlet.coordinator.api.kube import bodies, mirror, starting
 from swarmlet.coordinator.api.kube.conversion import affected, converted, digest_of
+from swarmlet.coordinator.api.kube.kept_values import texts_in
 from swarmlet.coordinator.api.kube.reconciling import HELD, current_records, options_for
 from swarmlet.coordinator.api.kube.records import Record, lock_of, namespace_key, records_of
 from swarmlet.coordinator.api.kube.resources import BY_KIND
@@ -125,6 +126,7 @@ class _Deployment:
     async def stage(self, manifests: Mapping[Key, Object]) -> DeploymentView:
         """Stage the workloads and the records; return the changes of the workloads."""
         staging, request = self._staging, self._request
+        staging.sent = frozenset(texts_in(request.objects))
         view = await staging.deploy_unchanged(request.deployment)
         for row in () if request.deployment.prune else self._rows:
             if row.workload_id in request.stop:
@@ -165,6 +167,7 @@ class _Deployment:
             is_from_deploy=True,
             together=request.together if has_choice else None,
             without=request.without,
+            values={},  # the command has set secrets of the cluster instead
         )
 
     async def _link(self, changed: list[Key], after: Mapping[Key, Record], view: DeploymentView) -> None:

@@ -1,22 +1,32 @@
 """Removes from an object the values that a role does not see in the admin API either. Pure.
 
-Only administrators see the values of environments. Operators see ConfigMaps, which they could mount anyway.
+Only administrators see the values of environments, and their copies in commands. Operators see ConfigMaps,
+which they could mount anyway.
 """
 
 from __future__ import annotations
 
 import base64
+from collections.abc import Callable
 from typing import Any, Final
 
 import msgspec
 
 from swarmlet.coordinator.api.kube.status import Object
-from swarmlet.coordinator.api.kube.views.values import mapping
+from swarmlet.coordinator.api.kube.views.values import mapping, mappings
 from swarmlet.coordinator.api.roles import Role
-from swarmlet.coordinator.sealing.environment import HIDDEN
+from swarmlet.coordinator.sealing.copies import has_copy
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED
+from swarmlet.model.text import HIDDEN
 
 _DATA: Final = {"data": HIDDEN, "binaryData": base64.b64encode(HIDDEN.encode()).decode()}
+_CONTAINERS: Final = ("containers", "initContainers")
+#: The fields with words of commands and probes, and those that lead to them from the ``spec`` of a pod.
+_WORDS: Final = frozenset({"command", "args", "path", "service", "value"})
+_TO_WORDS: Final = _WORDS | {
+    *_CONTAINERS, "livenessProbe", "readinessProbe", "startupProbe", "lifecycle", "postStart", "preStop",
+    "exec", "httpGet", "httpHeaders", "grpc",
+}  # fmt: skip
 
 
 def shown(whole: Object, role: Role) -> Object:
@@ -57,4 +67,40 @@ def _without_env(value: Any, *, is_env: bool = False) -> Any:
         return value
     if is_env:
         return {**value, "value": HIDDEN} if "value" in value else value
-    return {field: _without_env(item, is_env=field == "env") for field, item in value.items()}
+    pod = without_copies(value) if "containers" in value else value
+    return {field: _without_env(item, is_env=field == "env") for field, item in pod.items()}
+
+
+def containers_of(pod: object) -> list[Object]:
+    """Return all containers of the ``spec`` of a pod."""
+    return [container for field in _CONTAINERS for container in mappings(pod, field)]
+
+
+def values_of(pod: object) -> set[str]:
+    """Return the values that the ``spec`` of a pod gives to variables; empty ones hide nothing."""
+    variables = (variable for container in containers_of(pod) for variable in mappings(container, "env"))
+    return {str(variable["value"]) for variable in variables if variable.get("value")}
+
+
+def without_copies(pod: Object) -> Object:
+    """Return the ``spec`` of a pod without the words of commands and probes that have a variable's value."""
+    values = values_of(pod)
+    return _with_words(pod, lambda word: HIDDEN if has_copy(word, values) else word) if values else pod
+
+
+def words_of(part: object) -> list[str]:
+    """Return the words of the commands and probes in a container, or in the ``spec`` of a pod."""
+    words: list[str] = []
+    _with_words(part, words.append)
+    return words
+
+
+def _with_words(part: Any, change: Callable[[str], object], *, is_word: bool = False) -> Any:
+    if isinstance(part, list):
+        return [_with_words(item, change, is_word=is_word) for item in part]
+    if isinstance(part, dict):
+        return {
+            field: _with_words(item, change, is_word=field in _WORDS) if field in _TO_WORDS else item
+            for field, item in part.items()
+        }
+    return change(part) if is_word and isinstance(part, str) else part

@@ -8,7 +8,16 @@ from http import HTTPStatus
 from typing import Any, Final, Self
 
 from swarmlet.coordinator.api.call import Call
-from swarmlet.coordinator.api.kube import bodies, hiding, mirror, ownership, patches
+from swarmlet.coordinator.api.kube import (
+    authors,
+    bodies,
+    hiding,
+    kept_values,
+    mirror,
+    ownership,
+    patches,
+    secret_values,
+)
 from swarmlet.coordinator.api.kube.conversion import SCALED
 from swarmlet.coordinator.api.kube.editing import WorkloadEdit, note_metadata
 from swarmlet.coordinator.api.kube.owners import Owner
@@ -18,12 +27,15 @@ from swarmlet.coordinator.api.kube.removal import remove
 from swarmlet.coordinator.api.kube.staging import Staging
 from swarmlet.coordinator.api.kube.status import Object, StatusError, bad_request, sentence_of
 from swarmlet.coordinator.api.kube.views.controllers import REVISION
+from swarmlet.coordinator.api.kube.views.stored import CHANGES
 from swarmlet.coordinator.api.kube.views.values import mapping, template_in, with_services
+from swarmlet.coordinator.sealing.copies import copied_values
 from swarmlet.errors import error
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
 from swarmlet.manifests.kubernetes.parts import Remark
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.steps import steps_of
 
 #: The kinds as which the workloads of other kinds are shown after a ``deploy`` that stored no records.
 _SHOWN_AS: Final = {
@@ -69,11 +81,16 @@ class ObjectChange:
         self._record = record if state is RecordState.CURRENT else None
 
     @classmethod
-    async def begin(cls, call: Call, key: Key, *, is_dry_run: bool) -> Self:
-        """Read an object, its record and its workloads."""
+    async def begin(cls, call: Call, key: Key, body: object, *, is_dry_run: bool) -> Self:
+        """Read an object, its record and its workloads; ``body`` is that of the request."""
         stored = dict(await records_of(call))
         live, owner = await mirror.find(call, key), (await mirror.owners_of(call)).by_key.get(key)
-        return cls(Staging(call, is_dry_run=is_dry_run), key, stored, live, owner.rows if owner else ())
+        staging = Staging(call, is_dry_run=is_dry_run)
+        staging.sent = frozenset(kept_values.texts_in(body))
+        for name, text in secret_values.sent_values(body).items() if key.kind == "Secret" else ():
+            if not text and await secret_values.has_value(call, key, stored.get(key), name):
+                staging.warnings.append(f"{name} is empty, which keeps its value: remove the key to end that")
+        return cls(staging, key, stored, live, owner.rows if owner else ())
 
     @property
     def is_unmanaged(self) -> bool:
@@ -129,6 +146,7 @@ class ObjectChange:
         if not body["metadata"].get("uid"):
             return await self.put(body, manager, is_whole=True)
         shown, wanted = (bodies.manifest_of(self._key, item) for item in (self.live or {}, body))
+        shown.pop(CHANGES, None)
         bodies.restore_hidden(self._key, wanted, shown)
         return await self.put(patches.merge_patch(self.base(), patches.difference(shown, wanted)), manager)
 
@@ -157,8 +175,16 @@ class ObjectChange:
             if self.is_unmanaged and revision == (rollout.good or rollout.previous) and not self.rows[1:]:
                 self.result = self._predicted(self.base(), earlier)
                 return await self._staging.revert(self.rows[0])  # also what the template does not show
-            return await self.put(earlier, manager)
+            return await self._put_earlier(earlier, manager)
         return await self.put(body, manager)
+
+    async def _put_earlier(self, earlier: Object, manager: str) -> None:
+        """Stage a template that ran with its values before, unless its ConfigMaps may have changed since."""
+        access, before = self._call.access, bodies.manifest_of(self._key, self.base())
+        returning = kept_values.values_in(earlier) - kept_values.values_in(before)
+        if returning and kept_values.uses_config(earlier) and not kept_values.may_read(access):
+            raise kept_values.refusal(access, self._key, "its variables")
+        await self._stage(before, ownership.updated(before, earlier, manager), is_whole=False, has_run=True)
 
     async def _revisions(self, body: Object) -> list[tuple[int, Object]]:
         """Return the object with each of its earlier templates, the newest first."""
@@ -172,12 +198,18 @@ class ObjectChange:
             if self.rows and number != self.rows[0].version
         ]
 
-    async def _stage(self, before: Object, manifest: Object, *, is_whole: bool) -> None:
+    async def _stage(
+        self, before: Object, manifest: Object, *, is_whole: bool, has_run: bool = False
+    ) -> None:
         key, staging = self._key, self._staging
+        if key.kind == "Secret":
+            manifest = secret_values.with_kept_values(manifest, before)
         if self.live and key.kind in WORKLOAD_KINDS and not (self.rows or self._record):
             sentence = "it is made from a template: change spec.template of its workload, by  kubectl edit"
             field = "spec" if manifest.get("spec") != before.get("spec") else "metadata"
             raise bodies.invalid(key, [Remark(field, sentence)])
+        if key.kind in WORKLOAD_KINDS and not (has_run or kept_values.may_read(self._call.access)):
+            self._check_kept(before, manifest, is_edit=self.is_unmanaged and not is_whole)
         if self.is_unmanaged and not is_whole:
             await WorkloadEdit(staging, key, self.rows, self._referable()).edit(before, manifest)
             if manifest["metadata"] != before["metadata"]:
@@ -194,6 +226,21 @@ class ObjectChange:
         self.result = self._predicted(
             before, bodies.without_values(manifest) if key.kind == "Secret" else manifest
         )
+
+    def _check_kept(self, before: Object, after: Object, *, is_edit: bool) -> None:
+        """Refuse a change that could show sealed values; an edit also keeps some that no object shows."""
+        access, configs = self._call.access, authors.configs_in(self._stored, self._key.namespace)
+        known = self._staging.sent | authors.known_values(self._record, access)
+        part = kept_values.exposing(before, after, configs, known)
+        cluster = self._call.services.cluster
+        for spec in (cluster.whole_spec(row.workload_id, row.rollout.next) for row in self.rows if is_edit):
+            gone = kept_values.values_in(before) - kept_values.values_in(after) - known
+            if gone & copied_values(spec):
+                part = part or "a variable whose value a command has too"
+            if {value for step in steps_of(spec) for value in step.env.values() if value} - known:
+                part = part or kept_values.changed_program(before, after, configs, configs)
+        if part:
+            raise kept_values.refusal(access, self._key, part)
 
     async def _follow_service(self, after: Object | None) -> None:
         """Carry a Service's change over to workloads of other origin, unless it selects an applied one."""

@@ -19,6 +19,7 @@ from swarmlet.coordinator.api.kube.hiding import shown
 from swarmlet.coordinator.api.kube.journal import Change, Journal, versioned
 from swarmlet.coordinator.api.kube.mirror import find, key_for, mirror_of
 from swarmlet.coordinator.api.kube.objects import Selection
+from swarmlet.coordinator.api.kube.secret_values import Revealed, revealed
 from swarmlet.coordinator.api.kube.selectors import Selector, selector_of
 from swarmlet.coordinator.api.kube.status import Object, StatusError, bad_request, not_found
 from swarmlet.coordinator.api.kube.views.events import in_later_words
@@ -87,6 +88,13 @@ class _Query:
         entry = journal.entries.get((self.selection.namespace, self.selection.name))
         return warning_about(entry.shown) if entry and self.flag("allowWatchBookmarks") else ""
 
+    async def with_values(self, views: list[Object]) -> Revealed:
+        """Return objects with the values of Secrets, if the answer has a place for them."""
+        has_objects = self._values.get("includeObject") == "Object" if self.is_table else not self.is_partial
+        if self.kind == "Secret" and has_objects:
+            return await revealed(self._kube.call, views)
+        return Revealed(views, [])
+
     def item(self, whole: Object) -> Object:
         """Return an object as the sender may see it."""
         view = {
@@ -114,7 +122,9 @@ async def get(kube: KubeCall) -> web.Response:
     whole = await find(kube.call, key_for(kube.resource, kube.namespace, kube.name))
     if whole is None:
         raise not_found(kube.resource, kube.name)
-    return json_response(_Query(kube).single(whole))
+    query = _Query(kube)
+    (view,), warnings = await query.with_values([whole])
+    return json_response(query.single(view), warnings=warnings)
 
 
 async def list_objects(kube: KubeCall) -> web.Response:
@@ -123,7 +133,7 @@ async def list_objects(kube: KubeCall) -> web.Response:
     journal, limit = await query.journal(), query.number("limit")
     version, namespace, name = _position(kube.request.query.get("continue", ""), journal)
     selected = query.selected(journal, (namespace, name))
-    page = selected[:limit] if limit else selected
+    page, warnings = await query.with_values(selected[:limit] if limit else selected)
     metadata: Object = {"resourceVersion": str(version)}
     if len(page) < len(selected):
         last = page[-1]["metadata"]
@@ -136,12 +146,13 @@ async def list_objects(kube: KubeCall) -> web.Response:
         items += query.table(views)["rows"] if query.is_table else views
         await asyncio.sleep(0)
     if query.is_table:
-        return json_response({**query.table(()), "metadata": metadata, "rows": items})
+        return json_response({**query.table(()), "metadata": metadata, "rows": items}, warnings=warnings)
     kind, api_version = query.kind, kube.resource.api_version
     if query.is_partial:
         kind, api_version = "PartialObjectMetadata", "meta.k8s.io/v1"
     return json_response(
-        {"kind": f"{kind}List", "apiVersion": api_version, "metadata": metadata, "items": items}
+        {"kind": f"{kind}List", "apiVersion": api_version, "metadata": metadata, "items": items},
+        warnings=warnings,
     )
 
 
@@ -191,7 +202,7 @@ async def _events(
     if query.flag("sendInitialEvents", default=not version):
         version, selected = journal.version, query.selected(journal)
         for start in range(0, len(selected), _SLICE):
-            yield b"".join(_line("ADDED", query.single(view)) for view in selected[start : start + _SLICE])
+            yield await _lines(query, [("ADDED", view) for view in selected[start : start + _SLICE]])
         del selected
         if query.flag("sendInitialEvents"):
             yield _bookmark(kube, query, version, annotations={"k8s.io/initial-events-end": "true"})
@@ -200,7 +211,9 @@ async def _events(
         changes = list(itertools.islice(journal.after(version), _SLICE))
         if changes:
             version = changes[-1].version
-            if lines := b"".join(_change_line(query, change) for change in changes):
+            if lines := await _lines(
+                query, list(filter(None, (_event(query, change) for change in changes)))
+            ):
                 yield lines
             continue
         if not has_warned and query.warning(journal):
@@ -214,14 +227,19 @@ async def _events(
     yield _line("ERROR", StatusError(HTTPStatus.GONE, _EXPIRED).as_object())
 
 
-def _change_line(query: _Query, change: Change) -> bytes:
+async def _lines(query: _Query, events: list[tuple[str, Object]]) -> bytes:
+    views, _ = await query.with_values([view for _, view in events])
+    return b"".join(_line(event, query.single(view)) for (event, _), view in zip(events, views, strict=True))
+
+
+def _event(query: _Query, change: Change) -> tuple[str, Object] | None:
     """Return the event for a change; an object that a selector ceases to match is deleted for its watch."""
     was_selected = query.has(change.before)
     if change.after is not None and query.has(change.after):
-        return _line("MODIFIED" if was_selected else "ADDED", query.single(change.after))
+        return "MODIFIED" if was_selected else "ADDED", change.after
     if change.before is not None and was_selected:
-        return _line("DELETED", query.single(versioned(change.before, change.version)))
-    return b""
+        return "DELETED", versioned(change.before, change.version)
+    return None
 
 
 def _bookmark(kube: KubeCall, query: _Query, version: int, **metadata: Object) -> bytes:

@@ -8,6 +8,7 @@ object is only tried; ``starting.py`` makes it a moment later.
 from __future__ import annotations
 
 import asyncio
+import base64
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from http import HTTPStatus
 from typing import Final, NamedTuple
@@ -24,7 +25,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, deployment
 from swarmlet.manifests.kubernetes.files import unrendered
-from swarmlet.manifests.kubernetes.names import Key, app_of, namespace_of, secret_name
+from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, app_of, namespace_of, secret_name
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
 from swarmlet.manifests.kubernetes.parts import Remark
 from swarmlet.model.records import WorkloadRecord
@@ -171,10 +172,19 @@ class Reconciler:
     async def _set_secrets(self, result: Converted, before: Record | None) -> None:
         """Store the values of a Secret as the cluster's secrets, and keep only its keys in the record."""
         key, record = self._subject, self._records[self._subject]
-        self._records[key] = record = replace(record, manifest=without_values(record.manifest))
+        manifest = without_values(record.manifest)
+        keys = {secret_name(*key[1:], name): name for name in manifest.get("data", ())}
+        names = keys.keys()
+        readable = {name: version for name, version in record.readable.items() if name in keys.values()}
+        values = {name: text for name, text in record.values.items() if name in keys.values()}
+        if values and manifest.get("type") != HELM_RELEASE:
+            raise invalid(key, [Remark("type", "it never changes: delete the Secret, and create another")])
         for name, value in result.secrets.items():
-            await self._staging.set_secret(name, value)
-        names = {secret_name(*key[1:], name) for name in record.manifest.get("data", ())}
+            if manifest.get("type") == HELM_RELEASE:
+                values[keys[name]] = base64.b64encode(value).decode()
+            else:
+                readable[keys[name]] = await self._staging.set_secret(name, value)
+        self._records[key] = replace(record, manifest=manifest, readable=readable, values=values)
         earlier = {secret_name(*key[1:], name) for name in (before or record).manifest.get("data", ())}
         for name in sorted(earlier - names):
             await self._staging.remove_secret(name)

@@ -47,6 +47,9 @@ class Record(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         is_from_deploy: Whether ``stratoswarm deploy`` stored it, whose ``--prune`` then removes it.
         together: What ``--together`` or ``--spread`` of that command chose.
         without: The fields and kinds that its ``--without`` left out.
+        authors: Those who have written all values of its variables, and cannot read them here.
+        readable: For each key of a Secret, the version of the cluster's secret that this API has set.
+        values: The values of a release of Helm, in base64: they are too large for secrets of the cluster.
     """
 
     manifest: dict[str, Any]
@@ -60,6 +63,9 @@ class Record(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     is_from_deploy: bool = False
     together: bool | None = None
     without: tuple[str, ...] = ()
+    authors: tuple[str, ...] = ()
+    readable: dict[str, int] = {}
+    values: dict[str, str] = {}
 
     def with_manifest(self, manifest: dict[str, Any]) -> Record:
         """Return the record of the object's next form."""

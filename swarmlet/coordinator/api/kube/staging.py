@@ -14,9 +14,11 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.api import changes, deploying, scaling, secrets
 from swarmlet.coordinator.api.call import Call, Nothing
+from swarmlet.coordinator.api.kube.authors import check_configs, with_authors
 from swarmlet.coordinator.api.kube.records import Record, fingerprint_of, sealed
 from swarmlet.coordinator.api.kube.views.values import template_in
 from swarmlet.coordinator.scheduling.rollout import go_back
+from swarmlet.coordinator.sealing.copies import filled
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store import objects, queries
@@ -34,6 +36,7 @@ from swarmlet.coordinator.store.work_commands import (
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests import body
 from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
 from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.records import SecretRecord, VersionRecord, WorkloadRecord
 from swarmlet.model.requests import DeployRequest, ScaleRequest, SecretRequest, SteerRequest, UpdateAction
@@ -54,12 +57,14 @@ class Staging:
     Attributes:
         records: The records to store; ``None`` deletes one.
         warnings: Sentences for the sender.
+        sent: The texts in the sender's request.
     """
 
     def __init__(self, call: Call, *, is_dry_run: bool) -> None:
         self.call, self.is_dry_run = call, is_dry_run
         self.records: dict[Key, Record | None] = {}
         self.warnings: list[str] = []
+        self.sent: frozenset[str] = frozenset()
         self._steps: list[ObjectStep] = []
         self._secrets: dict[str, SetSecret] = {}
         self._reverted: dict[str, int] = {}
@@ -89,9 +94,10 @@ class Staging:
 
     # ---- steps
 
-    async def set_secret(self, name: str, value: bytes) -> None:
-        """Set a secret; the workloads that use it get it at the end, unless they were deployed with it."""
-        await secrets.put(self._call(SecretRequest(value=value, update=False), {"name": name}))
+    async def set_secret(self, name: str, value: bytes) -> int:
+        """Set a secret and return its version; its workloads get it at the end, unless they have it."""
+        view = await secrets.put(self._call(SecretRequest(value=value, update=False), {"name": name}))
+        return view.set_ms
 
     async def remove_secret(self, name: str) -> None:
         """Remove a secret, or warn that workloads still need it; those that this change stops do not."""
@@ -244,7 +250,7 @@ class Staging:
                     spec = whole_spec(keys, VersionRecord(asked.workload_id, 0, asked.spec, asked.env))
                     specs[spec.own_name] = asked.workload_id, spec
                 for adjusted in (part for part in step.adjust if part.spec.own_name in names):
-                    spec = with_env(adjusted.spec, all_env(cluster.whole_spec(adjusted.workload_id)))
+                    spec = filled(with_env(adjusted.spec, all_env(cluster.whole_spec(adjusted.workload_id))))
                     specs[spec.own_name] = adjusted.workload_id, spec
         return {workload_id: fingerprint_of(spec) for workload_id, spec in specs.values()}
 
@@ -252,9 +258,13 @@ class Staging:
         """Apply the change; ``stored`` has the records from which it was made.
 
         Raises:
-            SwarmletError: Any refusal of a step, which leaves everything as it was; ``SWL-736``.
+            SwarmletError: Any refusal of a step, which leaves everything as it was; ``SWL-719``, ``SWL-736``.
         """
-        services = self.call.services
+        services, access = self.call.services, self.call.access
+        for key, record in self.records.items():
+            if record is not None and key.kind in WORKLOAD_KINDS:
+                self.records[key] = with_authors(record, stored.get(key), access, self.sent)
+        check_configs(services.cluster, stored, self.records, access)
         steps = (
             *sorted(self._steps, key=lambda step: not isinstance(step, StopWorkload)),
             *self._secrets.values(),

@@ -10,7 +10,7 @@ from typing import Any, Final
 from aiohttp import web
 
 from swarmlet.coordinator.api.deploying import TRIES
-from swarmlet.coordinator.api.kube import bodies, hiding, mirror, ownership, patches, starting
+from swarmlet.coordinator.api.kube import bodies, hiding, mirror, ownership, patches, secret_values, starting
 from swarmlet.coordinator.api.kube.call import KubeCall, is_set, json_response
 from swarmlet.coordinator.api.kube.object_change import ObjectChange
 from swarmlet.coordinator.api.kube.records import lock_of
@@ -59,12 +59,13 @@ def patched(kube: KubeCall, target: Object, patch: object) -> Object:
 
 
 async def _change(
-    kube: KubeCall, key: Key, stage: Callable[[ObjectChange], Awaitable[None]], options: object = None
+    kube: KubeCall, key: Key, stage: Callable[[ObjectChange], Awaitable[None]], body: object = None
 ) -> ObjectChange:
     """Stage a change and apply it; begin again if the scheduler changed the same workload meanwhile."""
     async with lock_of(kube.call):
         for tries_left in reversed(range(TRIES)):
-            change = await ObjectChange.begin(kube.call, key, is_dry_run=is_dry_run(kube, options))
+            options = body if kube.request.method == "DELETE" else None
+            change = await ObjectChange.begin(kube.call, key, body, is_dry_run=is_dry_run(kube, options))
             try:
                 await stage(change)
             except (UsageError, WorkError, NotFoundError) as refusal:
@@ -84,10 +85,13 @@ def _manager(kube: KubeCall) -> str:
     return (kube.request.query.get("fieldManager") or agent or "unknown")[:128]
 
 
-def _answer(kube: KubeCall, change: ObjectChange) -> web.Response:
+async def _answer(kube: KubeCall, change: ObjectChange, body: object) -> web.Response:
     status = HTTPStatus.CREATED if change.live is None or not kube.name else HTTPStatus.OK
     shown = hiding.shown(change.result, kube.call.role) | {"apiVersion": kube.resource.api_version}
-    return json_response(shown, status, change.warnings)
+    if kube.resource.kind != "Secret":
+        return json_response(shown, status, change.warnings)
+    (secret,), warnings = await secret_values.revealed(kube.call, [shown], secret_values.sent_values(body))
+    return json_response(secret, status, (*change.warnings, *warnings))
 
 
 def _existing(kube: KubeCall, change: ObjectChange) -> Object:
@@ -121,7 +125,7 @@ async def create(kube: KubeCall) -> web.Response:
             await change.adopt()
         await change.put(body, _manager(kube), is_whole=True)
 
-    return _answer(kube, await _change(kube, key, stage))
+    return await _answer(kube, await _change(kube, key, stage, body), body)
 
 
 async def update(kube: KubeCall) -> web.Response:
@@ -133,7 +137,7 @@ async def update(kube: KubeCall) -> web.Response:
         await change.check(bodies.metadata_of(body))
         await change.replace(body, _manager(kube))
 
-    return _answer(kube, await _change(kube, _key(kube), stage))
+    return await _answer(kube, await _change(kube, _key(kube), stage, body), body)
 
 
 async def patch(kube: KubeCall) -> web.Response:
@@ -144,6 +148,8 @@ async def patch(kube: KubeCall) -> web.Response:
         base = _existing(kube, change)
         # Operations can copy and test values, so they get what the sender may see.
         target = hiding.shown(base, kube.call.role) if kube.request.content_type == _JSON_PATCH else base
+        if kube.resource.kind == "Secret" and "data" in base:
+            target = target | {"data": dict.fromkeys(base["data"], secret_values.SEALED)}
         result = patched(kube, target, body)
         await change.check(result["metadata"])
         if _replaces_template(body):
@@ -161,7 +167,7 @@ async def patch(kube: KubeCall) -> web.Response:
         await change.apply(body, manager, force=is_set(kube.request, "force"))
 
     stage = stage_apply if kube.request.content_type == _APPLY else stage_patch
-    return _answer(kube, await _change(kube, _key(kube), stage))
+    return await _answer(kube, await _change(kube, _key(kube), stage, body), body)
 
 
 def _replaces_template(body: object) -> bool:

@@ -73,7 +73,7 @@ def test_an_environment_is_kept_by_its_names_and_given_back_whole() -> None:
     assert (closed.names, VALUE in closed.values) == (tuple(env), False)
     row = replace(workload("w1"), spec=spec(), env=closed)
     assert environment.whole_spec(KEYS, row) == spec(env=env)
-    assert environment.shown_spec(row).env == dict.fromkeys(env, "(sealed)")
+    assert environment.shown_spec(environment.whole_spec(KEYS, row)).env == dict.fromkeys(env, "(sealed)")
     assert environment.close(KEYS, "w1", {}) is None
 
 

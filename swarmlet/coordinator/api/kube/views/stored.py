@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from ipaddress import ip_address
+from typing import Final
 
 from swarmlet.coordinator.api.kube.records import Record
 from swarmlet.coordinator.api.kube.status import Object
 from swarmlet.coordinator.api.kube.views.values import mapping, mappings, new_object
 from swarmlet.manifests.kubernetes.names import Key
+
+#: The field by which a Secret with other values differs for watches; no answer has it.
+CHANGES: Final = "changes"
 
 
 def stored_view(key: Key, record: Record, host: str) -> Object:
@@ -21,6 +25,7 @@ def stored_view(key: Key, record: Record, host: str) -> Object:
             view |= _service(spec, host)
         case "Secret":
             view.setdefault("type", "Opaque")
+            view[CHANGES] = record.revision
         case "Namespace":
             view["status"] = {"phase": "Active"}
         case "PersistentVolumeClaim":

@@ -456,7 +456,8 @@ async def test_an_operator_keeps_values_that_are_hidden_and_cannot_copy_them(tmp
         otto = await kube.user("otto", Granted.OPERATOR)
         path = "/spec/template/spec/containers/0"
         copied = [{"op": "copy", "from": f"{path}/env/0/value", "path": f"{path}/args/1"}]
-        assert CANARY not in repr(await otto.ok("PATCH", "Deployment/web", copied))
+        answer = await otto.send("PATCH", "Deployment/web", copied)
+        assert (answer.status, CANARY in repr(answer)) == (422, False)
         assert kube.spec().env == {"KEY": CANARY}
         assert (await otto.send("POST", "Secret", thing("Secret", "pw"))).status == 403
         viewer = await kube.user("vera", Granted.VIEWER)
