@@ -5,8 +5,8 @@ reads, a terminal that is gone) is dropped, and the command goes on.
 
 This module takes values and rows, and never decides what they mean. Nodes and strangers chose part of the
 words, so every text is made plain here, before colour is added, and a single line stays one line; only
-:meth:`Renderer.raw` and :meth:`Renderer.draw` write their text unchanged. Off a terminal, or with
-``NO_COLOR`` or ``--no-color``, no escape code is written.
+:meth:`Renderer.raw` and :meth:`Renderer.draw` write their text unchanged, and :meth:`Renderer.output` off a
+terminal. Off a terminal, or with ``NO_COLOR`` or ``--no-color``, no escape code of ours is written.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from __future__ import annotations
 import contextlib
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
@@ -22,6 +22,9 @@ from swarmlet.cli.advice import placed
 from swarmlet.config.parse import without_tokens
 from swarmlet.errors import NOTHING, Exit, SwarmletError, error
 from swarmlet.model.text import one_line, plain, plain_json, printable
+
+if TYPE_CHECKING:
+    from swarmlet.model.escapes import ColoursOnly
 
 FORMATS = ("table", "wide", "json", "yaml", "name")
 
@@ -57,6 +60,7 @@ class Renderer:
         self._place = place
         self._program = program
         self._held: list[OutputLine] | None = None
+        self._filters: dict[bool, ColoursOnly] = {}
 
     @contextlib.contextmanager
     def hold_back(self) -> Iterator[list[OutputLine]]:
@@ -95,8 +99,16 @@ class Renderer:
         """Write data of several lines, whose values contain no line break; raises as :meth:`out`."""
         self._line(OutputLine(plain(text)))
 
+    def output(self, data: bytes, *, aside: bool = False) -> None:
+        """Write a workload's output, to a terminal with no escape code but colours; raises as ``out``."""
+        if (sys.stderr if aside else sys.stdout).isatty():
+            from swarmlet.model.escapes import ColoursOnly  # noqa: PLC0415 - few commands need it
+
+            data = self._filters.setdefault(aside, ColoursOnly()).feed(data)
+        (self.raw_aside if aside else self.raw)(data)
+
     def raw(self, data: bytes) -> None:
-        """Write bytes to stdout as they are (a workload's output); raises as :meth:`out`."""
+        """Write bytes to stdout as they are (the output of a command that was typed); raises as :meth:`out`."""
         try:
             sys.stdout.buffer.write(data)
             sys.stdout.buffer.flush()

@@ -65,10 +65,10 @@ class Attachment:
         render = self._render
         for is_output, run in groupby(lines, lambda line: line.kind not in _STDERR):
             if is_output:
-                render.raw(b"".join(writer.text(line, render) for line in run))
+                render.output(b"".join(writer.text(line, render) for line in run))
                 continue
             for line in run:
                 if line.kind in _ERRORS:
-                    render.raw_aside(writer.text(line, render))
+                    render.output(writer.text(line, render), aside=True)
                 else:
                     render.say(line.text.decode("utf-8", "replace"))

@@ -58,6 +58,8 @@ class Around:
         self._in_use = in_use
         self.folder = Path(folder)
         self._files: dict[str, Local] = {}
+        #: The files and folders that were read.
+        self.paths: list[Path] = []
         #: Secrets of the application, by their names in the cluster (``kept_secrets.py``).
         self.secrets: Mapping[str, bytes] = {}
         #: How images are built, by workload (``builds.py``).
@@ -78,6 +80,7 @@ class Around:
                 )
             except SwarmletError as failure:
                 raise ValueError(str(failure.fields["detail"])) from None
+            self.paths.append(full_path)
         return replace(local.request, path=target or own_name(full_path))
 
     def has(self, name: str) -> bool:

@@ -171,6 +171,8 @@ class Project:
         """Begin with the first file, which was read already; the rest is for :class:`KnownPaths`."""
         self._first, self.budget = first, budget
         self._loaded: dict[tuple[str, bool], Mapping[str, str]] = {}
+        #: The files that the project's own files name, and that were read.
+        self.named: list[Path] = []
         self._typed = folder_of(chosen.paths[0])
         self._admin, self._places = admin, KnownPaths(self._typed, admin, adopts=adopts)
         self._folder = Path(os.path.abspath(self._typed))  # noqa: PTH100 - a link to a folder keeps its name
@@ -238,6 +240,7 @@ class Project:
         Raises:
             ValueError: Why it cannot be read.
         """
+        self.named.append(self._folder / Path(path).expanduser())
         try:
             return _variables(
                 self._folder / Path(path).expanduser(), known, self.budget, unset, is_raw=is_raw
@@ -253,6 +256,8 @@ class Project:
         """
         if path == self._relative(self.paths[0]):
             return self._first
+        if path not in map(self._relative, self.paths):
+            self.named.append(self._folder / Path(path).expanduser())
         name = path if path == "-" else os.path.normpath(os.path.join(self._typed, path))  # noqa: PTH118
         try:
             data = read_bytes(path if path == "-" else str(self._folder / Path(path).expanduser()))
@@ -365,6 +370,7 @@ class Project:
             value, source = self._environment[variable].encode(), f"the variable {variable}"
         else:
             source = f"the file {path}"
+            self.named.append(self._folder / Path(path).expanduser())
             try:
                 with (self._folder / Path(path).expanduser()).open("rb") as file:
                     value = file.read(MOST_SECRET + 1)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from msgspec import UNSET
 
-from swarmlet.cli.admin import compose_project, manifest_files, scripts, sources
+from swarmlet.cli.admin import compose_project, manifest_files, outside_files, scripts, sources
 from swarmlet.cli.admin.bringing import Around
 from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.admin.compose_project import Project
@@ -107,6 +107,11 @@ def read_request(
     if args.prune and not deployment.app:
         detail = f"--prune ends what belongs to the same app, and {name} names none"
         raise usage_error(detail, "write  app: NAME  at the top of the file")
+    sent = [*around.paths, *(project.named if project else ())]
+    sent += outside_files.read_by(around.folder, around.builds.values())
+    sent += (around.folder / name for item in needed.values() for name in item.asked)
+    for sentence in outside_files.outside(around.folder, sent):
+        render.warn(sentence)
     for wanted in workloads:
         entrypoint = wanted.container.entrypoint if wanted.container else ()
         if literal := unreplaced((*entrypoint, *wanted.command), wanted.env):

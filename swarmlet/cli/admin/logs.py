@@ -219,7 +219,7 @@ def range_of(args: argparse.Namespace) -> dict[str, str]:
 
 
 def _show_text(admin: Admin, workload: str, query: dict[str, str], render: Renderer) -> bool:
-    """Show the output of one replica unchanged; return whether there was none."""
+    """Show the output of one replica as it comes; return whether there was none."""
     path, silent = f"/v1/workloads/{part(workload)}/logs", True
     chunks = (
         follow(lambda parameters: admin.stream(path, **parameters), query, render.say)
@@ -228,7 +228,7 @@ def _show_text(admin: Admin, workload: str, query: dict[str, str], render: Rende
     )
     for chunk in chunks:
         silent = False
-        render.raw(chunk)
+        render.output(chunk)
     return silent
 
 
@@ -258,7 +258,7 @@ def show_lines(admin: Admin, path: str, query: dict[str, str], writer: Writer, r
                 render.say(line.text.decode("utf-8", "replace"))
         if text := b"".join(writer.text(line, render) for line in lines if line.kind is not LineKind.ASIDE):
             silent = False
-            render.raw(text)
+            render.output(text)
     return silent
 
 
