@@ -108,7 +108,7 @@ class Renderer:
         (self.raw_aside if aside else self.raw)(data)
 
     def raw(self, data: bytes) -> None:
-        """Write bytes to stdout as they are (the output of a command that was typed); raises as :meth:`out`."""
+        """Write output of a workload, as :meth:`raw` does; a terminal gets no escape code but colours."""
         try:
             sys.stdout.buffer.write(data)
             sys.stdout.buffer.flush()

@@ -201,6 +201,16 @@ def test_a_database_of_format_15_has_what_kubectl_applied(tmp_path: Path) -> Non
     assert (web.generation, web.waits) == (2, ("the Secret password is missing",))
 
 
+def test_a_database_of_format_16_has_the_copy_of_a_variable_and_a_secret_to_read_back(tmp_path: Path) -> None:
+    (lamp,), stored, (secret,) = restored(
+        "store-16", tmp_path, lambda db: (queries.workloads(db), objects.objects(db), queries.secrets(db))
+    )
+    keys = Keys.open(tmp_path / "cluster").data
+    assert "sample-green" not in lamp.spec.command[-1]
+    assert whole_spec(keys, lamp).command[-1] == "--colour=sample-green"
+    assert opened(keys, stored[-1]).readable == {"key": secret.version}
+
+
 def test_a_node_that_votes_goes_on_from_what_it_kept(tmp_path: Path) -> None:
     with tarfile.open(RELEASED / "votes-1.tar.gz") as archive:
         archive.extractall(tmp_path / VOTES, filter="data")

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from swarmlet.coordinator.fitting.user_scopes import has_workload
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
+from swarmlet.model.people import Granted
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.workload import ends_by_itself
 
 
 def scheduled_folders(cluster: ClusterState) -> frozenset[str]:
@@ -27,10 +30,18 @@ def leads_to(cluster: ClusterState, name: str, folders: Collection[str]) -> bool
     return False
 
 
-def limited_reader(cluster: ClusterState, folder: str) -> WorkloadRecord | None:
-    """Return a workload that mounts a folder, and was made by somebody of a part of the cluster."""
-    for row in cluster.workloads.values():
-        mounted = row.spec.folders if row.spec.folders and cluster.people.is_limited(row.created_by) else ()
-        if any(leads_to(cluster, item.name, [folder]) for item in mounted) and not is_over(cluster, row):
-            return row
+def limited_reader(cluster: ClusterState, folder: str) -> tuple[WorkloadRecord, str] | None:
+    """Return a workload that mounts a folder, and the name of a limited person who may change or enter it.
+
+    Versions count to which that person could take the workload back.
+    """
+    people = [item for item in cluster.people.everybody() if item.scope and item.role is Granted.OPERATOR]
+    for row in cluster.workloads.values() if people else ():
+        numbers = {row.version, row.rollout.good, row.rollout.previous, row.rollout.next}
+        specs = (cluster.version(row.workload_id, number).spec for number in numbers)
+        mounted = {item.name for spec in specs for item in spec.folders or ()}
+        has_ended = row.stopping or (ends_by_itself(row.spec) and is_over(cluster, row))
+        if not has_ended and any(leads_to(cluster, name, [folder]) for name in mounted):
+            for person in (person for person in people if has_workload(person.scope, row.spec)):
+                return row, person.name
     return None

@@ -38,9 +38,11 @@ async def reserve_folder(steps: Steps, application: str, folder: str) -> None:
     Raises:
         SwarmletError: ``SWL-608``: a workload of a limited person mounts the folder.
     """
-    if row := limited_reader(steps.cluster, folder):
-        name, user = shown_name(steps.cluster, row.spec), row.created_by.partition(":")[2]
-        detail = f"{name} of {user}, who may use only a part of the cluster, could read backups in {folder}"
+    if reader := limited_reader(steps.cluster, folder):
+        name, user = shown_name(steps.cluster, reader[0].spec), reader[1]
+        detail = (
+            f"{user}, who may use only a part of the cluster, could read backups in {folder} through {name}"
+        )
         raise invalid_request(detail, f"choose another folder, or  stratoswarm stop {name}")
     if folder not in await steps.store.read(backup_records.folders):
         await steps.state_writer.apply(

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.model.escapes import ColoursOnly
 from swarmlet.cli.render import Renderer
+from swarmlet.model.escapes import ColoursOnly
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Records who has written the values of an object, and guards them when its ConfigMaps change. Pure."""
+"""Records who has written the values of an object, and guards them against what it names. Pure."""
 
 from __future__ import annotations
 
@@ -12,8 +12,11 @@ from swarmlet.coordinator.api.kube import kept_values
 from swarmlet.coordinator.api.kube.records import Record, RecordState, state_of
 from swarmlet.coordinator.api.roles import Access
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.errors import error
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
+from swarmlet.model.steps import all_env
+from swarmlet.model.workload import WorkloadSpec, pushed_images
 
 #: Most authors that a record lists.
 _MOST: Final = 8
@@ -32,6 +35,30 @@ def with_authors(record: Record, earlier: Record | None, access: Access, sent: A
     if is_new and values and values <= sent | known_values(earlier, access):
         authors = (*authors, access.actor)[-_MOST:]
     return replace(record, authors=authors)
+
+
+def check_image(
+    cluster: ClusterState,
+    stored: Mapping[Key, Record],
+    spec: WorkloadSpec,
+    access: Access,
+    sent: AbstractSet[str],
+) -> None:
+    """Refuse the next version of a workload if it keeps unknown values, and an image was pushed anew.
+
+    Raises:
+        SwarmletError: ``SWL-719``.
+    """
+    rows = (cluster.workloads[item] for item in cluster.names.named(spec.name))
+    for row in (row for row in rows if not row.stopping and pushed_images(row.spec) != pushed_images(spec)):
+        record = next((item for item in stored.values() if item.fingerprints.get(row.workload_id)), None)
+        values = {*all_env(cluster.whole_spec(row.workload_id)).values()} & {*all_env(spec).values()}
+        if record is not None and state_of(record, cluster) is RecordState.CURRENT:
+            values &= kept_values.values_in(record.manifest) - known_values(record, access)
+        if values - sent - {""}:
+            raise error(
+                "SWL-719", name=spec.own_name, part="its image, which was pushed anew,", user=access.shown
+            )
 
 
 def configs_in(records: Mapping[Key, Record | None], namespace: str) -> kept_values.Configs:

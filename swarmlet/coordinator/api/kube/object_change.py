@@ -280,6 +280,9 @@ class ObjectChange:
 
     async def commit(self) -> None:
         """Apply what was staged, and read the object again."""
+        access, cluster = self._call.access, self._call.services.cluster
+        for spec in () if kept_values.may_read(access) else self._staging.new_versions():
+            authors.check_image(cluster, self._stored, spec, access, self._staging.sent)
         await self._staging.commit(self._key, self._stored)
         if not self._staging.is_dry_run:
             self.result = await mirror.find(self._call, self._key) or self.result

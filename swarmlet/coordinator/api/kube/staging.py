@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
-from collections.abc import Awaitable, Collection, Iterable, Mapping
+from collections.abc import Awaitable, Collection, Iterable, Iterator, Mapping
 from typing import Any, Final, cast
 
 from msgspec.structs import replace
@@ -226,6 +226,13 @@ class Staging:
         updates = (part for step in self._steps if isinstance(step, Deploy) for part in step.update)
         is_updated = any(part.workload_id == row.workload_id for part in updates)
         return row.rollout.newest + 1 if is_updated else self._reverted.get(row.workload_id)
+
+    def new_versions(self) -> Iterator[WorkloadSpec]:
+        """Yield the workloads that this change creates or updates, with their environments."""
+        keys = self.call.services.keys
+        for step in (step for step in self._steps if isinstance(step, Deploy)):
+            for asked in (*step.submit, *step.update):
+                yield whole_spec(keys, VersionRecord(asked.workload_id, 0, asked.spec, asked.env))
 
     def with_template(self, record: Record, first: WorkloadRecord | None) -> Record:
         """Return a record that keeps its pod template for ``rollout undo``; ``first`` is its workload."""

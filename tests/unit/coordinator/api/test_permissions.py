@@ -231,8 +231,10 @@ async def test_folders_that_get_backups_are_kept_from_limited_people(tmp_path) -
             return (await _deploy(one, one.token, "own", {"folders": [{"name": name, "path": "/f"}]}))[0]
 
         assert await mount("nas") == 200
-        with pytest.raises(SwarmletError, match="mine of ana"):
-            await reserve_folder(steps, "shop", "backups")
-        assert await mount("films") == 200
+        for _ in ("it has the folder", "a revert would bring the folder back"):
+            with pytest.raises(SwarmletError, match=r"ana, .* through mine"):
+                await reserve_folder(steps, "shop", "backups")
+            assert await mount("films") == 200
+        assert (await one.say("POST", "/v1/workloads/mine/stop"))[0] == 200
         await reserve_folder(steps, "shop", "backups")
         assert [await mount(name) for name in paths] == [400, 400, 400, 200]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import hashlib
 import json
 import logging
 import os
@@ -17,7 +18,7 @@ from swarmlet.coordinator.api.routes import ROUTES
 from swarmlet.coordinator.api.topics import TOPICS
 from swarmlet.coordinator.members.reports import without_sealed
 from swarmlet.coordinator.store.commands import LabelNode
-from swarmlet.coordinator.store.work_commands import ReportObserved
+from swarmlet.coordinator.store.work_commands import PushImage, ReportObserved
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, LAST_APPLIED
 from swarmlet.model import features
 from swarmlet.model.people import Granted
@@ -206,6 +207,21 @@ async def test_a_script_in_a_configmap_is_changed_only_by_who_knows_the_values(t
         await otto.ok("PATCH", "Deployment/web", of_container(args=["id"]))
         await kube.ok("PATCH", "Deployment/web", of_container(env=_env(PASS="new")))
         assert (await otto.send("PATCH", "Deployment/web", of_container(args=["env"]))).status == 403
+
+
+async def test_an_image_that_was_pushed_anew_is_another_program(tmp_path) -> None:
+    async with kube_api(tmp_path) as kube:
+        await kube.admin_api("deployments", {"app": "shop", "workloads": [COPYING]})
+        digest = hashlib.sha256(b"x").hexdigest()
+        kube.far.services.content.add(digest, 0, 1, [b"x"])
+        await kube.far.parts.apply(
+            PushImage, name="db", digest=digest, size=1, platforms=(), content={digest: 1}
+        )
+        patch = of_container("db", env=_env(COLOUR="red"))
+        answer = await (await kube.user("otto", Granted.OPERATOR)).send("PATCH", "Deployment/db", patch)
+        assert (answer.status, "pushed anew" in answer.body["message"]) == (403, True)
+        await kube.ok("PATCH", "Deployment/db", patch)
+        assert kube.spec("db").pushed.digest == digest
 
 
 # ---- Secrets

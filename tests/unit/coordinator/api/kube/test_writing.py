@@ -404,7 +404,7 @@ async def test_an_edit_of_a_workload_of_other_origin_changes_only_what_it_names(
             "together": {"after": {"web": "healthy"}},
         }
         await kube.admin_api("deployments", {"app": "shop", "workloads": [RICH, helper | shared]})
-        before, otto = kube.spec(), await kube.user("otto", Granted.OPERATOR)
+        before, otto = kube.spec(), await kube.user("otto", Granted.OPERATOR, exec=True)
         await otto.ok("PATCH", "Deployment/web", of_container(image="nginx:2"))
         assert kube.spec() == replace(before, image="nginx:2")
         shown = (await otto.ok("GET", "Deployment/web")).body
