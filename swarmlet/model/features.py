@@ -75,6 +75,9 @@ COMMANDS: Final = "commands"
 #: Accepts ``Welcome`` again during a connection, when the settings in it change.
 SETTLES: Final = "settles"
 
+#: Runs the containers of an application in a network of their own.
+TOGETHER: Final = "together"
+
 #: Stores volumes, and reports them.
 VOLUMES: Final = "volumes"
 
@@ -217,7 +220,7 @@ FEATURES: tuple[Feature, ...] = (
     ),
     Feature("numbered", "host names with the number of a replica", _numbers_hosts),
     Feature("never-root", "way to keep a container from beginning as root", _refuses_root),
-    Feature("together", "networks for applications", lambda spec: spec.together is not UNSET),
+    Feature(TOGETHER, "networks for applications", lambda spec: spec.together is not UNSET),
     Feature("sidecars", "sidecars, or shared volumes for each replica", _pairs_replicas),
     Feature(
         "network-rights",

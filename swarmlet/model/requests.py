@@ -136,6 +136,13 @@ class SecretRequest(msgspec.Struct, frozen=True, kw_only=True):
         return "SecretRequest(...)"
 
 
+class Placing(enum.StrEnum):
+    """What becomes of the services of a Compose file that no node can run together."""
+
+    FITTING = "fitting"  # they are spread over nodes, with a warning
+    TOGETHER = "together"  # they are refused
+
+
 class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     """``POST /v1/deployments``: the workloads of an application.
 
@@ -148,6 +155,9 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     ``app_volumes`` names the volumes that belong to the whole application, as those of a Compose project do:
     they keep their data when the workloads that mount them are renamed or removed.
+
+    ``compose`` says that the workloads come from a Compose file. What an earlier release made of the same
+    file then counts as unchanged, and old agents get what they know.
     """
 
     workloads: Annotated[tuple[SubmitRequest, ...], limits(max_length=MOST_WORKLOADS)]
@@ -160,6 +170,7 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     timezone: Annotated[str, limits(min_length=1, max_length=64, flag="--timezone")] | UnsetType = UNSET
     found: Annotated[tuple[Finding, ...], limits(max_length=6400)] | UnsetType = UNSET
     app_volumes: Annotated[tuple[Called, ...], limits(max_length=6400)] | UnsetType = UNSET
+    compose: Placing | UnsetType = UNSET
 
 
 class ScaleRequest(msgspec.Struct, frozen=True, kw_only=True):

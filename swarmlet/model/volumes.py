@@ -26,7 +26,7 @@ LOST: Final = "SWL-589"
 Key = tuple[str, int, str]
 
 
-class Kept(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class Kept(msgspec.Struct, frozen=True, gc=False):
     """A volume on a node.
 
     Attributes:

@@ -15,7 +15,7 @@ from swarmlet.cli.admin.compose_paths import KnownPaths
 from swarmlet.cli.admin.inputs import descriptor_of, open_input
 from swarmlet.config.written import MOST_BYTES, UnclearError, text_of
 from swarmlet.errors import usage_error
-from swarmlet.manifests import compose, compose_files, compose_refusals, document
+from swarmlet.manifests import compose, compose_files, compose_leniency, compose_refusals, document
 from swarmlet.manifests.budget import VALUES_OF_ENTRY, Budget, TooLargeError
 from swarmlet.manifests.compose_merge import TAGS
 from swarmlet.manifests.compose_ports import Taken
@@ -383,6 +383,12 @@ class Project:
     def leave_out(self, faults: Iterable[Fault], keys: Collection[str]) -> bool:
         """Leave refused values of some keys out of the project; return whether there were any."""
         self.root, notices = compose_refusals.leave_out(self.root, faults, keys, self._spare)
+        self._lost += notices
+        return bool(notices)
+
+    def leave_out_lenient(self, faults: Iterable[Fault]) -> bool:
+        """Leave out refused values that stop no deployment; return whether there were any."""
+        self.root, notices = compose_leniency.leave_out(self.root, faults)
         self._lost += notices
         return bool(notices)
 

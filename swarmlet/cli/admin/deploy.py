@@ -110,6 +110,7 @@ def deploy(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     if manifests := read_manifests(args, admin, render, read):
         return _deploy_manifests(manifests, args, admin, render, limit_s)
     request, around = read_request(args, admin, render, choose, read)
+    request = _for_coordinator(admin, request)
     adoption = _adoption(args, admin, render, request, around) if args.adopt else None
     if request.app_volumes and not args.adopt:
         from swarmlet.cli.admin import beside_compose  # noqa: PLC0415 - for Compose files alone
@@ -124,6 +125,18 @@ def deploy(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
 
 def _send(admin: Admin, request: DeployRequest) -> DeploymentView:
     return admin.change(DeploymentView, "POST", "/v1/deployments", request)
+
+
+def _for_coordinator(admin: Admin, request: DeployRequest) -> DeployRequest:
+    """Return a request without ``compose`` for a coordinator of ``32b09f17``, which does not know it."""
+    if request.compose:
+        try:
+            _send(admin, DeployRequest(workloads=(), dry_run=True, compose=request.compose))
+        except SwarmletError as refusal:
+            if refusal.code != "SWL-608":
+                raise
+            return replace(request, compose=UNSET)
+    return request
 
 
 def _prepared(  # noqa: PLR0913, PLR0917 - the request, and all that the command has

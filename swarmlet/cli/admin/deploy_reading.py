@@ -23,9 +23,9 @@ from swarmlet.errors import SwarmletError, error, usage_error
 from swarmlet.manifests import compose, deploy_file
 from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.compose import Converted
-from swarmlet.manifests.compose_values import parts_of
+from swarmlet.manifests.compose_values import parts_of, text_of
 from swarmlet.manifests.document import Fault, FaultyError, Value
-from swarmlet.model.requests import DeployRequest
+from swarmlet.model.requests import DeployRequest, Placing
 from swarmlet.model.workload_requests import SubmitRequest
 
 if TYPE_CHECKING:
@@ -122,7 +122,14 @@ def read_request(
         prune=args.prune,
         dry_run=args.dry_run,
         app_volumes=volumes or UNSET,
+        compose=UNSET if project is None else _placing(project, adopts=args.adopt),
     ), around
+
+
+def _placing(project: Project, *, adopts: bool) -> Placing:
+    """Return whether the services of a project have to run together."""
+    is_asked = text_of(parts_of(project.root).get("x-together")).lower() == "true"
+    return Placing.TOGETHER if adopts or is_asked else Placing.FITTING
 
 
 @contextlib.contextmanager
@@ -196,7 +203,8 @@ def _converted(project: Project, around: Around, without: Collection[str]) -> Co
         converted = project.converted()
         root, unread = sources.resolved(converted.root, around)
         _, invalid = deploy_file.parse_workloads(root)
-        if not project.leave_out([*converted.faults, *unread, *invalid, *project.unlent], without):
+        faults = [*converted.faults, *unread, *invalid, *project.unlent]
+        if not (project.leave_out(faults, without) or project.leave_out_lenient(faults)):
             return converted
 
 

@@ -87,9 +87,10 @@ def explained(decision: PlacementView) -> list[str]:
     lines = []
     if decision.node is None:
         lines.append(f"replica {decision.replica} waits: no node can take it")
+    elif decision.scores and decision.scores[0].node != decision.node:
+        lines.append(f"replica {decision.replica} is on {decision.node}, with the rest of its application")
     elif decision.scores:
-        best = next((score for score in decision.scores if score.node == decision.node), decision.scores[0])
-        others = [score for score in decision.scores if score is not best]
+        best, *others = decision.scores
         lines.append(f"replica {decision.replica} is on {decision.node}: {_praise(best)}")
         if others:
             runner_up = max(others, key=lambda score: score.total)

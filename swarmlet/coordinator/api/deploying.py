@@ -16,6 +16,7 @@ from swarmlet.coordinator.api import file_volumes, pull_rules
 from swarmlet.coordinator.api.applications import in_application, limited_neighbours, seat_for, why_spread
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.changes import submitted_spec
+from swarmlet.coordinator.api.compose_fitting import Fitted, fitted
 from swarmlet.coordinator.api.contents import refuse_missing
 from swarmlet.coordinator.api.deployment_images import NEW, errands_of, fetched, note
 from swarmlet.coordinator.api.differences import Difference, differences
@@ -68,11 +69,11 @@ async def deploy(call: Call) -> DeploymentView:
     found = await _found(call, request, requested)
     for tries_left in reversed(range(TRIES)):
         now_ms = call.services.clock.wall_ms()
-        completed = await _completed(call, request, requested, is_trial=request.dry_run)
+        completed, warnings = await _completed(call, request, requested, is_trial=request.dry_run)
         specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
         diffs = differences(call.services.cluster, request.app, specs, prune=request.prune)
         if request.dry_run:
-            return await _dry_run_view(call, request, diffs)
+            return _warned(await _dry_run_view(call, request, diffs), warnings)
         if _changes(diffs):
             seat_for(call.services.cluster, pool_of(call.services.cluster), request.app, specs)
             await refuse_missing(call.services, [diff.spec for diff in diffs if diff.change in NEW])
@@ -84,8 +85,12 @@ async def deploy(call: Call) -> DeploymentView:
             if refusal.code not in {"SWL-505", "SWL-608"} or not tries_left:
                 raise
             continue
-        return _deployment_view(call, request, diffs, workload_ids)
+        return _warned(_deployment_view(call, request, diffs, workload_ids), warnings)
     raise AssertionError("the last try returns or raises")
+
+
+def _warned(view: DeploymentView, warnings: Iterable[str]) -> DeploymentView:
+    return replace(view, warnings=(*view.warnings, *warnings))
 
 
 async def try_workload(call: Call) -> DeploymentView:
@@ -157,7 +162,7 @@ async def checked_specs(call: Call, request: DeployRequest) -> list[WorkloadSpec
     """Return the workloads that a request would deploy, or its refusal; change nothing."""
     requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
     zones.refuse_unknown(requested)
-    specs = await _completed(call, replace(request, prune=False), requested, is_trial=True)
+    specs, _ = await _completed(call, replace(request, prune=False), requested, is_trial=True)
     cluster = call.services.cluster
     differences(cluster, request.app, specs, prune=False)
     seat_for(cluster, pool_of(cluster), request.app, specs)
@@ -167,7 +172,7 @@ async def checked_specs(call: Call, request: DeployRequest) -> list[WorkloadSpec
 async def _errands(call: Call, request: DeployRequest, requested: Iterable[WorkloadSpec]) -> list[Errand]:
     """Return the images that nodes fetch before a deployment; refuse what the deployment would."""
     cluster = call.services.cluster
-    specs = await _completed(call, request, requested, is_trial=True)
+    specs, _ = await _completed(call, request, requested, is_trial=True)
     diffs = differences(cluster, request.app, specs, prune=request.prune)
     seat = seat_for(cluster, pool_of(cluster), request.app, specs) if _changes(diffs) else None
     errands = errands_of(call.services, diffs, None if seat is None else seat.node, pull=bool(request.pull))
@@ -176,7 +181,7 @@ async def _errands(call: Call, request: DeployRequest, requested: Iterable[Workl
 
 async def _completed(
     call: Call, request: DeployRequest, requested: Iterable[WorkloadSpec], *, is_trial: bool
-) -> list[WorkloadSpec]:
+) -> Fitted:
     """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
     store, publishing = call.services.store, call.services.publishing
     named = in_application(call.services.cluster, request.app, requested, request.app_volumes or ())
@@ -188,7 +193,10 @@ async def _completed(
     ending = [replace(diff.spec, ports=()) for diff in diffs if diff.change is Change.REMOVE]
     publishing.refuse_taken([*specs, *ending])
     publishing.refuse_shared(specs)
-    return list(pull_rules.carried(call.services.cluster, request.app, specs, _every(request)))
+    specs = list(pull_rules.carried(call.services.cluster, request.app, specs, _every(request)))
+    if request.compose and request.app:
+        return fitted(call.services.cluster, request.app, specs, request.compose)
+    return Fitted(specs)
 
 
 def _every(request: DeployRequest) -> tuple[str, str] | None:

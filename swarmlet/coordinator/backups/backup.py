@@ -36,6 +36,7 @@ from swarmlet.errors import SwarmletError, error
 from swarmlet.model import places
 from swarmlet.model.records import ClusterRecord
 
+_NEWER: Final = "run the same command with the  stratoswarm  of the coordinator's version (docs/upgrade.md)"
 _DISK_FULL_ERRORS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 _ARCHIVE: Final = "backup.tar"
 
@@ -285,7 +286,8 @@ def _catalogue_errors(name: str) -> Iterator[None]:
     except SwarmletError as failure:
         if failure.code in {"SWL-400", "SWL-601"}:
             raise
-        raise error("SWL-622", path=path_text, kept=kept, detail=failure.what, hint=failure.next) from failure
+        hint = _NEWER if failure.code == "SWL-609" else failure.next
+        raise error("SWL-622", path=path_text, kept=kept, detail=failure.what, hint=hint) from failure
     except OSError as failure:
         detail, hint = (failure.strerror or str(failure)).lower(), "choose a path that can be written"
         if failure.errno in _DISK_FULL_ERRORS:

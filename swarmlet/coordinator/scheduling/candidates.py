@@ -109,11 +109,7 @@ class Candidates:
         Args:
             table: How many rows of the score table to return; the chosen node is always among them.
         """
-        rows: list[Row] = []
-        self._resolve_groups()
-        while self._heap and len(rows) < max(table, 1):
-            rows.append(self._pop())
-            self._resolve_groups()
+        rows = self._pop_best(max(table, 1))
         if not rows:
             return None
         best, *unused = rows
@@ -121,6 +117,21 @@ class Candidates:
             heapq.heappush(self._heap, row)
         self._add_replica(best.node_uid)
         return Pick(best.node_uid, best.name, tuple(rows))
+
+    def best_rows(self, count: int) -> tuple[Row, ...]:
+        """Return the first rows of the score table, without placing a replica."""
+        rows = self._pop_best(count)
+        for row in rows:
+            heapq.heappush(self._heap, row)
+        return tuple(rows)
+
+    def _pop_best(self, count: int) -> list[Row]:
+        rows: list[Row] = []
+        self._resolve_groups()
+        while self._heap and len(rows) < count:
+            rows.append(self._pop())
+            self._resolve_groups()
+        return rows
 
     def place_on(self, node_uid: str, *, past_cordon: bool = False) -> Pick | None:
         """Place one replica on a given node and return it, or ``None`` when that node refuses."""

@@ -68,13 +68,14 @@ def choose_home(candidates: Candidates, workload: WorkloadRecord, home: NodeReco
     return Choice(None, [(home.name, reason)], reason.reason)
 
 
-def choose_seat(candidates: Candidates, seat: Seat) -> Choice:
+def choose_seat(candidates: Candidates, seat: Seat, *, table: int) -> Choice:
     """Choose the node of the replica's application, if that node accepts the replica."""
     if seat.node is None:
         return Choice(None, [], seat.reason)
     refused, refusal = candidates.refused.first(SHOWN), candidates.refusal(seat.node.node_uid)
+    rows = candidates.best_rows(table)
     if pick := candidates.place_on(seat.node.node_uid):
-        return Choice(pick, refused)
+        return Choice(pick._replace(table=rows), refused)
     reason = seat.why_not(refusal)
     return Choice(None, [(seat.node.name, reason)], reason.reason)
 

@@ -376,14 +376,14 @@ class _Planner:
         for replica in sorted(homeless, key=lambda replica: replica not in rollout.reserved):
             record, home = replicas.latest.get(replica), home_of(self._cluster, workload, replica)
             step, reserved_uid = homeless[replica], rollout.reserved.get(replica, "")
+            table = SHOWN if len(views) < _TABLES else 0
             if loss := loss_of(self._cluster, workload, replica):
                 choice = Choice(None, (), why_lost(self._cluster, loss))
             elif home is not None:
                 choice = choose_home(candidates, workload, home)
             elif seat is not None:
-                choice = choose_seat(candidates, seat)
+                choice = choose_seat(candidates, seat, table=table)
             else:
-                table = SHOWN if len(views) < _TABLES else 0
                 choice = choose_any(candidates, rollout.pins.get(replica, reserved_uid), table=table)
             views.append(view_of(replica, self._context.now_ms, choice))
             if choice.pick is None:

@@ -1,0 +1,52 @@
+"""Leaves out, with a warning, refused values of the keys that ``83b5fb21`` never read. Pure.
+
+A file that deployed with that release still deploys. These keys change how a service starts, and neither its
+data nor what it can reach.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from swarmlet.manifests.compose_values import parts_of
+from swarmlet.manifests.document import Fault, Value
+
+_KEYS: Final = frozenset({
+    "depends_on", "extra_hosts", "hostname", "init", "pids_limit", "shm_size", "sysctls",
+    "ulimits", "working_dir",
+})  # fmt: skip
+
+
+def leave_out(root: Value, faults: Iterable[Fault]) -> tuple[Value, list[Fault]]:
+    """Return a Compose file without those values, and a notice with the reason for each."""
+    reasons, notices = {(fault.line, fault.path): fault.text for fault in faults}, list[Fault]()
+
+    def without(value: Value) -> Value | None:
+        if reason := reasons.get((value.line, value.path)):
+            notices.append(Fault(value.line, value.path, f"is not kept: {reason}"))
+            return None
+        if isinstance(value.content, dict):
+            parts = ((name, without(entry)) for name, entry in value.content.items())
+            return value._replace(content={name: entry for name, entry in parts if entry})
+        if isinstance(value.content, list):
+            return value._replace(content=list(filter(None, map(without, value.content))))
+        return value
+
+    def service(value: Value) -> Value:
+        # A service that asks for further rights waits for its owner anyway, and needs its settings with them.
+        keys = _KEYS - {"sysctls"} if "cap_add" in parts_of(value) else _KEYS
+        parts = ((key, without(entry) if key in keys else entry) for key, entry in parts_of(value).items())
+        return (
+            value._replace(content={key: entry for key, entry in parts if entry})
+            if parts_of(value)
+            else value
+        )
+
+    top = parts_of(root)
+    services = (
+        {name: service(value) for name, value in parts_of(top.get("services")).items()} if reasons else {}
+    )
+    if not notices:
+        return root, notices
+    return root._replace(content={**top, "services": top["services"]._replace(content=services)}), notices
