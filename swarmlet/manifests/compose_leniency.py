@@ -19,13 +19,20 @@ _KEYS: Final = frozenset({
 
 
 def leave_out(root: Value, faults: Iterable[Fault]) -> tuple[Value, list[Fault]]:
-    """Return a Compose file without those values, and a notice with the reason for each."""
+    """Return a Compose file without those values, and a notice with the reason for each.
+
+    A file that has other faults too stays as it is, so that its refusal names all of them.
+    """
     reasons, notices = {(fault.line, fault.path): fault.text for fault in faults}, list[Fault]()
 
     def without(value: Value) -> Value | None:
         if reason := reasons.get((value.line, value.path)):
             notices.append(Fault(value.line, value.path, f"is not kept: {reason}"))
+            inner(value)  # a value in it may have a fault of its own
             return None
+        return inner(value)
+
+    def inner(value: Value) -> Value:
         if isinstance(value.content, dict):
             parts = ((name, without(entry)) for name, entry in value.content.items())
             return value._replace(content={name: entry for name, entry in parts if entry})
@@ -34,9 +41,7 @@ def leave_out(root: Value, faults: Iterable[Fault]) -> tuple[Value, list[Fault]]
         return value
 
     def service(value: Value) -> Value:
-        # A service that asks for further rights waits for its owner anyway, and needs its settings with them.
-        keys = _KEYS - {"sysctls"} if "cap_add" in parts_of(value) else _KEYS
-        parts = ((key, without(entry) if key in keys else entry) for key, entry in parts_of(value).items())
+        parts = ((key, without(entry) if key in _KEYS else entry) for key, entry in parts_of(value).items())
         return (
             value._replace(content={key: entry for key, entry in parts if entry})
             if parts_of(value)
@@ -47,6 +52,6 @@ def leave_out(root: Value, faults: Iterable[Fault]) -> tuple[Value, list[Fault]]
     services = (
         {name: service(value) for name, value in parts_of(top.get("services")).items()} if reasons else {}
     )
-    if not notices:
-        return root, notices
+    if not notices or reasons.keys() - {(notice.line, notice.path) for notice in notices}:
+        return root, []
     return root._replace(content={**top, "services": top["services"]._replace(content=services)}), notices

@@ -204,7 +204,12 @@ def _without_faulty(decoded: dict[str, Any], value: Value, faults: Iterable[Faul
     """Return the decoded fields that have no fault."""
     below = (fault.path.removeprefix(f"{value.path}.") for fault in faults)
     faulty = {_written(re.split(r"[.[]", path)[0].removeprefix("x-")) for path in below}
-    return {field: content for field, content in decoded.items() if _written(field) not in faulty}
+    # The key of a Compose file may have another name than its field.
+    return {
+        field: content
+        for field, content in decoded.items()
+        if _written(field) not in faulty and not any(body.faults(SubmitRequest, {"kind": "process", field: content}))
+    }
 
 
 def contradictions(request: SubmitRequest, value: Value, app: str) -> Iterator[Fault]:

@@ -203,8 +203,8 @@ def _converted(project: Project, around: Around, without: Collection[str]) -> Co
         converted = project.converted()
         root, unread = sources.resolved(converted.root, around)
         _, invalid = deploy_file.parse_workloads(root)
-        faults = [*converted.faults, *unread, *invalid, *project.unlent]
-        if not (project.leave_out(faults, without) or project.leave_out_lenient(faults)):
+        faults = [*converted.faults, *unread, *invalid]
+        if not (project.leave_out([*faults, *project.unlent], without) or project.leave_out_lenient(faults)):
             return converted
 
 

@@ -278,3 +278,26 @@ def test_files_of_variables_are_chosen_as_compose_does(folder: Path, monkeypatch
     assert asked()["web"].image == "shell-two-shell:no"
     monkeypatch.setenv("COMPOSE_ENV_FILES", "three.env")
     assert "three.env cannot be read" in refused()
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        "sysctls: {net.core.somaxconn: 1024, vm.swappiness: 1}",
+        "depends_on: [debug, nobody, web]",
+        "depends_on: {db: {condition: ready}}",
+        "hostname: not a name, working_dir: here, shm_size: much, init: perhaps, pids_limit: many",
+        "extra_hosts: [nas], ulimits: {nofile: many}",
+    ],
+)
+def test_what_the_first_release_left_out_stops_no_deployment(
+    folder: Path, capsys: pytest.CaptureFixture[str], keys: str
+) -> None:
+    others = "db: {image: db}, debug: {image: a, profiles: [debug]}"
+    write(folder, compose__yaml=f"services: {{web: {{image: a, {keys}}}, {others}}}")
+    web = asked()["web"]
+    assert web.together
+    assert (web.together.after, web.container and web.container.sysctls) == ({}, {})
+    assert "is not kept: " in capsys.readouterr().err
+    write(folder, compose__override__yaml="services: {web: {privileged: true}}")
+    assert "--without privileged" in refused("compose.yaml")

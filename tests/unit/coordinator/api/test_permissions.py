@@ -65,7 +65,7 @@ PLAIN = {
     "EventRequest": "text",
     "ExecRequest": "command terminal replica",
     "FilesRequest": "path into replica",
-    "DeployRequest": "workloads prune dry_run pull every timezone found",
+    "DeployRequest": "workloads prune dry_run pull every timezone found compose",
     "Finding": "digest is_new before",
     "ObjectsRequest": "deployment together spread without",
     "ScaleRequest": "replicas",
