@@ -208,7 +208,8 @@ def _without_faulty(decoded: dict[str, Any], value: Value, faults: Iterable[Faul
     return {
         field: content
         for field, content in decoded.items()
-        if _written(field) not in faulty and not any(body.faults(SubmitRequest, {"kind": "process", field: content}))
+        if _written(field) not in faulty
+        and not any(body.faults(SubmitRequest, {"kind": "process", field: content}))
     }
 
 

@@ -53,6 +53,13 @@ services:
 """
 
 
+#: A job with mounts of which each release makes more.
+JOB = """
+services:
+  job: {image: IMAGE, command: [cat, /a.txt], restart: "no", volumes: ["./a.txt:/a.txt", "./b.txt:/b.txt:ro"]}
+"""
+
+
 class Shop:
     """A cluster of two nodes, and the files that are deployed to it."""
 
@@ -62,6 +69,19 @@ class Shop:
         self._agents: dict[str, Running] = {}
         world.start_coordinator()
         self.start_agents(token=world.token("--allow", "docker", "--uses", "2"))
+        self._wait_for_nodes()
+
+    def _wait_for_nodes(self) -> None:
+        for name in self._agents:
+            self.world.wait_state(name, "ready")
+
+    def update_coordinator(self) -> None:
+        """Start today's coordinator in place of the one that runs."""
+        assert self.world.coordinator is not None
+        assert self.world.coordinator.stop() == 0
+        self.world.of_cluster = TODAY
+        self.world.start_coordinator()
+        self._wait_for_nodes()
 
     def start_agents(self, token: str | None = None) -> None:
         """Start both agents, in place of those that run."""
@@ -74,6 +94,8 @@ class Shop:
         """Deploy a file that has to deploy; return the change of each service, and the warnings."""
         file = self.world.directory / "files" / app / "compose.yaml"
         file.parent.mkdir(parents=True, exist_ok=True)
+        for name in ("a.txt", "b.txt"):
+            file.with_name(name).write_text(name)
         file.write_text(text.replace("IMAGE", self._image))
         done = self.world.stratoswarm("deploy", str(file), "-o", "json", *words, timeout_s=120)
         assert done.returncode == 0, done.stderr
@@ -110,20 +132,13 @@ def test_files_of_the_release_deploy_at_each_step_of_an_update(tmp_path: Path) -
     with shell_image() as image, seen_off(World(tmp_path)) as world:
         world.of_cluster = world.of_devices = programs("83b5fb21", tmp_path / "released")
         shop = Shop(world, image)
-        for name in ("one", "two"):
-            world.wait_state(name, "ready")
         shop.deploy("shop", SHOP)
         shop.deploy("left", LEFT_OUT, "--dry-run")
         inspected = set(filled(world.view("inspect", "web")))
         volumes = lambda: {path for path in filled(world.view("nodes", "ls")) if ".volumes" in path}  # noqa: E731
         of_volumes = eventually(lambda: len(volumes()) > 2 and volumes(), "the volume being reported")
 
-        assert world.coordinator is not None
-        assert world.coordinator.stop() == 0
-        world.of_cluster = TODAY
-        world.start_coordinator()
-        for name in ("one", "two"):
-            world.wait_state(name, "ready")
+        shop.update_coordinator()
         assert of_volumes <= volumes()
         changes, said = shop.changes("shop", SHOP)
         assert changes == {"seed": "unchanged", "web": "unchanged"}
@@ -155,3 +170,14 @@ def test_files_of_the_release_deploy_at_each_step_of_an_update(tmp_path: Path) -
         _, said = shop.deploy("twice", APART["sum"].replace("0.6", "0.1"), "--dry-run")
         assert "all replicas of a run on the one node" in said
         world.stratoswarm_ok("stop", "--app", "shop")
+
+
+def test_a_job_of_the_second_release_stays_done_with_either_coordinator(tmp_path: Path) -> None:
+    with shell_image() as image, seen_off(World(tmp_path)) as world:
+        world.of_cluster = programs("32b09f17", tmp_path / "released")
+        shop = Shop(world, image)
+        assert shop.changes("shop", JOB)[0] == {"job": "create"}
+        world.of_cluster = TODAY
+        assert shop.changes("sum", APART["sum"].replace("0.6", "0.1"), "--dry-run")[0] == {"a": "create"}
+        shop.update_coordinator()
+        assert shop.changes("shop", JOB)[0] == {"job": "unchanged"}

@@ -69,7 +69,8 @@ def _needs_one_node(cluster: ClusterState, spec: WorkloadSpec) -> bool:
     if not spec.together:
         return False
     has_image_volumes = not spec.volumes and bool(cluster.homes.last_used(spec.name, 0))
-    return bool(spec.together.network_of) or has_image_volumes or any(volume.of for volume in spec.volumes)
+    is_shared = any(volume.of or (volume.file and spec.replicas > 1) for volume in spec.volumes)
+    return bool(spec.together.network_of) or has_image_volumes or is_shared
 
 
 def _without_waits(spec: WorkloadSpec, kept: Mapping[str, Kept]) -> WorkloadSpec:

@@ -13,6 +13,7 @@ from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
 from swarmlet.coordinator.api.differences import differences
+from swarmlet.coordinator.api.file_volumes import with_plain_files
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.model.deployment_view import Change
@@ -81,6 +82,9 @@ def _as_made(spec: WorkloadSpec, before: WorkloadSpec, *, is_done: bool) -> Work
     """Return a workload as the release that made ``before`` would have made it."""
     if is_done and not (spec.together and spec.together.network_of):
         spec = replace(spec, together=before.together)
+    if is_done and not any(volume.file for volume in before.volumes):
+        spec = with_plain_files(spec)
+        spec = replace(spec, files=before.files) if {*spec.files} == {*before.files} else spec
     options = spec.container
     if before.container is not UNSET or not options or options.entrypoint or options.net_admin:
         return spec

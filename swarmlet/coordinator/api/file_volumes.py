@@ -25,14 +25,14 @@ def for_agents(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -
     together = [spec for spec in specs if spec.together]
     is_plain = bool(together) and _is_too_old(cluster, app, together)
     return [
-        _plain(spec) if (is_plain if spec.together else _is_too_old(cluster, app, [spec])) else spec
+        with_plain_files(spec) if (is_plain if spec.together else _is_too_old(cluster, app, [spec])) else spec
         for spec in specs
     ]
 
 
 def _is_too_old(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> bool:
     """Return whether no node that workloads can run on keeps single files."""
-    demand = total_of((_plain(spec), 1) for spec in specs)
+    demand = total_of((with_plain_files(spec), 1) for spec in specs)
     seat = current_seat(cluster, app, list(members_of(cluster, app))) if specs[0].together else None
     nodes = cluster.nodes.values() if seat is None or seat.node is None else [seat.node]
     members = ((node, cluster.groups.find(node.node_uid)) for node in nodes)
@@ -44,7 +44,8 @@ def _is_too_old(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) 
     return bool(able) and not any(able)
 
 
-def _plain(spec: WorkloadSpec) -> WorkloadSpec:
+def with_plain_files(spec: WorkloadSpec) -> WorkloadSpec:
+    """Return a workload with plain files in place of the volumes that are single files."""
     files = (
         replace(volume.initial, path=volume.path.strip("/"))
         for volume in spec.volumes
