@@ -54,8 +54,11 @@ class Manifests:
         self._results = results = self._converted(args, admin) if objects.is_whole else {}
         refusals = [(key, remark) for key, result in results.items() for remark in result.refusals]
         self.faults = [*objects.faults, *(objects.fault(*pair) for pair in refusals), *self._conflicts()]
-        self.optional = sorted({remark.offered for _, remark in refusals} - {""})
-        self.is_all_optional = len(self.faults) == sum(bool(remark.offered) for _, remark in refusals)
+        with_data = {remark.without for _, remark in refusals if remark.has_data}
+        self.optional = sorted({remark.offered for _, remark in refusals} - {"", *with_data})
+        self.is_all_optional = len(self.faults) == sum(
+            remark.offered in self.optional for _, remark in refusals
+        )
         self.notices = _grouped(
             objects.fault(key, remark) for key, result in results.items() for remark in result.warnings
         )

@@ -12,7 +12,7 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.api import file_volumes, pull_rules
+from swarmlet.coordinator.api import file_volumes, pull_rules, volume_users
 from swarmlet.coordinator.api.applications import in_application, limited_neighbours, seat_for, why_spread
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.changes import submitted_spec
@@ -186,6 +186,10 @@ async def _completed(
     store, publishing = call.services.store, call.services.publishing
     named = in_application(call.services.cluster, request.app, requested, request.app_volumes or ())
     allowed = file_volumes.for_agents(call.services.cluster.whole, request.app, await permitted(call, named))
+    volume_users.refuse_apart(call.services.cluster, allowed)
+    volume_users.refuse_unshared(
+        call.services.cluster, allowed, () if request.prune else request.app_volumes or ()
+    )
     renewed, now_ms = request.new_secrets or () if is_trial else (), call.services.clock.wall_ms()
     specs = [await with_secrets(store, await with_image(store, spec), renewed, now_ms) for spec in allowed]
     # Those that end with this deployment give up their ports.

@@ -11,6 +11,7 @@ the nodes that cannot run it, and :mod:`.scoring` ranks the others. Laws, tested
 * a singleton (``on_partition: stop``) of a removed node starts elsewhere once that node's lease would have
   lapsed: a removed node that is unreachable runs it until then;
 * a replica with volumes is placed on the node that has them, and waits for it (:mod:`.volume_affinity`);
+* replicas that share a volume are placed on one node (:mod:`.shared_volumes`);
 * no replica is placed while the newest copy of one of its volumes is lost (``state/losses.py``);
 * a replica of a sidecar is placed only beside that of its main workload (:mod:`.sidecars`);
 * a cron workload that its node runs without the cluster stays there until the node is removed;
@@ -55,6 +56,7 @@ from swarmlet.coordinator.scheduling.replica_steps import (
     patience,
 )
 from swarmlet.coordinator.scheduling.rollout import starts_first
+from swarmlet.coordinator.scheduling.shared_volumes import Shared, SharedVolumes
 from swarmlet.coordinator.scheduling.successors import Successors, may_fall_back
 from swarmlet.coordinator.scheduling.together import Applications
 from swarmlet.coordinator.scheduling.turns import Turns
@@ -175,6 +177,7 @@ class _Planner:
             cluster.groups, cluster.nodes, cluster.loads, self._changed_nodes, cluster.conditions
         )
         self._applications = Applications(cluster, self.pool)
+        self._shared = SharedVolumes(cluster)
         self._successors = Successors(cluster, self.pool, self._applications, context)
         #: Number of replicas and groups of nodes judged so far.
         self.judged = 0
@@ -342,6 +345,7 @@ class _Planner:
         keeps_version = workload.spec.keeps_volumes and record is not None and record.version == following
         is_current = workload.version == self._cluster.workloads[workload.workload_id].version
         version = following if keeps_version else None if is_current else workload.version
+        self._shared.placed(workload, replica, node_uid)
         self._place.append(Place(new_id, workload.workload_id, replica, epoch, node_uid, version))
 
     def _advance_rollout(
@@ -369,12 +373,15 @@ class _Planner:
         self, workload: WorkloadRecord, replicas: Replicas, homeless: dict[int, Step]
     ) -> dict[int, str]:
         """Place the replicas in ``homeless``; return a reason for each that finds no node."""
-        seat, rollout = self._applications.seat(workload), workload.rollout
+        own_seat, rollout = self._applications.seat(workload), workload.rollout
         candidates = Candidates(demand_of(workload.spec), self.pool, staying(workload, replicas))
         reasons: dict[int, str] = {}
         views: list[PlacementView] = []
         for replica in sorted(homeless, key=lambda replica: replica not in rollout.reserved):
             record, home = replicas.latest.get(replica), home_of(self._cluster, workload, replica)
+            shared = self._shared.of(workload, replica) if home is None else Shared()
+            home = home or shared.node
+            seat = own_seat or self._applications.seat(shared.together or workload)
             step, reserved_uid = homeless[replica], rollout.reserved.get(replica, "")
             table = SHOWN if len(views) < _TABLES else 0
             if loss := loss_of(self._cluster, workload, replica):

@@ -9,6 +9,7 @@ an image declares count once a node has reported them.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
 
 from swarmlet.coordinator.fitting.filters import NodeRefusal
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -17,6 +18,9 @@ from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import owners
+from swarmlet.model.workload import TERMINAL, AssignmentState
+
+_REPORTED_ENDS: Final = TERMINAL - {AssignmentState.LOST}
 
 
 def home_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> NodeRecord | None:
@@ -101,7 +105,13 @@ def _placed_since(
     for name, number in owned_by:
         for workload_id in cluster.homes.ids_of(name) - {workload.workload_id}:
             earlier = cluster.latest(workload_id).get(number)
-            if earlier is not None and _had_volumes(cluster, earlier):
+            # A node reports its volumes with the end of a replica, and again when one is removed.
+            is_told = (
+                cluster.workloads[workload_id].stopping
+                and earlier is not None
+                and earlier.state in _REPORTED_ENDS
+            )
+            if earlier is not None and not is_told and _had_volumes(cluster, earlier):
                 yield {earlier.node_uid: earlier.created_ms}
 
 

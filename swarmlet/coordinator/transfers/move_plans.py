@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.scheduling.shared_volumes import Member, groups_of, rows_of
 from swarmlet.coordinator.scheduling.together import members_of, total_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
@@ -21,7 +22,6 @@ from swarmlet.model.membership import Availability
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
-from swarmlet.model.volumes import owners
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -48,13 +48,13 @@ def unit_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> Un
     spec = workload.spec
     if spec.mode is Mode.DAEMON or not spec.keeps_volumes or workload.stopping:
         return None
-    members = _together(cluster, spec.app) if spec.together else _sharing(cluster, workload, replica)
+    members = _members(cluster, workload, replica)
     nodes = (
         node_of(cluster, row, number)
         for row, number in sorted(members, key=lambda it: not it[0].spec.volumes)
     )
     source = next(filter(None, nodes), None)
-    name = spec.app if spec.together else shown_name(cluster, spec)
+    name = spec.app if any(row.spec.together for row, _ in members) else shown_name(cluster, spec)
     return None if source is None else Unit(name, tuple(members), source)
 
 
@@ -64,19 +64,15 @@ def _together(cluster: ClusterState, app: str) -> list[tuple[WorkloadRecord, int
     return [(row, number) for row in newest.values() for number in row.numbers]
 
 
-def _sharing(
-    cluster: ClusterState, workload: WorkloadRecord, replica: int
-) -> list[tuple[WorkloadRecord, int]]:
-    """Return a replica, and those that reach one of its volumes, also by way of others."""
-    ids = cluster.names.of_app(workload.spec.app) if workload.spec.app else {workload.workload_id}
-    rows = (row for row in map(cluster.workloads.__getitem__, sorted(ids)) if not row.stopping)
-    rest = [(row, number) for row in rows if row.spec.mode is not Mode.DAEMON for number in row.numbers]
-    members, shared = [], set(owners(workload.spec, replica))
-    while joining := [member for member in rest if owners(member[0].spec, member[1]) & shared]:
-        members += joining
-        rest = [member for member in rest if member not in joining]
-        shared.update(*(owners(row.spec, number) for row, number in joining))
-    return members
+def _members(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> list[Member]:
+    """Return a replica, and those that run together with it or reach its volumes, also by way of others."""
+    app, own = workload.spec.app, (workload.workload_id, replica)
+    groups = groups_of(rows_of(cluster, app) if app else [workload])
+    sharing = next((group for group in groups if any((row.workload_id, at) == own for row, at in group)), [])
+    if not (workload.spec.together or any(row.spec.together for row, _ in sharing)):
+        return sharing
+    beside = (member for group in groups if any(row.spec.together for row, _ in group) for member in group)
+    return [*_together(cluster, app), *(member for member in beside if not member[0].spec.together)]
 
 
 def units_on(cluster: ClusterState, node: NodeRecord) -> list[Unit]:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from swarmlet.manifests.kubernetes import tables
+from swarmlet.manifests.kubernetes.claims import APART, sub_path_of
 from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.names import volume_name
 from swarmlet.manifests.kubernetes.objects import Pod
@@ -19,6 +20,11 @@ from swarmlet.model.spec import TMP_BYTES
 #: The megabytes of an emptyDir on the disk that has no ``sizeLimit``.
 _EMPTY_DIR_MB: Final = 10_000
 _FOR_DATA: Final = re.compile(r"data|/var/lib/")
+#: Paths that are parts of a device, and hold no data of a pod.
+_OF_DEVICE: Final = (
+    "/boot", "/dev", "/etc", "/lib/modules", "/proc", "/run", "/sys", "/usr", "/var/lib/containerd",
+    "/var/lib/docker", "/var/lib/kubelet", "/var/log", "/var/run",
+)  # fmt: skip
 _TIME_ZONE: Final = ("/etc/localtime", "/etc/timezone", "/usr/share/zoneinfo")
 
 
@@ -39,7 +45,7 @@ class _Mount(NamedTuple):
 
     @property
     def sub_path(self) -> str:
-        return _sub_path(self.entry)
+        return sub_path_of(self.entry)
 
     def place_of(self, file: str) -> str | None:
         """Return the path in the container of a file of the volume; ``None`` if it is not mounted."""
@@ -49,15 +55,12 @@ class _Mount(NamedTuple):
         return self.path + file.removeprefix(self.sub_path) if is_in(file, self.sub_path) else None
 
 
-def _sub_path(entry: Part) -> str:
-    path = posixpath.normpath(entry.at("subPath").text(".")).strip("/")
-    return "" if path == "." else path
-
-
 def set_mounts(draft: Draft) -> None:
     """Set all that a container mounts."""
     volumes = {volume.at("name").text(): volume for volume in draft.pod.spec.at("volumes").items()}
     templates = draft.pod.controller.at("volumeClaimTemplates").items()
+    if templates and (why := draft.sources.namespace.claims.why_no_template(draft.pod)):
+        draft.pod.controller.at("volumeClaimTemplates").refuse(why)
     claims = {template.at("metadata", "name").text(): template for template in templates}
     for entry in draft.container.at("volumeMounts").items():
         name = entry.check(tables.MOUNT).at("name").required().text()
@@ -72,7 +75,7 @@ def set_mounts(draft: Draft) -> None:
 
 
 def _refuse_source(mount: _Mount) -> None:
-    mount.source.refuse(tables.OTHER_VOLUME.text, mount.source.path.rpartition(".")[2])
+    mount.source.refuse(tables.OTHER_VOLUME.text, mount.source.path.rpartition(".")[2], has_data=True)
 
 
 # ---- files
@@ -167,13 +170,13 @@ def _volume(mount: _Mount, name: str, size_mb: int, sub_paths: set[str]) -> str:
 def _refuse_nested(mount: _Mount, sub_paths: set[str]) -> None:
     if any(other != mount.sub_path and (not other or is_in(mount.sub_path, other)) for other in sub_paths):
         mount.entry.at("subPath").refuse(
-            "each subPath is a volume of its own here, and another mount has the folder above it: mount the"
-            " same folder in both"
+            f"each subPath is {APART}, and another mount has the folder above it: mount the same folder in"
+            " both"
         )
 
 
 def _sub_paths(pod: Pod, volume: str) -> set[str]:
-    return {_sub_path(entry) for _, entry in _mounts_of(pod, volume)}
+    return {sub_path_of(entry) for _, entry in _mounts_of(pod, volume)}
 
 
 def _size_mb(claim: Part) -> int:
@@ -195,15 +198,15 @@ def _claim(mount: _Mount) -> None:
             "a volume stays on one node and belongs to one replica: run one, or give each its own by the"
             " volumeClaimTemplates of a StatefulSet"
         )
+    claims = sources.namespace.claims
+    if why := claims.why_of_replica(name.text()):
+        name.refuse(why)
+        return
     claim = sources.find("PersistentVolumeClaim", name)
     if claim is not None:
-        sub_paths = {
-            path
-            for other in sources.namespace.pods
-            for volume in other.spec.at("volumes").items()
-            if volume.at("persistentVolumeClaim", "claimName").text() == name.text()
-            for path in _sub_paths(other, volume.at("name").text())
-        }
+        if why := claims.why_apart(pod.key, name.text(), mount.sub_path):
+            mount.entry.refuse(why)
+        sub_paths = set(claims.users[name.text()])
         sources.claims.add(_volume(mount, name.text(), _size_mb(claim), sub_paths))
 
 
@@ -244,7 +247,8 @@ def _host_path(mount: _Mount) -> None:
         mount.draft.add("devices", path if path == mount.path else f"{path}:{mount.path}", mount.source)
     else:
         text = "a device's own files stay closed: use a claim, or  folders  of a deploy file"
-        mount.source.refuse(text, "hostPath")
+        is_of_device = path == "/" or any(is_in(path, place) for place in _OF_DEVICE)
+        mount.source.refuse(text, "hostPath", has_data=not is_of_device)
 
 
 _SOURCES: Final[Mapping[str, Callable[[_Mount], None]]] = {

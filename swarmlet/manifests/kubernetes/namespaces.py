@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.kubernetes import tables
+from swarmlet.manifests.kubernetes.claims import Claims
 from swarmlet.manifests.kubernetes.names import Key, Manifest
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
 from swarmlet.manifests.kubernetes.parts import Effect, Part, part_of
@@ -26,12 +27,14 @@ class Options(NamedTuple):
         together: The user's choice whether pods run together, for those without the annotation.
         running_together: The namespaces that run together already, with workloads that are not at hand.
         without: The refused fields and kinds that the user leaves out.
+        volumes: The names of the volumes that nodes have for the namespace.
     """
 
     stored_secrets: Collection[str] = ()
     together: bool | None = None
     running_together: Collection[str] = ()
     without: Collection[str] = ()
+    volumes: Collection[str] = ()
 
 
 class Namespace:
@@ -55,6 +58,12 @@ class Namespace:
         ]
         self._data: dict[tuple[str, str], dict[str, bytes]] = {}
         self._selected: dict[Key, list[Pod]] = {}
+
+    @cached_property
+    def claims(self) -> Claims:
+        """The claims, and the pods that mount them."""
+        names = [key.name for key in self.objects if key.kind == "PersistentVolumeClaim"]
+        return Claims(self.pods, names, self.options.volumes)
 
     def find(self, kind: str, name: str) -> Part | None:
         """Return an object of the namespace."""

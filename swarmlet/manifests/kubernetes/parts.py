@@ -27,17 +27,22 @@ _TYPO: Final = "did you mean"
 _TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 
 
+def _is_of_volumes(field_name: str) -> bool:
+    return field_name.startswith(("volume", "subPath", "persistentVolume"))
+
+
 class Remark(NamedTuple):
     """A sentence about the value at a path; ``without`` is the word that leaves a refused one out."""
 
     path: str
     text: str
     without: str = ""
+    has_data: bool = False
 
     @property
     def offered(self) -> str:
-        """The word for ``--without`` that an answer suggests; none for a name that seems mistyped."""
-        return "" if _TYPO in self.text else self.without
+        """The word for ``--without`` that an answer suggests; none for data or a mistyped name."""
+        return "" if self.has_data or _TYPO in self.text else self.without
 
     def __str__(self) -> str:
         """Return the path and the sentence."""
@@ -184,9 +189,9 @@ class Part(NamedTuple):
         """Return this value without effect on the remarks."""
         return self._replace(remarks=Remarks())
 
-    def refuse(self, text: str, without: str = "") -> None:
-        """Refuse the value."""
-        self.remarks.refusals.append(Remark(self.path, text, without))
+    def refuse(self, text: str, without: str = "", *, has_data: bool = False) -> None:
+        """Refuse the value; with ``has_data`` nobody is advised to leave it out."""
+        self.remarks.refusals.append(Remark(self.path, text, without, has_data))
 
     def warn(self, text: str) -> None:
         """Warn of the value."""
@@ -206,9 +211,9 @@ class Part(NamedTuple):
             if row is None:
                 near = difflib.get_close_matches(name[:60], list(table), n=1, cutoff=0.75)
                 advice = f"{_TYPO} {near[0]}?" if near else "look at the spaces before it, or remove it"
-                entry.refuse(f"there is no such field here; {advice}", name)
+                entry.refuse(f"there is no such field here; {advice}", name, has_data=_is_of_volumes(name))
             elif row.effect is Effect.REFUSED:
-                entry.refuse(row.text, name)
+                entry.refuse(row.text, name, has_data=_is_of_volumes(name))
             elif row.effect is Effect.WARNED:
                 entry.warn(f"is left out: {row.text}")
         return self

@@ -25,7 +25,8 @@ from swarmlet.coordinator.api.kube.status import Object, StatusError
 from swarmlet.coordinator.api.roles import Role
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.errors import invalid_request
+from swarmlet.errors import invalid_request, usage_error
+from swarmlet.manifests.kubernetes.claims import APART
 from swarmlet.manifests.kubernetes.convert import Converted, Options
 from swarmlet.manifests.kubernetes.names import Key, app_of, key_of, workload_name
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, row_of
@@ -179,7 +180,10 @@ class _Deployment:
             record = after[key]
             if key in changed and not result.is_ready:
                 detail = f"{key}: {(*result.refusals, *result.waits)[0]}"
-                raise invalid_request(detail, "change that and deploy again")
+                # After SWL-608 the command deploys the workloads without their objects.
+                raise (usage_error if APART in detail else invalid_request)(
+                    detail, "change that and deploy again"
+                )
             if key.kind not in WORKLOAD_KINDS:
                 continue
             if key in changed:

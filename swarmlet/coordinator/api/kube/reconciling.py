@@ -21,6 +21,7 @@ from swarmlet.coordinator.api.kube.records import Record, RecordState, state_of
 from swarmlet.coordinator.api.kube.staging import Staging
 from swarmlet.coordinator.api.kube.status import Object, StatusError, sentence_of
 from swarmlet.coordinator.api.kube.views.values import template_in
+from swarmlet.coordinator.scheduling.shared_volumes import rows_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, deployment
@@ -31,6 +32,7 @@ from swarmlet.manifests.kubernetes.parts import Remark
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING
 from swarmlet.model.spec import Mode
+from swarmlet.model.volumes import key_of
 from swarmlet.model.workload import ends_by_itself
 
 #: Why an object waits whose first deployment was tried, and is still to be made.
@@ -66,7 +68,19 @@ async def options_for(
     """Return the facts around the records of a namespace; workloads with ids in ``changing`` do not count."""
     others = _unrecorded(staging.call.services.cluster, namespace, records)
     is_together = any(row.spec.together and row.spec.app for row in others if row.workload_id not in changing)
-    return Options(await staging.stored_secrets(), running_together=[namespace] * is_together)
+    volumes = _stored_volumes(staging.call.services.cluster, namespace)
+    return Options(
+        await staging.stored_secrets(), running_together=[namespace] * is_together, volumes=volumes
+    )
+
+
+def _stored_volumes(cluster: ClusterState, namespace: str) -> set[str]:
+    keys = (
+        key_of(row.spec, 0, volume)
+        for row in rows_of(cluster, app_of(namespace))
+        for volume in row.spec.volumes
+    )
+    return {key[2] for key in keys if cluster.homes.copies(key)}
 
 
 def _unrecorded(cluster: ClusterState, namespace: str, records: Iterable[Record]) -> list[WorkloadRecord]:

@@ -1,0 +1,64 @@
+"""Refuses a workload that would not see the data of the other users of a volume. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from swarmlet.coordinator.scheduling.shared_volumes import rows_of
+from swarmlet.coordinator.scheduling.volume_affinity import home_of
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_over
+from swarmlet.errors import usage_error
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.volumes import Key, key_of
+from swarmlet.model.workload import WorkloadSpec
+
+
+def refuse_apart(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> None:
+    """Refuse a workload that gets a further volume, if its volumes would then be on several nodes."""
+    rows = [row for row in rows_of(cluster, specs[0].app) if not row.stopping] if specs else []
+    for spec in (spec for spec in specs if spec.mode is not Mode.DAEMON):
+        own = [row for row in rows if row.spec.name == spec.name]
+        if _keys([spec]) <= _keys(row.spec for row in own):
+            continue
+        running = [row for row in own if not is_over(cluster, row)]
+        places = {node: (name, workload) for node, name, workload in _places(cluster, spec, running, rows)}
+        if len(places) > 1:
+            (node, (name, _)), (other, (other_name, workload)), *_ = places.items()
+            raise usage_error(
+                f"{spec.own_name} would not find the data of all its volumes: {name} is on {node}, and"
+                f" {other_name} is on {other}",
+                f"stratoswarm migrate {workload} --to {node}  brings them together; then try again",
+            )
+
+
+def _keys(specs: Iterable[WorkloadSpec]) -> set[Key]:
+    return {key_of(spec, 0, volume) for spec in specs for volume in spec.volumes}
+
+
+def _places(
+    cluster: ClusterState, spec: WorkloadSpec, own: Sequence[WorkloadRecord], rows: Sequence[WorkloadRecord]
+) -> Iterator[tuple[str, str, str]]:
+    """Yield the nodes that a workload needs, each with the name of a volume there and of a user of that."""
+    for key in sorted(_keys([spec])):
+        users = (row for row in rows if key in _keys([row.spec]))
+        homes = [(home.name, row.spec) for row in users if (home := home_of(cluster, row, 0)) is not None]
+        for node, user in homes[:1]:
+            yield node, key[2], f"{user.app}/{user.own_name}"
+    for row in own:  # a replica stays on the node of its earlier volumes
+        if home := home_of(cluster, row, 0):
+            yield home.name, row.spec.volumes[0].name, f"{spec.app}/{spec.own_name}"
+
+
+def refuse_unshared(cluster: ClusterState, specs: Sequence[WorkloadSpec], volumes: Collection[str]) -> None:
+    """Refuse a second volume under a name of the whole application, while the first has no replica yet."""
+    names = {spec.name for spec in specs}
+    rows = [row for row in rows_of(cluster, specs[0].app) if not row.stopping] if specs and volumes else []
+    new = _keys(specs) - _keys(row.spec for row in rows)
+    for row in (row for row in rows if row.spec.name not in names and not is_over(cluster, row)):
+        for name in sorted({key[2] for key in _keys([row.spec])} & {key[2] for key in new} & {*volumes}):
+            raise usage_error(
+                f"{row.spec.own_name} uses the volume {name} too, and would not see the same data",
+                "deploy all that use it by one command, or leave out what is gone with  --prune",
+            )

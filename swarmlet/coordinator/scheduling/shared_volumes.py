@@ -1,0 +1,82 @@
+"""Keeps all users of a volume on one node: each node would make a volume of its own. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from swarmlet.coordinator.scheduling.volume_affinity import home_of
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.volumes import owners
+
+#: A workload and the number of one of its replicas.
+Member = tuple[WorkloadRecord, int]
+
+
+def groups_of(rows: Iterable[WorkloadRecord]) -> list[list[Member]]:
+    """Return the replicas with volumes, in groups that reach each other's volumes, also by way of others."""
+    by_owner: dict[tuple[str, int], list[Member]] = {}
+    for row in rows:
+        for number in () if row.stopping or row.spec.mode is Mode.DAEMON else row.numbers:
+            own = owners(row.spec, number)
+            met = {id(by_owner[owner]): by_owner[owner] for owner in own if owner in by_owner}
+            group, *others = sorted(met.values(), key=len, reverse=True) or [[]]
+            joining = [*(member for other in others for member in other), (row, number)]
+            group += joining
+            by_owner |= {owner: group for one, index in joining for owner in owners(one.spec, index)}
+    return list({id(group): group for group in by_owner.values()}.values())
+
+
+def rows_of(cluster: ClusterState, app: str) -> list[WorkloadRecord]:
+    """Return the workloads of an application that have volumes."""
+    rows = map(cluster.workloads.__getitem__, sorted(cluster.names.of_app(app)))
+    return [row for row in rows if row.spec.volumes]
+
+
+class Shared(NamedTuple):
+    """The node of other users of a replica's volumes, and one of them that runs with its application."""
+
+    node: NodeRecord | None = None
+    together: WorkloadRecord | None = None
+
+
+class SharedVolumes:
+    """The users of shared volumes, during one plan."""
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self._cluster = cluster
+        self._groups: dict[str, Mapping[tuple[str, int], Sequence[Member]]] = {}
+        #: The node that this plan has chosen for each group, by the group's identity.
+        self._chosen: dict[int, NodeRecord] = {}
+
+    def of(self, workload: WorkloadRecord, replica: int) -> Shared:
+        """Return what decides about the node of a replica that has none with its volumes."""
+        group = self._group(workload, replica)
+        if id(group) in self._chosen:
+            return Shared(self._chosen[id(group)])
+        record = self._cluster.latest(workload.workload_id).get(replica)
+        # An administrator may have allowed it to leave the others, and its data.
+        left_uid = record.node_uid if record is not None and replica in workload.rollout.left else ""
+        homes = (home_of(self._cluster, *member) for member in group)
+        node = next((home for home in homes if home is not None and home.node_uid != left_uid), None)
+        return Shared(node, next((row for row, _ in group if row.spec.together), None))
+
+    def placed(self, workload: WorkloadRecord, replica: int, node_uid: str) -> None:
+        """Record a placement of this plan."""
+        if group := self._group(workload, replica):
+            self._chosen.setdefault(id(group), self._cluster.nodes[node_uid])
+
+    def _group(self, workload: WorkloadRecord, replica: int) -> Sequence[Member]:
+        app = workload.spec.app
+        if not (app and workload.spec.volumes):
+            return ()
+        if app not in self._groups:
+            rows = rows_of(self._cluster, app)
+            is_shared = any(volume.of for row in rows for volume in row.spec.volumes)
+            groups = (group for group in (groups_of(rows) if is_shared else ()) if group[1:])
+            self._groups[app] = {
+                (row.workload_id, number): group for group in groups for row, number in group
+            }
+        return self._groups[app].get((workload.workload_id, replica), ())

@@ -1,0 +1,60 @@
+"""All users of a volume are placed on one node, in whichever order they come."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+import pytest
+from msgspec.structs import replace
+
+from swarmlet.coordinator.scheduling.planner import plan
+from swarmlet.coordinator.scheduling.replica_steps import PlanContext
+from swarmlet.coordinator.scheduling.volume_affinity import home_of
+from swarmlet.coordinator.transfers.move_plans import unit_of
+from swarmlet.model.spec import Together, Volume
+from swarmlet.model.workload import AssignmentState
+from tests.fakes.judging import apply
+from tests.fakes.records import assignment, node, workload
+from tests.unit.coordinator.scheduling.test_volume_affinity import DATA, cluster, decide
+
+ONE, TWO = Volume("one", "/one", of="first"), Volume("two", "/two", of="second")
+USERS = {"first": (ONE,), "second": (TWO,), "both": (ONE, TWO)}
+
+
+@pytest.mark.parametrize("order", [*permutations(USERS)])
+@pytest.mark.parametrize("is_one_plan", [True, False])
+def test_users_of_shared_volumes_get_one_node(order: tuple[str, ...], is_one_plan: bool) -> None:
+    rows = [
+        replace(workload(name, app="shop", volumes=USERS[name]), created_ms=at)
+        for at, name in enumerate(order)
+    ]
+    made = cluster([node("a"), node("b"), node("c")], rows)
+    for names in [order] if is_one_plan else [[name] for name in order]:
+        apply(made, plan(made, names, PlanContext(1000)))
+    assert len(made.assignments) == 3
+    assert len({record.node_uid for record in made.assignments.values()}) == 1
+
+
+def test_a_user_outside_the_network_of_its_application_is_placed_and_moved_with_it() -> None:
+    rows = [
+        workload("web", app="shop", together=Together()),
+        workload("both", app="shop", volumes=(ONE,)),
+        replace(workload("first", app="shop", volumes=(ONE,), together=Together()), created_ms=2**40),
+    ]
+    made = cluster([node("a"), node("b")], rows, [assignment("web", node_uid="uid-b")])
+    assert [place.node_uid for place in decide(made).place] == ["uid-b"] * 2
+    apply(made, decide(made))
+    for row in rows:
+        assert {name for name, _ in unit_of(made, row, 0).replicas} == {"web", "both", "first"}
+
+
+@pytest.mark.parametrize(
+    ("state", "is_tied"), [(AssignmentState.STOPPED, False), (AssignmentState.LOST, True)]
+)
+def test_a_node_whose_volumes_were_removed_does_not_hold_a_new_workload(
+    state: AssignmentState, is_tied: bool
+) -> None:
+    new = workload(volumes=DATA)
+    old = replace(new, workload_id="old", stopping=True)
+    made = cluster([node("a"), node("b")], [old, new], [assignment("old", node_uid="uid-a", state=state)])
+    assert (home_of(made, new, 0) is not None) is is_tied
