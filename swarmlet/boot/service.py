@@ -24,6 +24,7 @@ class Needs(NamedTuple):
         groups: The groups of those files.
         low_port: It listens on a port below 1024.
         paths: The files and directories that it has to see.
+        written: The lent folders among them, to which it may write backups.
         processor: That of a one-file program, which may be another than the system's.
     """
 
@@ -34,6 +35,7 @@ class Needs(NamedTuple):
     groups: tuple[int, ...] = ()
     low_port: bool = False
     paths: tuple[str, ...] = ()
+    written: tuple[str, ...] = ()
     processor: str = ""
 
 

@@ -237,6 +237,9 @@ def _exceptions(service: Service) -> Iterator[str]:
     yield f"# Updates of the program start from the data directory.\nExecPaths={directory}\n"
     if not service.has_usual_directory:
         yield f"ReadWritePaths={directory}\n"
+    if needs.written:  # with a - the unit starts also while the disk of one is away
+        folders = " ".join(_quoted(f"-{path}") for path in needs.written)
+        yield f"# Backups go to lent folders.\nReadWritePaths={folders}\n"
     if not needs.node:
         yield _COORDINATOR_ALONE
     is_temporary = _is_below(_TEMPORARY, needs.paths)

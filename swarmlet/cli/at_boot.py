@@ -217,6 +217,7 @@ def needs_of(config: Config | None, given: Given, paths: Iterable[str | None]) -
         devices=bool(config and config.devices),
         groups=devices.groups(config.devices) if config else (),
         paths=named,
+        written=tuple(folder.path for folder in config.folders if not folder.read_only) if config else (),
     )
 
 

@@ -18,8 +18,13 @@ _GROUP, _OTHERS = 0o050, 0o005
 _HOMES = frozenset({"/home", "/root"})
 
 
-def find_folder(folder: ListedFolder, data_dir: str) -> FoundFolder:
-    """Return what this agent sees of a folder that its owner lends; ``data_dir`` is the agent's own."""
+def find_folder(folder: ListedFolder, data_dir: str, *, remember: bool = False) -> FoundFolder:
+    """Return what this agent sees of a folder that its owner lends; ``data_dir`` is the agent's own.
+
+    With ``remember`` its disk is recorded there, so that the folder is not used without that disk later.
+    """
+    from swarmlet.config.disks import missing_disk, remember_disk  # noqa: PLC0415 - few nodes lend folders
+
     mounts = parse_mounts(mountinfo() or "")
     own = mount_of(mounts, data_dir)
     # In a container the data directory has another path on the device, which its mount tells.
@@ -27,23 +32,32 @@ def find_folder(folder: ListedFolder, data_dir: str) -> FoundFolder:
     path = os.path.realpath(folder.path)
     if closed := why_closed(folder.path, hidden) or why_closed(path, hidden):
         return FoundFolder(closed, f"take {folder.name} out of SWARM_FOLDERS")
+    mount = mount_of(mounts, path)
+    is_hidden = mount is not None and mount.point in _HOMES and mount.kind in IN_MEMORY
+    if not is_hidden and (away := missing_disk(folder, path, mounts, data_dir)):
+        return away
     try:
         status = os.stat(path)
     except OSError as failure:
-        mount = mount_of(mounts, path)
-        is_hidden = mount is not None and mount.point in _HOMES and mount.kind in IN_MEMORY
         if in_container() or isinstance(failure, PermissionError) or is_hidden:
             return FoundFolder(unseen=True)
         return FoundFolder(f"there is no folder {folder.path}", "make it, or mount the disk that has it")
     if not stat.S_ISDIR(status.st_mode):
         return FoundFolder(f"{folder.path} is no folder", "name the folder that holds it")
+    if remember:
+        remember_disk(folder, path, mounts, data_dir)
     by_group = status.st_mode & _OTHERS != _OTHERS and status.st_mode & _GROUP == _GROUP and status.st_gid
     return FoundFolder(group=status.st_gid if by_group else None)
 
 
-def lent_folders(listed: Sequence[ListedFolder], data_dir: str) -> tuple[Lent, ...]:
-    """Return the report on each folder in an owner's list."""
-    return tuple(
-        Lent(folder.name, find_folder(folder, data_dir).trouble, path=folder.path, read_only=folder.read_only)
-        for folder in listed
-    )
+def lent_folders(
+    listed: Sequence[ListedFolder], data_dir: str, *, remember: bool = False
+) -> tuple[Lent, ...]:
+    """Return the report on each folder in an owner's list; see :func:`find_folder`."""
+    return tuple(_report(folder, find_folder(folder, data_dir, remember=remember)) for folder in listed)
+
+
+def _report(folder: ListedFolder, found: FoundFolder) -> Lent:
+    # A report is too short for the fix, which has a path.
+    trouble = f"{found.trouble}; swarmlet doctor  there says what to do" if found.is_away else found.trouble
+    return Lent(folder.name, trouble, path=folder.path, read_only=folder.read_only)

@@ -48,6 +48,7 @@ class FoundFolder(NamedTuple):
         group: The group that opens it to containers, if they need one.
         unseen: Whether only the engine can see it.
         label: Its label, where SELinux confines containers; only the doctor reads it.
+        is_away: Whether the trouble is that its disk is not mounted.
     """
 
     trouble: str = ""
@@ -55,6 +56,7 @@ class FoundFolder(NamedTuple):
     group: int | None = None
     unseen: bool = False
     label: str = ""
+    is_away: bool = False
 
 
 def why_denied(folder: ListedFolder, label: str) -> tuple[str, str] | None:

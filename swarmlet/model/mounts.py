@@ -68,7 +68,7 @@ def parse_mounts(text: str) -> tuple[Mount, ...]:
         left, separator, right = line.partition(" - ")
         fields, (kind, source, options, *_) = left.split(" "), (*right.split(" "), "", "")
         if separator and kind and len(fields) >= 6:
-            mounts.append(Mount(_unescape(fields[3]), _unescape(fields[4]), kind, _unescape(source), options))
+            mounts.append(Mount(unescape(fields[3]), unescape(fields[4]), kind, unescape(source), options))
     return tuple(mounts)
 
 
@@ -100,5 +100,6 @@ def has_own_disk(mountinfo: str | None) -> bool:
     return root.root == "/" and (root.source.startswith("/dev/") or root.kind in _OF_WSL)
 
 
-def _unescape(text: str) -> str:
+def unescape(text: str) -> str:
+    """Return a field of mountinfo or fstab without its octal escapes."""
     return re.sub(_ESCAPE, lambda match: chr(int(match.group(1), 8)), text)

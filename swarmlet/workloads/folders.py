@@ -26,7 +26,7 @@ class FolderProvider:
         """Return the folders that a job asks for.
 
         Raises:
-            SwarmletError: ``SWL-555``, a folder is not lent, or is missing.
+            SwarmletError: ``SWL-555``, a folder is not lent, or it or its disk is missing.
         """
         wanted = job.assignment.spec.folders or ()
         return Grant(places=tuple([await asyncio.to_thread(self.place, folder) for folder in wanted]))
@@ -40,7 +40,7 @@ class FolderProvider:
         elif folder.read_only and not wanted.read_only:
             found = FoundFolder("its owner lends it to read alone", "leave  :ro  out of SWARM_FOLDERS")
         else:
-            found = find_folder(folder, self._data_dir)
+            found = find_folder(folder, self._data_dir, remember=True)
         if folder is None or found.trouble:
             raise error(
                 "SWL-555", device=wanted.name, node=self._node.name, detail=found.trouble, hint=found.fix

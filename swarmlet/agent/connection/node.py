@@ -142,7 +142,7 @@ class Node:
     def lent(self) -> tuple[Lent, ...]:
         """Return the current state of what the owner lends: users may unplug devices and disks."""
         config = self._dialer.config
-        return (*devices.lent(config.devices), *lent_folders(config.folders, config.data_dir))
+        return (*devices.lent(config.devices), *lent_folders(config.folders, config.data_dir, remember=True))
 
     @property
     def renewal_is_due(self) -> bool:

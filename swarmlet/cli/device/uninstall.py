@@ -19,7 +19,19 @@ from swarmlet.workloads.persistence.volume_notes import Notes
 
 #: The names, without endings, that an agent uses in its data directory. People may keep more there.
 _OF_AGENT = frozenset(
-    {"agent", "content", "guard", "identity", "journal", "output", "packages", "programs", "secrets", "work"}
+    {
+        "agent",
+        "content",
+        "folders-known",
+        "guard",
+        "identity",
+        "journal",
+        "output",
+        "packages",
+        "programs",
+        "secrets",
+        "work",
+    }
 )
 _OF_VOLUMES = frozenset({"volumes", "volumes-known"})
 _NAMED = 5

@@ -49,6 +49,7 @@ def test_the_agents_unit_keeps_all_hardening_of_the_pip_form_and_has_no_token():
         ({"needs": Needs(paths=("/root/node",))}, "ProtectHome", "read-only"),
         ({"needs": Needs(paths=("/rooted",))}, "ProtectHome", "yes"),
         ({"needs": Needs(paths=("/var/tmp/models",))}, "PrivateTmp", "no"),
+        ({"needs": Needs(written=("/mnt/usb", "/srv/a b"))}, "ReadWritePaths", '-/mnt/usb "-/srv/a b"'),
         ({"needs": Needs(root=True)}, "DynamicUser", "no"),
         ({"needs": Needs(devices=True)}, "PrivateDevices", "no"),
         ({"needs": Needs(groups=(20, 44))}, "SupplementaryGroups", "20 44"),
