@@ -35,7 +35,8 @@ _Part = TypeVar("_Part", bound=msgspec.Struct)
 
 def marked(spec: WorkloadSpec) -> WorkloadSpec:
     """Return a specification with marks in place of the copies of its variables."""
-    marks = {value: _mark(name, value) for name, value in sorted(all_env(spec).items())}
+    copied = copied_values(spec)
+    marks = {value: _mark(name, value) for name, value in sorted(all_env(spec).items()) if value in copied}
     return _with_words(spec, lambda word: _replaced(word, marks)) if marks else spec
 
 
@@ -60,20 +61,22 @@ def without_marks(word: str) -> str:
 
 def has_copy(word: str, values: Iterable[str]) -> bool:
     """Return whether a word has a copy of any of some values."""
-    return _replaced(word, dict.fromkeys(values, "")) != word
+    found = (value for value in values if len(value) >= SHORTEST and value in word)
+    return any(len(value) >= _ANYWHERE or re.search(_pattern(value), word) for value in found)
 
 
 def copied_values(spec: WorkloadSpec) -> set[str]:
     """Return the values of the variables of which commands have a copy."""
-    env, names = all_env(spec), set[str]()
+    env, words = all_env(spec), list[str]()
 
     def note(word: str) -> str:
-        names.update(_MARK.findall(word))
+        words.append(word)
         return word
 
     if env:
-        _with_words(marked(spec), note)
-    return {env[name] for name in names & env.keys()}
+        _with_words(spec, note)
+    text = "\0".join(words)
+    return {value for value in env.values() if has_copy(text, [value])}
 
 
 def without_copies(text: str, spec: WorkloadSpec) -> str:
@@ -91,13 +94,14 @@ def _mark(name: str, value: str) -> str:
     return f"{start}{name}\0"
 
 
+def _pattern(value: str) -> str:
+    return re.escape(value) if len(value) >= _ANYWHERE else rf"(?<![^\W_]){re.escape(value)}(?![^\W_])"
+
+
 def _replaced(word: str, replacements: Mapping[str, str]) -> str:
-    found = sorted((value for value in replacements if len(value) >= SHORTEST and value in word), key=len)
-    patterns = [
-        re.escape(value) if len(value) >= _ANYWHERE else rf"(?<![^\W_]){re.escape(value)}(?![^\W_])"
-        for value in reversed(found)
-    ]
-    return re.sub("|".join(patterns), lambda match: replacements[match[0]], word) if patterns else word
+    found = sorted((value for value in replacements if value in word), key=len, reverse=True)
+    pattern = "|".join(map(_pattern, found))
+    return re.sub(pattern, lambda match: replacements[match[0]], word) if found else word
 
 
 def _with_words(part: _Part, change: Callable[[str], str]) -> _Part:

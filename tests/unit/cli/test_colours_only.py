@@ -9,8 +9,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from swarmlet.cli.admin.logs import add_logs, logs
+from swarmlet.cli.parser import Parser
 from swarmlet.cli.render import Renderer
+from swarmlet.errors import error
 from swarmlet.model.escapes import ColoursOnly
+from swarmlet.model.lines import Line, LineKind, encode
 
 
 @pytest.mark.parametrize(
@@ -40,3 +44,21 @@ def test_only_a_terminal_gets_less(capsysbinary, monkeypatch, is_terminal: bool,
     for part in (b"\x1b[3", b"1m\x1b", b"[2J" if is_terminal else b"[2J\xff"):
         render.output(part)
     assert capsysbinary.readouterr().out == shown
+
+
+@pytest.mark.parametrize("words", [["--previous"], [], ["--timestamps"]])
+def test_logs_writes_nothing_past_the_filter(capsysbinary, monkeypatch, words: list[str]) -> None:
+    class Cluster:
+        def get(self, *_: object, **__: str) -> None:
+            raise error("SWL-504", name="web")
+
+        def stream(self, path: str, **_: str) -> list[bytes]:
+            text = b"\x1b]0;title\x07\x1b[31mred"
+            return [text if path.endswith("/logs") else encode(Line("0.1", 1, LineKind.OUT, text))]
+
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    parser = Parser(prog="stratoswarm logs")
+    add_logs(parser)
+    logs(parser.parse_args(["web", *words]), Cluster(), Renderer(color=False))
+    shown = capsysbinary.readouterr().out
+    assert (b"\x1b[31mred" in shown, b"title" in shown) == (True, False)

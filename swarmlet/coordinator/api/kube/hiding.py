@@ -84,8 +84,25 @@ def values_of(pod: object) -> set[str]:
 
 def without_copies(pod: Object) -> Object:
     """Return the ``spec`` of a pod without the words of commands and probes that have a variable's value."""
-    values = values_of(pod)
-    return _with_words(pod, lambda word: HIDDEN if has_copy(word, values) else word) if values else pod
+    # Init containers are steps of the first container, and each other one is a workload of its own.
+    shared = values_of(
+        {"containers": mappings(pod, "containers")[:1], "initContainers": pod.get("initContainers")}
+    )
+
+    def masked(container: Object, more: set[str]) -> Object:
+        text = "\0".join(words_of(container))
+        copied = [value for value in values_of({"containers": [container]}) | more if value in text]
+        shown: Object = _with_words(container, lambda word: HIDDEN if has_copy(word, copied) else word)
+        return shown
+
+    return pod | {
+        field: [
+            masked(container, set() if field == "containers" and number else shared)
+            for number, container in enumerate(mappings(pod, field))
+        ]
+        for field in _CONTAINERS
+        if mappings(pod, field)
+    }
 
 
 def words_of(part: object) -> list[str]:

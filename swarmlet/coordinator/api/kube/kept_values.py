@@ -58,8 +58,8 @@ def texts_in(body: object) -> Iterator[str]:
 def exposing(before: Object, after: Object, configs: Configs, known: AbstractSet[str]) -> str:
     """Return the part of an object whose change could show a value that is not ``known``, if there is one."""
     hidden, staying = values_in(before) - known, values_in(after)
-    words = (word for word in words_of(template_in(after).get("spec")) if word not in known)
-    if any(has_copy(word, hidden) and not has_copy(word, staying) for word in words):
+    words = {*words_of(template_in(after).get("spec"))} - known
+    if has_copy("\0".join(words), hidden - staying):
         return "a variable whose value a command has too"
     return changed_program(before, after, configs, configs) if hidden & staying else ""
 

@@ -153,6 +153,7 @@ EXPOSING = [
     of_container(env=_env(BASH_ENV="/tmp/x")),
     of_container(env=_env(TASK="env")),
     of_container(env=[{"name": "PASS", "$patch": "delete"}]),
+    of_container(env=[{"name": "PASS", "$patch": "delete"}, *_env(COVER=f"-p{MARK[:4]}")]),
     {"spec": {"template": {"spec": {"initContainers": [{"name": "first", "image": "x", "args": ["env"]}]}}}},
     {"spec": {"paused": True} | of_container(args=["env"])["spec"]},
     [{"op": "replace", "path": "/spec/template/spec/containers/0/args/0", "value": "env"}],
