@@ -35,7 +35,8 @@ def programs(commit: str, place: Path) -> Programs:
     (wheel,) = (KEPT / commit).glob("*.whl")
     zipfile.ZipFile(wheel).extractall(place)
     # -P: the current directory, where today's package is, does not come first.
-    start = ("env", f"PYTHONPATH={place}", sys.executable, "-P")
+    # Without bytecode each of its commands would compile all modules again.
+    start = ("env", "-u", "PYTHONDONTWRITEBYTECODE", f"PYTHONPATH={place}", sys.executable, "-P")
     taken = subprocess.run(
         [*start, "-c", "import swarmlet; print(swarmlet.__file__)"],
         capture_output=True,

@@ -138,14 +138,15 @@ async def test_patches_that_would_grow_large_are_refused_and_change_nothing(tmp_
         "more than 1 MiB": of_container(env=variables),
         "10000 variables": of_container(envFrom=[{"configMapRef": {"name": "c"}}] * 5000),
         "too many fields": of_container(**{f"k{number}": 1 for number in range(20_000)}),
+        "larger than 1048576 bytes": of_container(env=[{"name": "L", "value": "(sealed)"}] * 5000),
         "1024 characters": {"x" * 2000: 1},
     }
     async with kube_api(tmp_path) as kube:
-        await kube.create(config_map(1000), workload())
+        await kube.create(config_map(1000), workload(env=[{"name": "L", "value": "x" * 30_000}]))
         before = await kube.head()
         for limit, patch in changes.items():
             answer = await kube.send("PATCH", "Deployment/web", patch)
-            assert answer.status in {400, 422}
+            assert answer.status in {400, 413, 422}
             assert limit in answer.body["message"]
         assert await kube.head() == before
 

@@ -118,7 +118,10 @@ def _takers(cluster: ClusterState, spec: WorkloadSpec) -> set[str]:
 
 def _homes(cluster: ClusterState, spec: WorkloadSpec) -> list[NodeRecord]:
     row = WorkloadRecord("", spec, 0, "", stopping=False, pending_reason="")
-    homes = (home_of(cluster, row, replica) for replica in range(spec.replicas if spec.volumes else 0))
+    is_known = bool(spec.volumes) and (
+        cluster.homes.ids_of(spec.name) or cluster.homes.last_used(spec.name, 0)
+    )
+    homes = (home_of(cluster, row, replica) for replica in range(spec.replicas if is_known else 0))
     return [home for home in homes if home is not None]
 
 

@@ -188,6 +188,11 @@ async def _with_catalogue_errors(request: web.Request, handler: Any) -> web.Stre
     response = await _handle(request, handler)
     if request.get(TAPPED):
         response.force_close()  # the server has not seen the end of the body
+    elif "Content-Encoding" in request.headers and not request.content.is_eof() and request.transport:
+        # The server would unpack all the rest of a refused body, to throw it away.
+        await response.prepare(request)
+        await response.write_eof()
+        request.transport.close()
     return response
 
 

@@ -12,7 +12,7 @@ import msgspec
 from swarmlet.coordinator.api.kube import protobuf
 from swarmlet.coordinator.api.kube.field_types import type_faults, with_types
 from swarmlet.coordinator.api.kube.hiding import containers_of, without_copies, words_of
-from swarmlet.coordinator.api.kube.patches import PatchError, check_size
+from swarmlet.coordinator.api.kube.patches import MOST_DEPTH, PatchError, check_size
 from swarmlet.coordinator.api.kube.resources import BY_KIND
 from swarmlet.coordinator.api.kube.status import Object, StatusError, bad_request
 from swarmlet.coordinator.api.kube.views.controllers import REVISION
@@ -47,7 +47,9 @@ def decoded(raw: bytes, media_type: str) -> Any:
         raise StatusError(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, f"{fault}: {advice}") from None
     except PatchError as fault:
         raise bad_request(f"the body is too large, as {fault}: split the object") from None
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except RecursionError:
+        raise bad_request(f"the body is too large, as it has more than {MOST_DEPTH} levels") from None
+    except (msgspec.DecodeError, UnicodeDecodeError):
         raise bad_request("the body is not JSON: send JSON, as kubectl does") from None
     return body
 
@@ -94,9 +96,13 @@ def manifest_of(key: Key, body: Object) -> Object:
     metadata.get("annotations", {}).pop(REVISION, None)
     manifest["metadata"] = {name: part for name, part in metadata.items() if part != {}}
     if len(msgspec.json.encode(manifest)) > MOST_BYTES:
-        message = f"{key} is larger than {MOST_BYTES} bytes: split it, or put large files into the image"
-        raise StatusError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, message)
+        raise _too_large(key)
     return manifest | {"apiVersion": resource.api_version, "kind": key.kind}
+
+
+def _too_large(key: Key) -> StatusError:
+    message = f"{key} is larger than {MOST_BYTES} bytes: split it, or put large files into the image"
+    return StatusError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, message)
 
 
 def applied_manifest(key: Key, file: Object) -> Object:
@@ -159,7 +165,7 @@ def restore_hidden(key: Key, manifest: Object, before: Object) -> None:
     """Give ``manifest`` the values of ``before`` that were hidden from the sender, in variables and words.
 
     Raises:
-        StatusError: ``before`` has no such variable or word.
+        StatusError: ``before`` has no such variable or word, or its values make the object too large.
     """
     earlier = {place: variable.get("value") for place, variable in _variables(before)}
     for place, variable in _variables(manifest):
@@ -176,6 +182,13 @@ def restore_hidden(key: Key, manifest: Object, before: Object) -> None:
             container.update(_restored(container, shown[name], whole[name]))
         if words_of(container).count(HIDDEN) > words_of(whole.get(name)).count(HIDDEN):
             raise invalid(key, [Remark("spec", f"a word of {name} is {HIDDEN}: write its value")])
+    # Many variables and words may stand for one long value, which they share until the object is encoded.
+    try:
+        _, size = check_size(manifest)
+    except PatchError as fault:
+        raise bad_request(f"{key} is too large, as {fault}") from None
+    if size > MOST_BYTES:
+        raise _too_large(key)
 
 
 def _restored(part: Any, shown: Any, whole: Any) -> Any:
