@@ -5,14 +5,15 @@ from __future__ import annotations
 import posixpath
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import asdict
 
 from swarmlet.manifests.compose_mounts import LentPath, Mount, PathKind, Paths, mount_of
-from swarmlet.manifests.compose_sources import bound_path, in_one_spelling
-from swarmlet.manifests.compose_values import is_external, items_of, parts_of, text_of
+from swarmlet.manifests.compose_sources import in_one_spelling
+from swarmlet.manifests.compose_top_volumes import begun_empty, is_adopted, unshared
+from swarmlet.manifests.compose_values import items_of, parts_of, text_of
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.paths import is_in
@@ -116,12 +117,10 @@ def placed(
     empty = [
         value
         for name, value in volumes.items()
-        if name not in as_paths and not _is_adopted(value, name, paths, app)
+        if name not in as_paths and not is_adopted(value, name, paths, app)
     ]
-    lost = [*placing.lost, *placing.notices(), *placing.nested(), *_begun_empty(empty)]
-    lost += _unshared(
-        [value for name, value in volumes.items() if name_of(name) in placing.named], paths, app
-    )
+    lost = [*placing.lost, *placing.notices(), *placing.nested(), *begun_empty(empty)]
+    lost += unshared([value for name, value in volumes.items() if name_of(name) in placing.named], paths, app)
     return Placed(changed, lost, placing.faults, tuple(sorted(placing.named)), placing.spare)
 
 
@@ -141,10 +140,6 @@ def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[M
             elif len(mounts[name]) > MOST_VOLUMES:
                 reasons[source] = f"{name} has more than {MOST_VOLUMES} entries in volumes"
     return reasons
-
-
-def _is_adopted(volume: Value, name: str, paths: Paths, app: str) -> bool:
-    return "external" in parts_of(volume) and paths.has_data(app, name_of(name))
 
 
 class _Told(NamedTuple):
@@ -430,30 +425,6 @@ def _is_not_copied(mount: Mount) -> bool:
     return "nocopy" in options or mount.option("volume", "nocopy") == "true"
 
 
-def _unshared(volumes: Iterable[Value], paths: Paths, app: str) -> Iterator[Fault]:
-    """Yield one notice for the volumes whose fixed ``name`` another application may have too.
-
-    The cluster does not know such names. One with the project's name in it is seldom meant for others.
-    """
-    own = (parts_of(volume) for volume in volumes if not is_external(volume))
-    names = [parts["name"] for parts in own if "name" in parts]
-    taken = paths.volumes_of_others(app) if names else set()
-    meant = [
-        name
-        for name in names
-        if (ours := name_of(text_of(name))) in taken or (taken and _words(app) not in _words(ours))
-    ]
-    if meant:
-        yield meant[0].fault(
-            f"does not share {few([*map(text_of, meant)], _NAMED)} with other applications: each has volumes "
-            "of its own. To share files, bring the services into one file with  include"
-        )
-
-
-def _words(name: str) -> str:
-    return re.sub(r"[._-]+", " ", f"-{name}-")
-
-
 def _is_of_device(path: str) -> bool:
     return any(_reason(path, table) for table in (_NEEDLESS, _LEFT_OUT, _CLOSED))
 
@@ -483,28 +454,3 @@ def _names(mounts: Sequence[Mount], volumes: Mapping[str, Value]) -> dict[str, s
         name = name_of(mount.source) or name_of(mount.target)
         names[mount.source] = free_name(name, mount.source, names.values())
     return names
-
-
-def _begun_empty(volumes: Iterable[Value]) -> Iterator[Fault]:
-    """Yield what is lost of the volumes at the top of a file."""
-    for volume in volumes:
-        parts = parts_of(volume)
-        if is_external(volume):
-            yield volume.fault(
-                "begins empty:  deploy --adopt  takes its data along, and  stratoswarm cp  brings some later"
-            )
-        elif share := bound_path(volume) or _share_of(volume):
-            yield volume.fault(
-                f"is kept on the node of its service, without a driver: the files of {share} are missing"
-                " in it. To use them, lend their folder on a device that has it mounted"
-                " (SWARM_FOLDERS=NAME=/PATH), and write that path in place of the volume"
-            )
-        elif "driver_opts" in parts or text_of(parts.get("driver")) not in {"", "local"}:
-            yield volume.fault("is kept on the node of its service, without a driver")
-
-
-def _share_of(volume: Value) -> str:
-    """Return the disk or the share that the driver of a volume mounts; empty when it mounts none."""
-    options = parts_of(parts_of(volume).get("driver_opts"))
-    source = text_of(options.get("device")) or text_of(options.get("share"))
-    return "" if text_of(options.get("type")) in {"tmpfs", "ramfs"} else source.rpartition("@")[2].lstrip(":")

@@ -6,16 +6,27 @@ replaces. A note beside the file says what was deployed, and travels with it in 
 
 from __future__ import annotations
 
+import enum
 from typing import Final, NamedTuple
 
 import msgspec
 
 from swarmlet.model.spec import Access
 from swarmlet.model.volume_paths import FILE_KEPT
+from swarmlet.model.workload import WorkloadSpec
 
 #: The name of the note in the volume.
 NOTE: Final = "deployed"
 _READ_WRITE: Final = 0o6
+
+
+class FileState(enum.Enum):
+    """The state of the file of a volume, compared with the deployed content."""
+
+    CURRENT = "it has that content, or what programs have made of it"
+    WRITTEN = "a program has changed an earlier content"
+    BUSY = "other containers run with an earlier content"
+    MISSING = "it was removed from the volume"
 
 
 class Note(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -95,17 +106,14 @@ def later_access(user: User, deployed: Access, note: Note, mode: int) -> Access 
     )
 
 
-def why_kept(path: str, volume: str, app: str) -> str:
-    """Return the warning about a deployed content that would replace what a program has written."""
-    return (
-        f"{path} {FILE_KEPT}: the program has written to it. To replace it:  stratoswarm stop --app {app} ,"
-        f"  stratoswarm volume rm {volume}  and deploy again"
-    )
-
-
-def why_busy(path: str, app: str) -> str:
-    """Return the warning about a deployed content that cannot replace a file which others have open."""
-    return (
-        f"{path} {FILE_KEPT}: other containers run with it. To replace it:  stratoswarm stop --app {app}"
-        "  and deploy again"
-    )
+def warning_of(state: FileState, spec: WorkloadSpec, path: str, volume: str) -> str:
+    """Return why the file of a volume lacks the deployed content, and how it gets that; else nothing."""
+    stop = f"stratoswarm stop --app {spec.app}" if spec.app else f"stratoswarm stop {spec.name}"
+    if state is FileState.WRITTEN:
+        return (
+            f"{path} {FILE_KEPT}: it keeps what the program has written. Only if that may be destroyed:"
+            f"  {stop}  and  stratoswarm volume rm {volume}  and deploy again"
+        )
+    if state is FileState.BUSY:
+        return f"{path} {FILE_KEPT}: other containers run with it. To replace it:  {stop}  and deploy again"
+    return ""

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import enum
 import errno
 import functools
 import os
@@ -32,7 +31,7 @@ from swarmlet.workloads.driver_protocol import Job, NotYetError
 from swarmlet.workloads.granting import Grant, HostPath
 from swarmlet.workloads.persistence.room import used_below
 from swarmlet.workloads.persistence.volume_notes import About, Notes, directory_name
-from swarmlet.workloads.single_files import User, why_busy, why_kept
+from swarmlet.workloads.single_files import FileState, User, warning_of
 
 _DATA: Final = "data"
 _EARLIER: Final = "earlier"
@@ -44,15 +43,6 @@ LABEL: Final = "stratoswarm.image-volumes"
 FREE: Final = "volume "
 #: The place of the volume of a single file in a container: an engine removes no volume that is mounted.
 _HELD_AT: Final = "/dev/.swarmlet-volume-"
-
-
-class FileState(enum.Enum):
-    """The state of the file of a volume, compared with the deployed content."""
-
-    CURRENT = "it has that content, or what programs have made of it"
-    WRITTEN = "a program has changed an earlier content"
-    BUSY = "other containers run with an earlier content"
-    MISSING = "it was removed from the volume"
 
 
 class EngineVolumes(Protocol):
@@ -205,9 +195,7 @@ class Volumes:
                 await asyncio.to_thread(self._make, key, about.engine, empty=False)
         if state is FileState.MISSING:
             raise _lost(key)
-        if state is FileState.WRITTEN:
-            return why_kept(volume.path, f"{key[0]}/{key[2]}", spec.app)
-        return why_busy(volume.path, spec.app) if state is FileState.BUSY else ""
+        return warning_of(state, spec, volume.path, f"{key[0]}/{key[2]}")
 
     async def _begin(self, key: Key, volume: Volume, image: str, owner: str) -> str:
         """Put the first content into a new volume, all or nothing: what an earlier try left there goes.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -10,6 +10,7 @@ from swarmlet.coordinator.api.differences import Difference
 from swarmlet.coordinator.fitting.filters import excluded
 from swarmlet.coordinator.scheduling.together import current_seat, members_of, total_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.errors import usage_error
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.features import FILE_VOLUMES
 from swarmlet.model.names import few
@@ -69,6 +70,21 @@ def warnings(requests: Sequence[SubmitRequest], diffs: Sequence[Difference]) -> 
             yield (
                 f"what {request.name} writes to {few(sorted(new), 3)} stays from this version on, which"
                 " begins with the deployed content: what it has written there so far is not kept"
+            )
+
+
+def refuse_plain(
+    requests: Sequence[SubmitRequest], specs: Sequence[WorkloadSpec], trees: Iterable[str]
+) -> None:
+    """Refuse a restore or an adoption that brings the data of a file which would be a plain one."""
+    brought = {tree.rpartition("/")[2] for tree in trees}
+    for request, spec in zip(requests, specs, strict=True):
+        files = {from_root(one.path) for one in request.volumes if one.file and one.name in brought}
+        if lost := files & _plain_paths(spec):
+            raise usage_error(
+                f"{request.name} would not get its data in {few(sorted(lost), 3)}: the agent of its node is"
+                " too old to keep single files",
+                "stratoswarm nodes update  and try again",
             )
 
 

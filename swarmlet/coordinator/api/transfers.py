@@ -8,7 +8,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.api import deploying, lookup, pull_rules
+from swarmlet.coordinator.api import deploying, file_volumes, lookup, pull_rules
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.contents import refuse_missing
 from swarmlet.coordinator.api.node_streams import Upgrade
@@ -158,6 +158,7 @@ async def restore(call: Call) -> RestorePlan | TransferList:
     specs = await deploying.checked_specs(call, deployment)
     if not specs:
         raise invalid_request("the restore has no workload", "restore another backup")
+    file_volumes.refuse_plain(deployment.workloads, specs, request.trees)
     name = deployment.app or specs[0].name
     owners = restore_plans.owners_of(cluster, specs, request.trees)
     call.services.transfers.jobs.refuse_busy(spec.name for spec in specs)

@@ -25,6 +25,7 @@ from swarmlet.workloads.containers.volumes import INSIDE, ask_engine
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.single_files import (
     NOTE,
+    FileState,
     Note,
     User,
     first_access,
@@ -32,7 +33,6 @@ from swarmlet.workloads.single_files import (
     read_note,
     users_with,
 )
-from swarmlet.workloads.volumes import FileState
 
 #: A second name of the file: an archive changes the owner of a file without its content only by a hard link.
 _LINK: Final = "same-file"

@@ -28,8 +28,7 @@ from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.granting import HostPath
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.persistence.room import used_below
-from swarmlet.workloads.single_files import User
-from swarmlet.workloads.volumes import FileState
+from swarmlet.workloads.single_files import FileState, User
 
 #: The label that identifies a volume, as ``WORKLOAD.REPLICA.NAME``.
 LABEL_VOLUME: Final = "stratoswarm.volume"

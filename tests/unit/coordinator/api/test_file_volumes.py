@@ -11,14 +11,19 @@ from tests.unit.coordinator.api.test_api import api
 from tests.unit.coordinator.api.test_deploying import placed, shown
 
 
-async def deployed(client, content: bytes) -> tuple[str, str]:
-    """Deploy a service with a file; return the change and the warnings."""
+async def with_file(client, content: bytes) -> dict[str, Any]:
+    """Return the deployment of a service with a file."""
     digest = hashlib.sha256(content).hexdigest()
     await client.ask("PUT", f"/v1/content/{digest}?size={len(content)}", raw=content)
     initial = {"path": ".", "digest": digest, "size": len(content)}
     volume: dict[str, Any] = {"name": "users.db", "path": "/users.db", "initial": initial, "file": {}}
     web = {"name": "web", "kind": "container", "image": "web", "mode": "service", "together": {}}
-    body = {"app": "shop", "workloads": [web | {"volumes": [volume]}]}
+    return {"app": "shop", "workloads": [web | {"volumes": [volume]}]}
+
+
+async def deployed(client, content: bytes) -> tuple[str, str]:
+    """Deploy a service with a file; return the change and the warnings."""
+    body = await with_file(client, content)
     status, answer = await client.ask("POST", "/v1/deployments", body)
     assert status == 200, answer
     return "{change} {detail}".format(**answer["items"][0]), " ".join(answer["warnings"])
@@ -28,6 +33,9 @@ async def test_an_old_agent_gets_a_plain_file_and_a_volume_after_its_update(tmp_
     async with api(tmp_path) as client:
         uid = await client.parts.join("pi", profile=profile("pi", engine="docker"), capabilities=("docker",))
         client.parts.cluster.put_features(uid, tuple({*features.names()} - {features.FILE_VOLUMES}))
+        restore = {"deployment": await with_file(client, b"one"), "trees": ["volumes/web/0/users.db"]}
+        _, answer = await client.ask("POST", "/v1/restores", restore)
+        assert "would not get its data in /users.db" in answer["error"]["what"]
         assert "writes to /users.db is gone at its next start" in (await deployed(client, b"one"))[1]
         await placed(client, "web", 1)
         spec = (await shown(client, "web"))["spec"]
