@@ -13,9 +13,11 @@ from swarmlet.manifests.compose_values import parts_of
 from swarmlet.manifests.document import Fault, Value
 
 _KEYS: Final = frozenset({
-    "depends_on", "extra_hosts", "hostname", "init", "pids_limit", "shm_size", "sysctls",
-    "ulimits", "working_dir",
+    "depends_on", "extra_hosts", "hostname", "init", "pids_limit", "read_only", "shm_size", "stdin_open",
+    "sysctls", "tty", "ulimits", "working_dir",
 })  # fmt: skip
+#: The ends of the paths of such values inside other keys.
+_INNER: Final = (".restart_policy.delay", ".limits.pids", ".tmpfs.size")
 
 
 def leave_out(root: Value, faults: Iterable[Fault]) -> tuple[Value, list[Fault]]:
@@ -25,23 +27,24 @@ def leave_out(root: Value, faults: Iterable[Fault]) -> tuple[Value, list[Fault]]
     """
     reasons, notices = {(fault.line, fault.path): fault.text for fault in faults}, list[Fault]()
 
-    def without(value: Value) -> Value | None:
-        if reason := reasons.get((value.line, value.path)):
+    def without(value: Value, key: str) -> Value | None:
+        reason = reasons.get((value.line, value.path))
+        if reason and (key in _KEYS or value.path.endswith(_INNER)):
             notices.append(Fault(value.line, value.path, f"is not kept: {reason}"))
-            inner(value)  # a value in it may have a fault of its own
+            inner(value, key)  # a value in it may have a fault of its own
             return None
-        return inner(value)
+        return inner(value, key)
 
-    def inner(value: Value) -> Value:
+    def inner(value: Value, key: str) -> Value:
         if isinstance(value.content, dict):
-            parts = ((name, without(entry)) for name, entry in value.content.items())
+            parts = ((name, without(entry, key)) for name, entry in value.content.items())
             return value._replace(content={name: entry for name, entry in parts if entry})
         if isinstance(value.content, list):
-            return value._replace(content=list(filter(None, map(without, value.content))))
+            return value._replace(content=[kept for entry in value.content if (kept := without(entry, key))])
         return value
 
     def service(value: Value) -> Value:
-        parts = ((key, without(entry) if key in _KEYS else entry) for key, entry in parts_of(value).items())
+        parts = ((key, without(entry, key)) for key, entry in parts_of(value).items())
         return (
             value._replace(content={key: entry for key, entry in parts if entry})
             if parts_of(value)

@@ -24,7 +24,7 @@ from swarmlet.manifests.document import Value, spend_on
 from swarmlet.manifests.short_forms import OPEN_SCRATCH, scratch_of
 from swarmlet.model.names import few
 from swarmlet.model.pulls import PULL
-from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES, Ulimit
+from swarmlet.model.spec import HOSTNAME, NETWORK_CAPABILITIES, ROOT_CAPABILITIES, Ulimit
 
 _NO_DEVICE: Final = "it has to be below /dev, or named as its owner lends it:  devices: [zigbee]"
 _NO_HOST: Final = "work never shares the device's own: most programs run without it"
@@ -123,6 +123,8 @@ class Service(Placement):
         why = ""
         if text_of(self._fields.get("network")) == "host":
             why = "with the host's network it has all ports of its device"
+        elif text_of(self._fields.get("network")) == "none":
+            why = "it has no network"
         elif networks and all(map(compose_networks.is_internal, networks)):
             why = "its networks are internal, and Docker publishes nothing of those"
         if why:
@@ -334,18 +336,26 @@ class Service(Placement):
                 self.optional.add(name)
 
     def _on_container_name(self, value: Value) -> None:
-        self.names[self._name].append(text_of(value))
+        self._add_name(self._name, text_of(value), value)
 
     def _on_networks(self, value: Value) -> None:
         """Keep the aliases; all services share one network."""
         for network in parts_of(value).values():
-            self.names[self._name] += map(text_of, items_of(parts_of(network).get("aliases")))
+            for alias in items_of(parts_of(network).get("aliases")):
+                self._add_name(self._name, text_of(alias), alias)
 
     def _on_links(self, value: Value) -> None:
         """Give other services the names that this one calls them."""
         for entry in items_of(value):
             service, _, name = text_of(entry).partition(":")
-            self.names[service] += [name] if name else []
+            if name:
+                self._add_name(service, name, entry)
+
+    def _add_name(self, service: str, name: str, value: Value) -> None:
+        if re.search(HOSTNAME, name):
+            self.names[service].append(name)
+        else:
+            self._lose(value, "a host name has letters, digits, and inner . _ -")
 
     # ---- how long it lives
 

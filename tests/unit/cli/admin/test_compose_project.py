@@ -287,7 +287,10 @@ def test_files_of_variables_are_chosen_as_compose_does(folder: Path, monkeypatch
         "depends_on: [debug, nobody, web]",
         "depends_on: {db: {condition: ready}}",
         "hostname: not a name, working_dir: here, shm_size: much, init: perhaps, pids_limit: many",
-        "extra_hosts: [nas], ulimits: {nofile: many}",
+        "extra_hosts: [nas], ulimits: {nofile: many}, tty: 1",
+        "container_name: _web, links: ['db:the db'], networks: {default: {aliases: ['*.example.com']}}",
+        "deploy: {restart_policy: {delay: '5'}, resources: {limits: {pids: 99999999}}}",
+        "network_mode: none, ports: ['8080:80']",
     ],
 )
 def test_what_the_first_release_left_out_stops_no_deployment(
