@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fakes.images import built_image
+from tests.fakes.images import built_image, shell_image
 from tests.image import rootfs
 from tests.image.boxes import METRICS, NATIVE, READY, Fleet, absent, fleet
 from tests.integration.harness import eventually, free_port
@@ -156,6 +156,18 @@ def test_the_laptop_line_runs_a_container_workload(cluster: Fleet, tmp_path: Pat
     assert "hello from a container" in said
     assert "uid 0 gid 0" in said
     assert "NoNewPrivs:\t1" in said
+
+    # The agent copies volumes by a container that it makes of the image's own interpreter.
+    script = "stat -c %b /d/sparse || truncate -s 300M /d/sparse"
+    with shell_image() as image:
+        words = ("--constraint", f"name=={name}", "--volume", "data:/d", image, "sh", "-c", script)
+        cluster.stratoswarm_ok("run", "--wait", "--name", "keeper", *words)
+        backup = cluster.stratoswarm_ok("volume", "backup", "keeper", str(tmp_path)).strip()
+        assert Path(backup).stat().st_size < 100_000
+        cluster.stratoswarm_ok("volume", "restore", backup, "--as", "copy")
+        eventually(lambda: cluster.stratoswarm("logs", "copy").stdout == "0\n", "the copy having the hole")
+        for workload in ("keeper", "copy"):
+            cluster.stratoswarm_ok("volume", "rm", f"{workload}/data", "--yes")
 
 
 CLOUD = """

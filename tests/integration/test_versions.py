@@ -14,6 +14,7 @@ from tests.integration.harness import TODAY, Programs, eventually
 from tests.integration.hostile import seen_off
 from tests.integration.kubectl import VERSIONS, Kubectl, program
 from tests.integration.released import FAKETIME, RELEASES, Dated, programs
+from tests.integration.test_moves import DIARY, nodes
 from tests.integration.three import Three
 
 pytestmark = pytest.mark.timeout(240)
@@ -248,3 +249,34 @@ def test_manifests_are_deployed_to_a_coordinator_that_stores_no_objects(
     (tmp_path / "web.json").write_text(json.dumps(manifest))
     assert "create" in world.stratoswarm_ok(*deploy)
     assert world.stratoswarm_ok("stop", "--app", "shop") == "web\n"
+
+
+@with_release("32b09f17")
+def test_volumes_move_to_a_released_agent_and_back_and_their_originals_stay(
+    world: Dated, released: Programs, tmp_path: Path
+) -> None:
+    def index(node: str) -> Path:
+        return next(tmp_path.glob(f"{node}/volumes/*/db.0.data/data")) / "index"
+
+    world.start_coordinator()
+    nodes(world, "new")
+    (tmp_path / "db.yaml").write_text(DIARY)
+    world.stratoswarm_ok("deploy", str(tmp_path / "db.yaml"))
+    with index("new").open("wb") as file:
+        file.seek(3_000_000)
+        file.write(b"between holes")
+        file.truncate(5_000_000)
+    content = index("new").read_bytes()
+    world.of_devices = released
+    nodes(world, "old")
+    for source, target in (("new", "old"), ("old", "new")):
+        moved = world.stratoswarm("migrate", "db", "--to", target)
+        assert (moved.returncode, "old is too old to copy extended" in moved.stderr) == (0, True), (
+            moved.stderr
+        )
+        assert index(source).read_bytes() == index(target).read_bytes() == content
+        world.stratoswarm_ok(
+            *moved.stderr.partition("until:  stratoswarm ")[2].splitlines()[0].split(), "--yes"
+        )
+        backup = world.stratoswarm("volume", "backup", "db", f"{tmp_path}/{target}.tar")
+        assert (backup.returncode, "too old" in backup.stderr) == (0, target == "old")
