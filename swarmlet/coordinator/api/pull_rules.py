@@ -137,7 +137,8 @@ class Needed(NamedTuple):
 def needed(cluster: ClusterState, spec: WorkloadSpec) -> Needed:
     """Return what nodes keep of the repository of a workload whose update is over.
 
-    Its tag moves only if no version relies on the tag: it would get another image at its next start.
+    Its tag moves only if no version relies on the tag: it would get another image at its next start. Nor
+    does it while workloads disagree, as a restored copy and its original may.
     """
     image = short_name(spec.image or "")
     digests, meant = set[str](), (spec.pulled or Pulled()).digest
@@ -153,6 +154,8 @@ def needed(cluster: ClusterState, spec: WorkloadSpec) -> Needed:
             pulled = other.pulled or Pulled()
             digests |= {pulled.digest, pulled.tried}
             by_tag = any(not pulled.holds_for(one.created_ms) for one in records if one.version == version)
-            if not row.stopping and short_name(other.image or "") == image and (by_tag or not pulled.digest):
+            disagrees = version == row.version and pulled.digest != meant
+            is_same_name = not row.stopping and short_name(other.image or "") == image
+            if is_same_name and (by_tag or disagrees or not pulled.digest):
                 meant = ""
     return Needed(tuple(sorted(digests - {""})), meant)
