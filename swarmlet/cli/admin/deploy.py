@@ -21,6 +21,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.config.pip_commands import missing_package
 from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.file_volumes import why_not_kept, with_plain_files, written_files
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.views import FINISHED
@@ -110,7 +111,7 @@ def deploy(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     if manifests := read_manifests(args, admin, render, read):
         return _deploy_manifests(manifests, args, admin, render, limit_s)
     request, around = read_request(args, admin, render, choose, read)
-    request = _for_coordinator(admin, request)
+    request = _for_coordinator(admin, request, render)
     adoption = _adoption(args, admin, render, request, around) if args.adopt else None
     if request.app_volumes and not args.adopt:
         from swarmlet.cli.admin import beside_compose  # noqa: PLC0415 - for Compose files alone
@@ -127,15 +128,17 @@ def _send(admin: Admin, request: DeployRequest) -> DeploymentView:
     return admin.change(DeploymentView, "POST", "/v1/deployments", request)
 
 
-def _for_coordinator(admin: Admin, request: DeployRequest) -> DeployRequest:
-    """Return a request without ``compose`` for a coordinator of ``32b09f17``, which does not know it."""
+def _for_coordinator(admin: Admin, request: DeployRequest, render: Renderer) -> DeployRequest:
+    """Return a request without ``compose`` and single files if the coordinator is of ``32b09f17``."""
     if request.compose:
         try:
             _send(admin, DeployRequest(workloads=(), dry_run=True, compose=request.compose))
         except SwarmletError as refusal:
             if refusal.code != "SWL-608":
                 raise
-            return replace(request, compose=UNSET)
+            for workload in filter(written_files, request.workloads):
+                render.warn(why_not_kept(workload.name or "", written_files(workload)))
+            return replace(request, compose=UNSET, workloads=tuple(map(with_plain_files, request.workloads)))
     return request
 
 

@@ -13,10 +13,10 @@ from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
 from swarmlet.coordinator.api.differences import differences
-from swarmlet.coordinator.api.file_volumes import with_plain_files
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.model.deployment_view import Change
+from swarmlet.model.file_volumes import with_plain_files
 from swarmlet.model.spec import ContainerOptions, Network
 from swarmlet.model.workload import RestartPolicy, WorkloadSpec, ends_by_itself
 

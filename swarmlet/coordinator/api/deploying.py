@@ -24,7 +24,7 @@ from swarmlet.coordinator.api.image_survey import Errand
 from swarmlet.coordinator.api.images import with_image
 from swarmlet.coordinator.api.permissions import permitted
 from swarmlet.coordinator.api.secrets import with_secrets
-from swarmlet.coordinator.api.storing import Sealer, sealer_for
+from swarmlet.coordinator.api.storing import Sealer, for_coordinators, sealer_for
 from swarmlet.coordinator.fitting.facts import Demand, demand_of
 from swarmlet.coordinator.fitting.filters import barred, refuse
 from swarmlet.coordinator.host import zones
@@ -185,7 +185,8 @@ async def _completed(
     """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
     store, publishing = call.services.store, call.services.publishing
     named = in_application(call.services.cluster, request.app, requested, request.app_volumes or ())
-    allowed = file_volumes.for_agents(call.services.cluster.whole, request.app, await permitted(call, named))
+    storable = await for_coordinators(call.services, await permitted(call, named))
+    allowed = file_volumes.for_agents(call.services.cluster.whole, request.app, storable)
     volume_users.refuse_apart(call.services.cluster, allowed)
     volume_users.refuse_unshared(
         call.services.cluster, allowed, () if request.prune else request.app_volumes or ()

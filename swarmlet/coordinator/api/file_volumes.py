@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from msgspec.structs import replace
-
 from swarmlet.coordinator.api.differences import Difference
 from swarmlet.coordinator.fitting.filters import excluded
 from swarmlet.coordinator.scheduling.together import current_seat, members_of, total_of
@@ -13,6 +11,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import usage_error
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.features import FILE_VOLUMES
+from swarmlet.model.file_volumes import why_not_kept, with_plain_files, written_files
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
 from swarmlet.model.workload import WorkloadSpec
@@ -45,27 +44,12 @@ def _is_too_old(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) 
     return bool(able) and not any(able)
 
 
-def with_plain_files(spec: WorkloadSpec) -> WorkloadSpec:
-    """Return a workload with plain files in place of the volumes that are single files."""
-    files = (
-        replace(volume.initial, path=volume.path.strip("/"))
-        for volume in spec.volumes
-        if volume.file and volume.initial
-    )
-    volumes = tuple(volume for volume in spec.volumes if not volume.file)
-    return replace(spec, files=(*spec.files, *files), volumes=volumes)
-
-
 def warnings(requests: Sequence[SubmitRequest], diffs: Sequence[Difference]) -> Iterator[str]:
     """Yield a warning for each workload that loses what it writes to files, or has written so far."""
     for request, diff in zip(requests, diffs, strict=False):
-        asked = {from_root(volume.path) for volume in request.volumes if volume.file and not volume.read_only}
+        asked = written_files(request)
         if lost := asked & _plain_paths(diff.spec):
-            yield (
-                f"what {request.name} writes to {few(sorted(lost), 3)} is gone at its next start: the agent"
-                " of its node is too old to keep single files. Update it (stratoswarm nodes update), and"
-                " deploy again"
-            )
+            yield why_not_kept(request.name or "", lost)
         elif diff.row and diff.change is not Change.CREATE and (new := asked & _plain_paths(diff.row.spec)):
             yield (
                 f"what {request.name} writes to {few(sorted(new), 3)} stays from this version on, which"

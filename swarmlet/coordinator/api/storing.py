@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from swarmlet.coordinator.api.call import Services
@@ -12,6 +12,7 @@ from swarmlet.coordinator.sealing.environment import close
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store.work_commands import Asked
 from swarmlet.errors import SwarmletError
+from swarmlet.model.file_volumes import with_plain_files
 from swarmlet.model.steps import all_env, with_env
 from swarmlet.model.workload import WorkloadSpec
 
@@ -42,3 +43,14 @@ async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Seale
             logger.warning("a command is stored with the value of a variable", extra={"why": refusal.what})
             return Sealer(services.keys, has_marks=False)
     return Sealer(services.keys, has_marks=True)
+
+
+async def for_coordinators(services: Services, specs: Sequence[WorkloadSpec]) -> Sequence[WorkloadSpec]:
+    """Return workloads with plain files if a coordinator is known to be older: it would mount folders."""
+    if services.group is not None and any(volume.file for spec in specs for volume in spec.volumes):
+        try:
+            await services.group.prepare(copies.FORM, ())
+        except SwarmletError as refusal:
+            if refusal.code == "SWL-736":
+                return [with_plain_files(spec) for spec in specs]
+    return specs
