@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import gc
 import shlex
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
@@ -135,6 +136,7 @@ def _placing(project: Project, *, adopts: bool) -> Placing:
 @contextlib.contextmanager
 def _within_limits(name: str) -> Iterator[None]:
     """Refuse files that pass a limit, with that as their only fault."""
+    gc.disable()  # values form no cycles, and the search for some takes a third of the time
     try:
         yield
     except TooLargeError as excess:
@@ -142,6 +144,8 @@ def _within_limits(name: str) -> Iterator[None]:
         raise _refused(
             name, [fault], "change that and deploy again; docs/limits.md lists every limit"
         ) from None
+    finally:
+        gc.enable()
 
 
 class _Files(NamedTuple):
