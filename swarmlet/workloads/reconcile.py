@@ -142,8 +142,9 @@ def _update(replica: Replica, assignment: Assignment) -> Iterator[Order]:
         if renewed != spec.schedule:
             yield Send(replica.key, ev.Renewed(renewed))
         spec = replace(spec, schedule=replace(renewed, since=schedule.since))
-    if spec != assignment.spec:
-        # An epoch fixes its spec. Running something else under it would break every fence.
+    # An epoch fixes its spec. Running something else under it would break every fence. A stop counts all the
+    # same: the journal of an older agent lacks the fields that it did not know.
+    if spec != assignment.spec and not assignment.stop:
         yield Ignore(replica.key, "its spec changed without a new epoch")
         return
     if replica.leaving:

@@ -68,6 +68,12 @@ def test_an_epoch_fixes_its_spec() -> None:
     assert [type(order) for order in orders] == [Ignore]
 
 
+def test_a_stop_counts_although_an_older_agent_has_stored_less_of_the_spec() -> None:
+    one = running(assignment())
+    stop = replace(assignment(stop_grace_s=77), stop=True)
+    assert reconcile(held(one), snapshot(stop), {}) == (Send(one.key, ev.StopAsked(rc.STOPPED)),)
+
+
 def test_what_is_listed_again_while_leaving_stays() -> None:
     one = replace(running(assignment()), leaving=True)
     assert reconcile(held(one), snapshot(assignment()), {}) == (Send(one.key, ev.Relisted()),)
