@@ -193,6 +193,8 @@ def configure(level: str, form: str = "auto", stream: TextIO | None = None) -> l
     root.setLevel(LEVELS[level])
     # Below warning asyncio describes its event loop, which is useless here.
     logging.getLogger("asyncio").setLevel(max(LEVELS[level], logging.WARNING))
+    # It would print each request to the container engine, with paths that may hold sealed values.
+    logging.getLogger("urllib3").setLevel(max(LEVELS[level], logging.ERROR))
     logging.raiseExceptions = False  # a full pipe or a closed stderr must not end the agent
     return handler
 

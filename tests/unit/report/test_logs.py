@@ -161,3 +161,9 @@ def test_a_listener_hears_the_last_lines_and_what_follows_without_tokens() -> No
         assert heard == ["info  first swarm_join_[redacted] node=pi?[2J", "warn  second"]
     finally:
         logging.getLogger().removeHandler(handler)
+
+
+def test_requests_to_the_container_engine_are_in_no_log():
+    stream, _ = written("json")
+    logging.getLogger("urllib3.connectionpool").debug("GET /containers/1/archive?path=%s", "/opt/sesame")
+    assert not stream.getvalue()
