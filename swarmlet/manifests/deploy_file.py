@@ -10,7 +10,6 @@ from __future__ import annotations
 import difflib
 import enum
 import re
-import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple, get_args, get_origin
 
@@ -18,7 +17,7 @@ import msgspec
 
 from swarmlet.config.parse import SIZES, in_units
 from swarmlet.errors import SwarmletError
-from swarmlet.manifests import backups, body, pasted
+from swarmlet.manifests import backups, body, pasted, shell_words
 from swarmlet.manifests.budget import (
     MOST_ENTRIES,
     MOST_FAULTS,
@@ -392,9 +391,9 @@ def _words(command: str, value: Value, faults: list[Fault]) -> list[str]:
     if escape := pasted.web_escape(command):
         faults.append(value.fault(f"{escape} is an escape of a web page: type what it stands for"))
     try:
-        return shlex.split(command)
-    except ValueError:
-        faults.append(value.fault("a quotation mark in it is not closed"))
+        return shell_words.split(command)
+    except ValueError as wrong:
+        faults.append(value.fault(str(wrong)))
         return []
 
 

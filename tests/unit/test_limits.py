@@ -22,7 +22,7 @@ from swarmlet.config import written
 from swarmlet.coordinator.api import live, server, watches
 from swarmlet.coordinator.api.kube import bodies, patches
 from swarmlet.errors import SwarmletError
-from swarmlet.manifests import body, budget, compose_files, document
+from swarmlet.manifests import body, budget, compose_files, document, shell_words
 from swarmlet.manifests.kubernetes import references
 from swarmlet.model import tar_limits
 from swarmlet.model.people import Granted
@@ -48,6 +48,7 @@ ROWS = {
     "files that a Compose project": compose_files.MOST_FILES,
     "`extends` or `include`": budget.MOST_DEPTH,
     "bytes of `.env`": written.MOST_BYTES,
+    "words, gaps and quoted texts": shell_words.MOST_PIECES,
     "bytes of one text": budget.MOST_TEXT,
     "containers, volumes or mounts": references.MOST_PARTS,
     "variables of one pod": references.MOST_VARIABLES,
