@@ -967,7 +967,7 @@ CATALOGUE: dict[str, CatalogueEntry] = {
         "image-differs", WorkError, Exit.FAILED,
         "{node} cannot get the image that {name} runs as {image}: {detail}",
         "it runs on, with its data",
-        "on {source}, give that image to the cluster:  stratoswarm image push {image}  and deploy again; then move it",
+        "on {source}, make sure by  docker tag  that {image} means the image of the container that runs; then  stratoswarm image push {image} , deploy again, and move it",
     ),
     "SWL-583": CatalogueEntry(
         "compose-image-moved", LocalError, Exit.FAILED,

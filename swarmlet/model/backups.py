@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.requests import DeployRequest, Name
@@ -16,6 +17,7 @@ from swarmlet.model.workload import MOST_REPLICAS
 APPLICATION: Final = "application"
 DEPLOYMENT: Final = "deployment.json"
 IMAGES: Final = "images.json"
+IDENTITIES: Final = "identities.json"
 CONTENT: Final = "content"
 #: The source of that tree; no node has this name.
 COORDINATOR: Final = "the coordinator"
@@ -84,6 +86,7 @@ class RestoreRequest(msgspec.Struct, frozen=True, kw_only=True):
     ``trees`` names each volume, as ``volumes/WORKLOAD/REPLICA/NAME``. A dry run of the ``deployment`` answers
     with the node for each; the request itself has that answer as ``nodes``. Data that is there is refused,
     unless ``replace``. With ``only``, the other volumes stay, and so does the version that is deployed.
+    ``identities`` tells of the workloads that ran by a tag alone which image that was.
     """
 
     deployment: DeployRequest
@@ -92,6 +95,9 @@ class RestoreRequest(msgspec.Struct, frozen=True, kw_only=True):
     nodes: Annotated[dict[Annotated[str, limits(max_length=255)], Name], limits(max_length=4096)] = {}
     replace: Annotated[bool, limits(flag="--replace")] = False
     only: Annotated[bool, limits(flag="--only")] = False
+    identities: (
+        Annotated[dict[Name, Annotated[str, limits(max_length=127)]], limits(max_length=4096)] | UnsetType
+    ) = UNSET
 
 
 class RestorePlan(View, frozen=True, kw_only=True):

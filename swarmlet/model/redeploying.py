@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, get_args
 
+from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
 from swarmlet.model.oci import untagged
 from swarmlet.model.pulls import Finding
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.spec import REGISTRY, SET_BY_COORDINATOR, Mode
+from swarmlet.model.spec import REGISTRY, SET_BY_COORDINATOR, BackupPolicy, Mode
 from swarmlet.model.workload import WorkloadFields, WorkloadSpec, secrets_in_variables
 from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest, UpdateRequest
 
@@ -77,7 +78,9 @@ def as_copy(request: DeployRequest, name: str, images: Mapping[str, str]) -> Dep
             ),
             folders=workload.folders
             and tuple(replace(folder, read_only=True) for folder in workload.folders),
-            backup=workload.backup and replace(workload.backup, schedule=""),
+            backup=BackupPolicy(workload.backup.command)
+            if workload.backup and workload.backup.command
+            else UNSET,
         )
         for workload in request.workloads
     )

@@ -163,8 +163,8 @@ def test_the_volume_of_a_container_stays_the_same(
 
         world.stratoswarm_ok("stop", "--app", app)
         backup = world.stratoswarm_ok("volume", "backup", app, str(tmp_path)).strip()
-        world.stratoswarm_ok("volume", "restore", backup, "--replace")
-        assert volume() == original
+        restored = world.stratoswarm("volume", "restore", backup, "--replace")
+        assert (restored.returncode, "warning" in restored.stderr, volume()) == (0, False, original)
         if ground.first_id:  # no other test uses this engine
             assert client.images(quiet=True) == images
     finally:
@@ -238,10 +238,37 @@ def test_a_copy_changes_nothing_of_its_original(
         assert "old" in world.stratoswarm_ok("logs", "look/web").split()
         assert (images().keys() - before.keys(), images()[tag]) == ({f"{tag}-look"}, before[tag])
         assert (tmp_path / "films/last").read_text() == "new\n"
+        (tmp_path / "other.yaml").write_text(f"app: other\n{SLEEPER}")
+        world.stratoswarm_ok("deploy", str(tmp_path / "other.yaml"))
+        assert "other runs already" in world.stratoswarm("volume", "restore", backup, "--as", "other").stderr
         plain = world.stratoswarm("volume", "restore", backup, "--replace", "--dry-run")
         assert f"{tag} will mean the image of the backup" in plain.stderr
     finally:
-        for name in (app, "look"):
+        for name in (app, "look", "other"):
             world.stratoswarm("stop", "--app", name)
         for volume in world.ask("/v1/volumes")["items"]:
             world.stratoswarm("volume", "rm", f"{volume['workload']}/{volume['name']}", "--yes")
+
+
+@pytest.mark.docker
+def test_an_image_of_no_registry_is_not_exchanged_in_silence(
+    world: World, tmp_path: Path, engine: docker.APIClient
+) -> None:
+    name, tag = f"web{uuid.uuid4().hex[:8]}", f"mine{uuid.uuid4().hex[:8]}:1"
+    web = {"image": tag, "command": ["sleep", "600"], "volumes": ["data:/d"], "pull_policy": "never"}
+    file = compose(tmp_path, {"volumes": {"data": None}}, **{name: web})
+    world.start_coordinator()
+    nodes(world, "a", allow=("--allow", "docker"))
+    with shell_image("ENV VERSION=one") as one, shell_image("ENV VERSION=two") as two:
+        try:
+            engine.tag(one, *tag.split(":"))
+            world.stratoswarm_ok("deploy", file)
+            engine.tag(two, *tag.split(":"))
+            nodes(world, "b", allow=("--allow", "docker"))
+            assert "b cannot get the image" in world.stratoswarm("migrate", "shop", "--to", "b").stderr
+            backup = world.stratoswarm_ok("volume", "backup", "shop", str(tmp_path)).strip()
+            assert "gets another image" in world.stratoswarm("volume", "restore", backup, "--replace").stderr
+        finally:
+            world.stratoswarm("stop", "--app", "shop")
+            world.stratoswarm("volume", "rm", f"{name}/data", "--yes")
+            engine.remove_image(tag)

@@ -12,9 +12,11 @@ from pathlib import Path
 from typing import TypeVar
 
 import msgspec
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.cli.admin import transfers
+from swarmlet.cli.admin.awaiting import is_over
 from swarmlet.cli.admin.bringing import Local, bring
 from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.admin.deploy import follow_changes
@@ -27,6 +29,7 @@ from swarmlet.model.backups import (
     APPLICATION,
     CONTENT,
     DEPLOYMENT,
+    IDENTITIES,
     IMAGES,
     FetchRequest,
     RestorePlan,
@@ -39,6 +42,7 @@ from swarmlet.model.redeploying import as_copy, differences_of_copy, image_of_co
 from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.sizes import amount
 from swarmlet.model.spec import File
+from swarmlet.model.views import WorkloadList
 from swarmlet.transfer.archive import Archive, check_archive
 from swarmlet.transfer.fetching import write_backup
 from swarmlet.transfer.messages import Tree
@@ -118,9 +122,12 @@ def restore(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
             node=args.to,
             replace=args.replace,
             only=bool(args.only),
+            identities=_identities(backup, file, only_workload) or UNSET,
         )
         render.say(f"{file} is whole: {manifest.name} as of {instant(manifest.made_ms)}")
         request, plan = _planned(admin, render, request, partial(_advice, args, file, trees), is_copy=is_copy)
+        if is_copy:
+            _refuse_other_application(admin, request)
         for source in sources:
             _say_place(render, source, plan)
         images = _images_to_name(admin, render, images, keeps_present=bool(args.only))
@@ -216,6 +223,30 @@ def _advice(args: argparse.Namespace, file: str, trees: Sequence[str], fields: M
     names = (tree.partition("/")[2] if _short(tree) in staying else _short(tree) for tree in missing)
     only = "".join(f" --only {name}" for name in dict.fromkeys(names))
     return f"{command}{only}  restores only what is missing;  {_OVER_DATA}"
+
+
+def _refuse_other_application(admin: Admin, request: RestoreRequest) -> None:
+    """Refuse a copy that would become part of an application, or replace its workloads unasked."""
+    deployment = request.deployment
+    own = {workload.name for workload in deployment.workloads}
+    present = {
+        item.spec.own_name
+        for item in admin.get(WorkloadList, "/v1/workloads").items
+        if (item.spec.app == deployment.app if deployment.app else item.spec.name in own)
+        and not is_over(item)
+    }
+    if present - own or (present and not (request.replace or request.only)):
+        name = deployment.app or min(own)
+        detail = f"{name} runs already, with {few(sorted(present), 5)}"
+        raise usage_error(detail, f"give the copy a name of its own:  --as {name[:50]}-copy")
+
+
+def _identities(backup: Archive, file: str, only_workload: str) -> dict[str, str]:
+    """Return the identity of each image that ran by its tag alone; the first format has none."""
+    if not any(_content(backup, IDENTITIES)):
+        return {}
+    identities = _read(backup, IDENTITIES, dict[str, str], file)
+    return {only_workload or name: identity for name, identity in identities.items()}
 
 
 def _tree_of(tree: str, workload: str) -> str:

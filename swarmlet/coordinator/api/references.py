@@ -99,7 +99,12 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
     backups.BackupRequest: {"folder": Class.BACKUP, "node": Class.NODE},
     backups.FetchRequest: {"folder": Class.BACKUP, "node": Class.NODE},
     backups.ExportRequest: {"source": Class.NODE},
-    backups.RestoreRequest: {"trees": Class.BACKUP, "node": Class.NODE, "nodes": Class.NODE},
+    backups.RestoreRequest: {
+        "trees": Class.BACKUP,
+        "identities": Class.BACKUP,
+        "node": Class.NODE,
+        "nodes": Class.NODE,
+    },
     coordinators.LeadRequest: {"name": Class.CLUSTER},
     coordinators.VoteRequest: {"node": Class.NODE},
     coordinators.EnterRequest: {"name": Class.CLUSTER},

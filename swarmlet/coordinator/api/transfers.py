@@ -250,8 +250,15 @@ async def _fetch_images(
         }
         for node_uid in nodes if spec.kind.needs_engine else ():
             job.report(f"{call.services.cluster.called(node_uid)} fetches the images")
-            if failure := (await fetch_image(call.services.members, node_uid, pinned)).failure:
-                raise failure
+            fetched = await fetch_image(call.services.members, node_uid, pinned)
+            if fetched.failure is not None:
+                raise fetched.failure
+            if (request.identities or {}).get(spec.own_name, fetched.identity) != fetched.identity:
+                job.warn(
+                    f"{spec.own_name} gets another image than the one that wrote its data: {spec.image} came"
+                    f" from no registry, and means another one on {call.services.cluster.called(node_uid)}."
+                    " To keep an image in backups, deploy it after  stratoswarm image push IMAGE"
+                )
     return tuple(found)
 
 

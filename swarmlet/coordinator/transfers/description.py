@@ -13,10 +13,10 @@ import msgspec
 from swarmlet.coordinator.content import Content
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.transfers.applications import Application
-from swarmlet.coordinator.transfers.images import findings_of
+from swarmlet.coordinator.transfers.images import images_of
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import error
-from swarmlet.model.backups import APPLICATION, CONTENT, COORDINATOR, DEPLOYMENT, IMAGES
+from swarmlet.model.backups import APPLICATION, CONTENT, COORDINATOR, DEPLOYMENT, IDENTITIES, IMAGES
 from swarmlet.model.redeploying import deployment_of
 from swarmlet.model.workload import content_of, pushed_images
 from swarmlet.transfer.channel import Channel
@@ -81,10 +81,10 @@ async def description_of(steps: Steps, application: Application) -> AsyncIterato
     pushed = {name: image.digest for spec in specs for name, image in pushed_images(spec).items()}
     images = [image for image in await steps.store.read(queries.images) if image.digest in pushed.values()]
     digests = frozenset().union(*map(content_of, specs), *(image.content for image in images))
-    found = [finding for row in application.workloads for finding in await findings_of(steps, row)]
-    deployment = deployment_of(specs, found)
+    ran = await images_of(steps, application.workloads)
+    deployment = deployment_of(specs, ran.findings)
     texts = {
         name: msgspec.json.format(msgspec.json.encode(value)) + b"\n"
-        for name, value in ((DEPLOYMENT, deployment), (IMAGES, pushed))
+        for name, value in ((DEPLOYMENT, deployment), (IMAGES, pushed), (IDENTITIES, ran.identities))
     }
     yield Description(texts, digests, steps.content, steps.clock.wall_ms() // 1000)

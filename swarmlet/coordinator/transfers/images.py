@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -31,15 +32,31 @@ async def _image_that_ran(steps: Steps, row: WorkloadRecord, node: NodeRecord) -
     return await fetch_image(steps.members, node.node_uid, row.spec, of=of, any_origin=True)
 
 
-async def findings_of(steps: Steps, row: WorkloadRecord) -> list[Finding]:
-    """Return what the tags of a workload's images mean for it, as far as a registry has given them."""
-    spec, pulled = row.spec, row.spec.pulled or Pulled()
-    nodes = filter(None, (node_of(steps.cluster, row, number) for number in row.numbers))
-    node = next((node for node in nodes if node.state in HEARD_OF), None)
-    digests = pulled.steps | {spec.image or "": pulled.digest if spec.pushed is None else ""}
-    if node is not None and _goes_by_tag(spec):
-        digests[spec.image or ""] = next(iter((await _image_that_ran(steps, row, node)).digests), "")
-    return [Finding(spec.own_name, name, digest, is_new=True) for name, digest in digests.items() if digest]
+class Ran(NamedTuple):
+    """The images of some workloads: digests of registries, and for the others identities by own names."""
+
+    findings: list[Finding]
+    identities: dict[str, str]
+
+
+async def images_of(steps: Steps, rows: Iterable[WorkloadRecord]) -> Ran:
+    """Return what the tags of workloads' images mean for them."""
+    ran = Ran([], {})
+    for row in rows:
+        spec, pulled = row.spec, row.spec.pulled or Pulled()
+        nodes = filter(None, (node_of(steps.cluster, row, number) for number in row.numbers))
+        node = next((node for node in nodes if node.state in HEARD_OF), None)
+        digests = pulled.steps | {spec.image or "": pulled.digest if spec.pushed is None else ""}
+        if node is not None and _goes_by_tag(spec):
+            image = await _image_that_ran(steps, row, node)
+            if image.digests and spec.pull != "never":
+                digests[spec.image or ""] = image.digests[0]
+            elif image.identity:
+                ran.identities[spec.own_name] = image.identity
+        ran.findings.extend(
+            Finding(spec.own_name, name, digest, is_new=True) for name, digest in digests.items() if digest
+        )
+    return ran
 
 
 async def bring_images(

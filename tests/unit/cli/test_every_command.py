@@ -337,11 +337,11 @@ def test_only_output_of_workloads_and_what_is_ours_goes_around_it() -> None:
     around = {
         (path.name, found)
         for path in (Path(cluster.__file__).parents[1]).rglob("*.py")
-        for found in re.findall(r"render\.(raw|draw)\(", path.read_text())
+        for found in re.findall(r"render\.(raw|draw|output)\(", path.read_text())
     }
     assert around == {
-        ("logs.py", "raw"),
-        ("attaching.py", "raw"),
+        ("logs.py", "output"),
+        ("attaching.py", "output"),
         ("exec_command.py", "raw"),  # what a command in a replica writes
         ("coordinator.py", "raw"),  # metrics, which hold no word of a node
         ("tokens.py", "draw"),  # the QR code of a token

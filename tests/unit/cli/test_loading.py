@@ -62,7 +62,7 @@ def test_a_coordinator_that_is_alone_loads_nothing_for_several():
     several = ("swarmlet.coordinator.api.group", "swarmlet.coordinator.store.replicated")
     assert "swarmlet.transfer" not in found
     assert not {name for name in found if name.startswith(several)}
-    assert len([one for one in found if not one.startswith("pattern:")]) <= 824
+    assert len([one for one in found if not one.startswith("pattern:")]) <= 832
 
 
 def test_a_coordinator_that_nobody_asks_by_kubectl_loads_nothing_for_it():
