@@ -160,7 +160,7 @@ def test_the_laptop_line_runs_a_container_workload(cluster: Fleet, tmp_path: Pat
     # The agent copies volumes by a container that it makes of the image's own interpreter.
     script = "stat -c %b /d/sparse || truncate -s 300M /d/sparse"
     with shell_image() as image:
-        words = ("--constraint", f"name=={name}", "--volume", "data:/d", image, "sh", "-c", script)
+        words = ("--constraint", f"name=={name}", "--volume", "data:/d", image, "--", "sh", "-c", script)
         cluster.stratoswarm_ok("run", "--wait", "--name", "keeper", *words)
         backup = cluster.stratoswarm_ok("volume", "backup", "keeper", str(tmp_path)).strip()
         assert Path(backup).stat().st_size < 100_000
