@@ -39,6 +39,8 @@ _OUTPUT_BYTES: Final = 4096
 #: The last lines of a failed command that are shown, and the characters of each.
 _SHOWN_LINES, _SHOWN = 8, 200
 _TURN_S: Final = 10.0
+#: Seconds for the sizes of an engine's volumes: Docker before 23 first measures all its images.
+_MEASURE_S: Final = 15.0
 
 
 class _Volume(NamedTuple):
@@ -83,7 +85,7 @@ class Exporter:
             if target.passes is Passes.AHEAD:
                 self._ahead[workloads] = known
             if target.passes is not Passes.LAST:
-                await self._volumes.measure()
+                await self._volumes.measure(_MEASURE_S)
             volumes = await readers.enter_async_context(self._readers(target.owners))
             export = _Export(Sender(channel, target.source, known), channel, volumes, self._size(volumes))
             await export.begin_pass()  # a receiver without room refuses before anything runs

@@ -438,10 +438,11 @@ class Volumes:
             totals[name] = totals.get(name, 0) + self._size(key)
         return totals
 
-    async def measure(self) -> None:
-        """Find out which volumes are there, and their sizes."""
+    async def measure(self, patience_s: float | None = None) -> None:
+        """Find out which volumes are there, and their sizes; those of a slow engine stay as they were."""
         await self.check(engine=True)
-        await self.count_engine()
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(self.count_engine(), patience_s)
         await asyncio.to_thread(self.usage)
 
     async def count_engine(self) -> None:
