@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.shared_volumes import Member, groups_of, rows_of
-from swarmlet.coordinator.scheduling.together import members_of, total_of
+from swarmlet.coordinator.scheduling.together import total_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.transfers.applications import node_of, owner_of, volumes_on
@@ -59,9 +59,14 @@ def unit_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> Un
 
 
 def _together(cluster: ClusterState, app: str) -> list[tuple[WorkloadRecord, int]]:
-    rows = sorted(members_of(cluster, app), key=lambda row: row.created_ms)
-    newest = {row.spec.name: row for row in rows if row.spec.mode is not Mode.DAEMON}
-    return [(row, number) for row in newest.values() for number in row.numbers]
+    """Return the replicas that run together; an earlier run of a task does not stand in for a stopped one."""
+    rows = sorted(
+        map(cluster.workloads.__getitem__, cluster.names.of_app(app)), key=lambda row: row.created_ms
+    )
+    newest = {row.spec.name: row for row in rows if row.spec.mode is not Mode.DAEMON}.values()
+    return [
+        (row, number) for row in newest if row.spec.together and not row.stopping for number in row.numbers
+    ]
 
 
 def _members(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> list[Member]:
