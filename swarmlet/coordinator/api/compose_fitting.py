@@ -19,6 +19,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.together import best_place, current_seat, members_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import oldest_first
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.features import TOGETHER
 from swarmlet.model.membership import PAST
@@ -139,10 +140,9 @@ def _for_agents(cluster: ClusterState, spec: WorkloadSpec) -> WorkloadSpec:
 
 def _all_fit(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> bool:
     """Return whether each replica that does not run yet finds a node."""
-    rows = (cluster.workloads[item] for item in cluster.names.of_app(app))
     running = {
         row.spec.name: sum(map(is_live, cluster.latest(row.workload_id).values()))
-        for row in sorted(rows, key=lambda row: row.created_ms)
+        for row in oldest_first(cluster, app)
     }
     pool = _pool(cluster)
     for spec in (spec for spec in specs if spec.mode is not Mode.DAEMON):

@@ -14,7 +14,7 @@ from msgspec.structs import asdict, replace
 
 from swarmlet.coordinator.api.differences import differences
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.names import is_over, oldest_first
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.file_volumes import with_plain_files
 from swarmlet.model.spec import ContainerOptions, Network
@@ -64,9 +64,7 @@ class Kept(NamedTuple):
 def kept_workloads(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> dict[str, Kept]:
     """Return, by name, the workloads that would start anew though their file asks for the same."""
     earlier: list[Kept] = []
-    rows = sorted(
-        map(cluster.workloads.__getitem__, cluster.names.of_app(app)), key=lambda row: row.created_ms
-    )
+    rows = oldest_first(cluster, app)
     newest = {row.spec.name: row for row in rows if not row.stopping}
     for spec, diff in zip(specs, differences(cluster, app, specs, prune=False), strict=False):
         if diff.change not in _GOES_ON and (row := newest.get(spec.name)):

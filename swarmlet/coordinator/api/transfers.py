@@ -15,6 +15,7 @@ from swarmlet.coordinator.api.node_streams import Upgrade
 from swarmlet.coordinator.api.scaling import replica_to_move
 from swarmlet.coordinator.members.image_requests import fetch_image
 from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.store.backup_records import INTO_FOLDER
 from swarmlet.coordinator.store.commands import SetAvailability
 from swarmlet.coordinator.store.work_commands import EnterReplica
 from swarmlet.coordinator.transfers import backups, move_plans, restore_plans
@@ -126,7 +127,7 @@ async def back_up(call: Call) -> TransferList:
     request: BackupRequest = call.body
     application = _application(call, call.params["ref"])
     lender = backups.lender_of(call.services.cluster, request)
-    await _record(call, application.name, f"volume backup --folder {request.folder}", lender.name)
+    await _record(call, application.name, INTO_FOLDER + request.folder, lender.name)
     work = partial(backups.back_up, _steps(call), application, request)
     return _start(call, f"the backup of {application.name}", _names(application), work)
 

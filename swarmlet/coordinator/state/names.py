@@ -73,6 +73,13 @@ def _discard(index: dict[str, set[str]], key: str, workload_id: str) -> None:
         del index[key]
 
 
+def oldest_first(cluster: ClusterState, app: str) -> list[WorkloadRecord]:
+    """Return all workloads of an application, also stopped ones, in the order of their creation."""
+    return sorted(
+        map(cluster.workloads.__getitem__, cluster.names.of_app(app)), key=lambda row: row.created_ms
+    )
+
+
 def is_over(cluster: ClusterState, workload: WorkloadRecord) -> bool:
     """Return whether a workload has ended, so that another one may have its name."""
     if workload.stopping or workload.spec.mode is Mode.DAEMON:  # a daemon starts on the next new node

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.homes import volumes_of
-from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.names import is_over, oldest_first
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import to_node_name
@@ -31,9 +31,7 @@ class Application(NamedTuple):
 
 def application_named(cluster: ClusterState, app: str) -> Application | None:
     """Return an application with the workloads that it has now, or had when it was stopped."""
-    rows = sorted(
-        map(cluster.workloads.__getitem__, cluster.names.of_app(app)), key=lambda row: row.created_ms
-    )
+    rows = oldest_first(cluster, app)
     newest = {row.spec.own_name: row for row in rows}.values()
     present = tuple(row for row in newest if not row.stopping)
     # Stopping an application leaves its ended tasks.

@@ -12,7 +12,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.shared_volumes import Member, groups_of, rows_of
 from swarmlet.coordinator.scheduling.together import total_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.names import oldest_first, shown_name
 from swarmlet.coordinator.transfers.applications import node_of, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_incomplete, why_unreachable
 from swarmlet.coordinator.transfers.steps import Replica
@@ -60,9 +60,7 @@ def unit_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> Un
 
 def _together(cluster: ClusterState, app: str) -> list[tuple[WorkloadRecord, int]]:
     """Return the replicas that run together; an earlier run of a task does not stand in for a stopped one."""
-    rows = sorted(
-        map(cluster.workloads.__getitem__, cluster.names.of_app(app)), key=lambda row: row.created_ms
-    )
+    rows = oldest_first(cluster, app)
     newest = {row.spec.name: row for row in rows if row.spec.mode is not Mode.DAEMON}.values()
     return [
         (row, number) for row in newest if row.spec.together and not row.stopping for number in row.numbers
