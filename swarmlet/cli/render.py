@@ -104,11 +104,13 @@ class Renderer:
         if (sys.stderr if aside else sys.stdout).isatty():
             from swarmlet.model.escapes import ColoursOnly  # noqa: PLC0415 - few commands need it
 
-            data = self._filters.setdefault(aside, ColoursOnly()).feed(data)
+            if aside not in self._filters:
+                self._filters[aside] = ColoursOnly()
+            data = self._filters[aside].feed(data)
         (self.raw_aside if aside else self.raw)(data)
 
     def raw(self, data: bytes) -> None:
-        """Write output of a workload, as :meth:`raw` does; a terminal gets no escape code but colours."""
+        """Write bytes to stdout as they are (a workload's output); raises as :meth:`out`."""
         try:
             sys.stdout.buffer.write(data)
             sys.stdout.buffer.flush()
