@@ -134,6 +134,11 @@ def limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[st
             )
 
 
+def pool_of(cluster: ClusterState) -> NodePool:
+    """Return the nodes of a cluster, to try placements on."""
+    return NodePool(cluster.groups, cluster.nodes, cluster.loads, (), cluster.conditions)
+
+
 def seat_for(cluster: ClusterState, pool: NodePool, app: str, specs: Sequence[WorkloadSpec]) -> Seat | None:
     """Return the node for an application that is deployed; ``None`` if its workloads may run anywhere.
 

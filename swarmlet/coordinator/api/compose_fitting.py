@@ -11,11 +11,11 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.coordinator.api.applications import pool_of
 from swarmlet.coordinator.api.compose_releases import Kept, for_first_agents, kept_workloads, keys_left_out
 from swarmlet.coordinator.fitting.facts import Usage, demand_of
 from swarmlet.coordinator.fitting.filters import refuse
 from swarmlet.coordinator.scheduling.candidates import Candidates
-from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.together import best_place, current_seat, members_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -90,10 +90,6 @@ def _spread(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> list[Worklo
 # ---- what fits
 
 
-def _pool(cluster: ClusterState) -> NodePool:
-    return NodePool(cluster.groups, cluster.nodes, cluster.loads, (), cluster.conditions)
-
-
 def _why_not_together(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> str:
     """Return why no node takes all services that ask for one; empty if one does, or has them already."""
     together = [(spec, spec.replicas) for spec in specs if spec.together]
@@ -103,7 +99,7 @@ def _why_not_together(cluster: ClusterState, app: str, specs: Sequence[WorkloadS
     member = seat and seat.node and cluster.groups.find(seat.node.node_uid)
     if member and TOGETHER in member[1].facts.features:
         return ""
-    best = best_place(cluster, _pool(cluster), together)
+    best = best_place(cluster, pool_of(cluster), together)
     return "" if best.pick else best.reason
 
 
@@ -144,7 +140,7 @@ def _all_fit(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> 
         row.spec.name: sum(map(is_live, cluster.latest(row.workload_id).values()))
         for row in oldest_first(cluster, app)
     }
-    pool = _pool(cluster)
+    pool = pool_of(cluster)
     for spec in (spec for spec in specs if spec.mode is not Mode.DAEMON):
         if not _takers(cluster, spec):
             return False

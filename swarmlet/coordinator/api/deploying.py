@@ -13,7 +13,13 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.api import file_volumes, pull_rules, volume_users
-from swarmlet.coordinator.api.applications import in_application, limited_neighbours, seat_for, why_spread
+from swarmlet.coordinator.api.applications import (
+    in_application,
+    limited_neighbours,
+    pool_of,
+    seat_for,
+    why_spread,
+)
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.changes import submitted_spec
 from swarmlet.coordinator.api.compose_fitting import Fitted, fitted
@@ -318,11 +324,6 @@ async def _dry_run_view(call: Call, request: DeployRequest, diffs: Sequence[Diff
         for item, diff in zip(view.items, diffs, strict=True)
     ]
     return replace(view, items=tuple(items))
-
-
-def pool_of(cluster: ClusterState) -> NodePool:
-    """Return the nodes of a cluster, to try placements on."""
-    return NodePool(cluster.groups, cluster.nodes, cluster.loads, (), cluster.conditions)
 
 
 class Trial(NamedTuple):

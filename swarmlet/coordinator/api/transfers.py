@@ -9,6 +9,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from swarmlet.coordinator.api import deploying, file_volumes, lookup, pull_rules
+from swarmlet.coordinator.api.applications import pool_of
 from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.contents import refuse_missing
 from swarmlet.coordinator.api.node_streams import Upgrade
@@ -164,11 +165,11 @@ async def restore(call: Call) -> RestorePlan | TransferList:
     owners = restore_plans.owners_of(cluster, specs, request.trees)
     call.services.transfers.jobs.refuse_busy(spec.name for spec in specs)
     if not request.replace:
-        restore_plans.refuse_present(cluster, deploying.pool_of(cluster), specs, owners, only=request.only)
+        restore_plans.refuse_present(cluster, pool_of(cluster), specs, owners, only=request.only)
     transfer = to_node_name(f"restore-{name}") or ""
     if deployment.dry_run:
         wanted = lookup.member_named(call, request.node) if request.node else None
-        nodes = restore_plans.nodes_for(cluster, deploying.pool_of(cluster), specs, owners, wanted)
+        nodes = restore_plans.nodes_for(cluster, pool_of(cluster), specs, owners, wanted)
         if request.only:
             restore_plans.refuse_parting(cluster, specs, owners, nodes)
         return RestorePlan(name=transfer, nodes={tree: node.name for tree, node in nodes.items()})
@@ -277,7 +278,7 @@ async def move(call: Call) -> TransferList:
         return TransferList(items=())
     workloads = [row.spec.name for unit in units for row, _ in unit.members]
     call.services.transfers.jobs.refuse_busy(workloads)
-    pool, wanted = deploying.pool_of(cluster), node if request.workload else None
+    pool, wanted = pool_of(cluster), node if request.workload else None
     moves = [(unit, move_plans.target_for(cluster, pool, unit, wanted)) for unit in units]
     for unit, target in moves:
         await _record(call, unit.name, f"migrate --to {target.name}", unit.source.name)
