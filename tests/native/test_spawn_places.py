@@ -76,6 +76,7 @@ def test_temporary_files_are_its_own_and_lie_in_its_directory(work: Path) -> Non
 
 
 def test_processes_share_memory_and_locks(work: Path) -> None:
+    left = Path("/dev/shm", f"left-{os.getpid()}")
     script = (
         "import multiprocessing as m, os\n"
         "from multiprocessing.shared_memory import SharedMemory\n"
@@ -85,11 +86,11 @@ def test_processes_share_memory_and_locks(work: Path) -> None:
         "again = SharedMemory(memory.name)\n"
         "print(again.buf[0], os.listdir('/dev/shm') != [])\n"
         "memory.unlink()\n"
+        f"open({str(left)!r}, 'x').close()\n"
     )
-    before = sorted(os.listdir("/dev/shm"))  # noqa: PTH208 - names alone
     ended = own(work, PYTHON, "-I", "-c", script)
     assert (ended.code, ended.out) == (0, b"[1, 2]\n7 True\n"), ended.err
-    assert sorted(os.listdir("/dev/shm")) == before  # noqa: PTH208
+    assert not left.exists()
 
 
 def test_shared_memory_is_no_larger_than_its_memory(work: Path) -> None:
