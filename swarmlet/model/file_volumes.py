@@ -9,20 +9,26 @@ from msgspec.structs import replace
 
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
+from swarmlet.model.spec import File
 from swarmlet.model.workload import WorkloadFields
 
 _Workload = TypeVar("_Workload", bound=WorkloadFields)
 
 
-def with_plain_files(workload: _Workload) -> _Workload:
-    """Return a workload with plain files in place of the volumes that are single files."""
+def with_plain_files(workload: _Workload, earlier: Iterable[File] = ()) -> _Workload:
+    """Return a workload with plain files in place of the volumes that are single files.
+
+    They get the order of the ``earlier`` files: another order would count as a change.
+    """
+    places = {file.path: place for place, file in enumerate(earlier)}
     files = (
         replace(volume.initial, path=volume.path.strip("/"))
         for volume in workload.volumes
         if volume.file and volume.initial
     )
     volumes = tuple(volume for volume in workload.volumes if not volume.file)
-    return replace(workload, files=(*workload.files, *files), volumes=volumes)
+    ordered = sorted((*workload.files, *files), key=lambda file: places.get(file.path, len(places)))
+    return replace(workload, files=tuple(ordered), volumes=volumes)
 
 
 def written_files(workload: WorkloadFields) -> set[str]:

@@ -179,6 +179,7 @@ def test_a_job_of_the_second_release_stays_done_with_either_coordinator(tmp_path
         assert shop.changes("shop", JOB)[0] == {"job": "create"}
         world.of_cluster = TODAY
         assert shop.changes("sum", APART["sum"].replace("0.6", "0.1"), "--dry-run")[0] == {"a": "create"}
-        assert "job writes to /a.txt is gone" in shop.changes("other", JOB)[1]
+        changes, said = shop.changes("shop", JOB)
+        assert (changes, "job writes to /a.txt is gone" in said) == ({"job": "unchanged"}, True)
         shop.update_coordinator()
         assert shop.changes("shop", JOB)[0] == {"job": "unchanged"}

@@ -231,6 +231,52 @@ def test_kubectl_stores_objects_once_no_coordinator_is_older(tmp_path: Path, rel
         assert len(group.heads()) == 1
 
 
+@with_release("32b09f17")
+def test_only_a_coordinator_that_is_older_keeps_values_from_being_sealed(
+    tmp_path: Path, released: Programs
+) -> None:
+    def deploy(app: str) -> tuple[str, bool, bool]:
+        """Return the warnings, and whether the database has the value and the workload a single file."""
+        folder, value = tmp_path / app, f"made-up-value-of-{app}"
+        folder.mkdir()
+        (folder / "users.db").touch()
+        web = {"image": "web", "command": ["serve", value], "environment": {"PASS": value}}
+        services = {app: web | {"volumes": ["./users.db:/users.db"]}}
+        (folder / "compose.yaml").write_text(json.dumps({"services": services}))
+        done = group.stratoswarm("deploy", str(folder), "--detach")
+        assert done.returncode == 0, done.stderr
+        stored = b"".join(file.read_bytes() for file in group.cluster_dir.glob("cluster.db*"))
+        return done.stderr, value.encode() in stored, bool(group.workload(app)["spec"].get("volumes"))
+
+    def update(name: str) -> None:
+        assert group.members[name].stop() == 0
+        group.settle()
+
+    with seen_off(Three(tmp_path)) as group:
+        group.of_cluster = released
+        group.begin((), ())
+        group.settle()
+        group.of_cluster = TODAY
+        update("one")
+        group.hand_over("one")
+        said, *found = deploy("mixed")
+        assert found == [True, False]
+        assert "commands of mixed repeat them" in said
+        assert "what mixed writes to /users.db is gone" in said
+
+        update("two")
+        update("three")
+        # After a power cut that one does not survive, the others have never heard of its version.
+        for name in group.names:
+            group.members[name].kill()
+        group.run("one")
+        group.run("two")
+        group.leader("three")
+        said, *found = deploy("alike")
+        assert found == [False, True]
+        assert "too old" not in said
+
+
 @with_release("83b5fb21")
 def test_manifests_are_deployed_to_a_coordinator_that_stores_no_objects(
     world: Dated, released: Programs, tmp_path: Path

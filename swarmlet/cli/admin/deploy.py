@@ -24,7 +24,7 @@ from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.file_volumes import why_not_kept, with_plain_files, written_files
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.views import FINISHED
+from swarmlet.model.views import FINISHED, WorkloadList
 from swarmlet.model.workload import ends_by_itself
 from swarmlet.model.workload_requests import SubmitRequest
 from swarmlet.tokens.durations import length_of_time
@@ -138,7 +138,12 @@ def _for_coordinator(admin: Admin, request: DeployRequest, render: Renderer) -> 
                 raise
             for workload in filter(written_files, request.workloads):
                 render.warn(why_not_kept(workload.name or "", written_files(workload)))
-            return replace(request, compose=UNSET, workloads=tuple(map(with_plain_files, request.workloads)))
+            stored = admin.get(WorkloadList, "/v1/workloads", all="true").items
+            files = {
+                item.spec.own_name: item.spec.files for item in stored[::-1] if item.spec.app == request.app
+            }
+            plain = (with_plain_files(item, files.get(item.name or "", ())) for item in request.workloads)
+            return replace(request, compose=UNSET, workloads=tuple(plain))
     return request
 
 

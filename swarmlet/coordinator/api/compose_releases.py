@@ -81,8 +81,7 @@ def _as_made(spec: WorkloadSpec, before: WorkloadSpec, *, is_done: bool) -> Work
     if is_done and not (spec.together and spec.together.network_of):
         spec = replace(spec, together=before.together)
     if is_done and not any(volume.file for volume in before.volumes):
-        spec = with_plain_files(spec)
-        spec = replace(spec, files=before.files) if {*spec.files} == {*before.files} else spec
+        spec = with_plain_files(spec, before.files)
     options = spec.container
     if before.container is not UNSET or not options or options.entrypoint or options.net_admin:
         return spec

@@ -30,13 +30,14 @@ from swarmlet.coordinator.api.image_survey import Errand
 from swarmlet.coordinator.api.images import with_image
 from swarmlet.coordinator.api.permissions import permitted
 from swarmlet.coordinator.api.secrets import with_secrets
-from swarmlet.coordinator.api.storing import Sealer, for_coordinators, sealer_for
+from swarmlet.coordinator.api.storing import Sealer, for_coordinators, sealer_for, unsealed_warnings
 from swarmlet.coordinator.fitting.facts import Demand, demand_of
 from swarmlet.coordinator.fitting.filters import barred, refuse
 from swarmlet.coordinator.host import zones
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.rollout import starts_first
+from swarmlet.coordinator.scheduling.shared_volumes import rows_of, why_split
 from swarmlet.coordinator.scheduling.together import Seat
 from swarmlet.coordinator.scheduling.update_window import wait_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
@@ -76,6 +77,7 @@ async def deploy(call: Call) -> DeploymentView:
     for tries_left in reversed(range(TRIES)):
         now_ms = call.services.clock.wall_ms()
         completed, warnings = await _completed(call, request, requested, is_trial=request.dry_run)
+        warnings += await unsealed_warnings(call.services, completed)
         specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
         diffs = differences(call.services.cluster, request.app, specs, prune=request.prune)
         if request.dry_run:
@@ -306,11 +308,12 @@ def _deployment_view(
     # A section has no people, so limited people get no such warning.
     others = limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
     files = file_volumes.warnings(request.workloads, diffs)
+    split = why_split(cluster, rows_of(cluster, request.app)) if request.app else ""
     return DeploymentView(
         app=request.app,
         items=tuple(_change_view(call, diff, ids, trial) for diff in diffs),
         dry_run=request.dry_run,
-        warnings=tuple(filter(None, (*backups, spread, *files, *(() if request.prune else others)))),
+        warnings=tuple(filter(None, (*backups, spread, split, *files, *(() if request.prune else others)))),
     )
 
 

@@ -11,8 +11,8 @@ from swarmlet.coordinator.sealing import copies
 from swarmlet.coordinator.sealing.environment import close
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store.work_commands import Asked
-from swarmlet.errors import SwarmletError
 from swarmlet.model.file_volumes import with_plain_files
+from swarmlet.model.names import few
 from swarmlet.model.steps import all_env, with_env
 from swarmlet.model.workload import WorkloadSpec
 
@@ -34,23 +34,37 @@ class Sealer(NamedTuple):
         return Asked(workload_id, self.stored(spec), close(self.keys, workload_id, all_env(spec)))
 
 
+async def _older_coordinator(services: Services) -> str:
+    """Return the name of a coordinator that would send marks to nodes, and mount single files as folders."""
+    return "" if services.group is None else await services.group.older_than(copies.FORM)
+
+
+def _with_copies(services: Services, specs: Iterable[WorkloadSpec]) -> list[str]:
+    """Return the workloads whose commands have values of their variables, if there are other coordinators."""
+    return [spec.own_name for spec in specs if services.group is not None and copies.copied_values(spec)]
+
+
 async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Sealer:
-    """Return the sealer for some workloads; it sets no marks that another coordinator might send to nodes."""
-    if services.group is not None and any(copies.marked(spec) is not spec for spec in specs):
-        try:
-            await services.group.prepare(copies.FORM, ())
-        except SwarmletError as refusal:
-            logger.warning("a command is stored with the value of a variable", extra={"why": refusal.what})
-            return Sealer(services.keys, has_marks=False)
-    return Sealer(services.keys, has_marks=True)
+    """Return the sealer for some workloads; it sets no marks while another coordinator is older."""
+    older = await _older_coordinator(services) if _with_copies(services, specs) else ""
+    if older:
+        logger.warning("a command is stored with the value of a variable", extra={"older": older})
+    return Sealer(services.keys, has_marks=not older)
+
+
+async def unsealed_warnings(services: Services, specs: Iterable[WorkloadSpec]) -> tuple[str, ...]:
+    """Return the warning about workloads for which :func:`sealer_for` sets no marks."""
+    if (names := _with_copies(services, specs)) and (older := await _older_coordinator(services)):
+        warning = (
+            f"the database holds values of variables unsealed where commands of {few(names, 3)} repeat them:"
+            f" the coordinator {older} is too old. Update it (stratoswarm cluster update), and change them"
+        )
+        return (warning,)
+    return ()
 
 
 async def for_coordinators(services: Services, specs: Sequence[WorkloadSpec]) -> Sequence[WorkloadSpec]:
-    """Return workloads with plain files if a coordinator is known to be older: it would mount folders."""
-    if services.group is not None and any(volume.file for spec in specs for volume in spec.volumes):
-        try:
-            await services.group.prepare(copies.FORM, ())
-        except SwarmletError as refusal:
-            if refusal.code == "SWL-736":
-                return [with_plain_files(spec) for spec in specs]
+    """Return workloads with plain files in place of single files while another coordinator is older."""
+    if any(volume.file for spec in specs for volume in spec.volumes) and await _older_coordinator(services):
+        return [with_plain_files(spec) for spec in specs]
     return specs

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import owners
@@ -33,6 +34,20 @@ def rows_of(cluster: ClusterState, app: str) -> list[WorkloadRecord]:
     """Return the workloads of an application that have volumes."""
     rows = map(cluster.workloads.__getitem__, sorted(cluster.names.of_app(app)))
     return [row for row in rows if row.spec.volumes]
+
+
+def why_split(cluster: ClusterState, rows: Iterable[WorkloadRecord]) -> str:
+    """Return which users of one volume have a copy each, as ``32b09f17`` could place them; else nothing."""
+    for group in groups_of(row for row in rows if not is_over(cluster, row)):
+        users = {home.name: row.spec for row, number in group if (home := home_of(cluster, row, number))}
+        if len(users) > 1:
+            (node, first), (other, second), *_ = users.items()
+            return (
+                f"{first.own_name} on {node} and {second.own_name} on {other} share a volume, but each has a"
+                " copy of its own. Stop the one whose copy may go, remove that copy (stratoswarm volume ls),"
+                " and deploy again"
+            )
+    return ""
 
 
 class Shared(NamedTuple):

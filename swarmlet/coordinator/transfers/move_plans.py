@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.node_pool import NodePool
-from swarmlet.coordinator.scheduling.shared_volumes import Member, groups_of, rows_of
+from swarmlet.coordinator.scheduling.shared_volumes import Member, groups_of, rows_of, why_split
 from swarmlet.coordinator.scheduling.together import total_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import oldest_first, shown_name
@@ -131,6 +131,8 @@ def target_for(cluster: ClusterState, pool: NodePool, unit: Unit, wanted: NodeRe
 def _obstacle(cluster: ClusterState, unit: Unit, target: NodeRecord) -> str:
     if changing := next((row for row, _ in unit.members if row.changing), None):
         return f"an update of {shown_name(cluster, changing.spec)} is under way:  stratoswarm update status"
+    if reason := why_split(cluster, {row.workload_id: row for row, _ in unit.members}.values()):
+        return reason
     # Before any advice to remove earlier data: it may be the only copy that is left.
     if reason := why_incomplete(cluster, unit.members) or why_unreachable(cluster, unit.source):
         return reason

@@ -280,6 +280,18 @@ class Group:
         if (await self.copies.status_of(other)).form < form:
             raise error("SWL-736", name=other.name)
 
+    async def older_than(self, form: int) -> str:
+        """Return the name of a coordinator that answers and lacks a database format; else nothing.
+
+        One that is away does not count: it may be away for its update, or for good.
+        """
+        for other in self._others.all():
+            if other.number in self._peers.answering() and self.ear.versions.get(other.number) != __version__:
+                with contextlib.suppress(SwarmletError):
+                    if (await self.copies.status_of(other)).form < form:
+                        return other.name
+        return ""
+
     async def prepare(self, form: int, digests: Iterable[str]) -> None:
         """Return once the others know the commands of a database format, and enough have these files.
 

@@ -7,10 +7,13 @@ from itertools import permutations
 import pytest
 from msgspec.structs import replace
 
+from swarmlet.coordinator.api.applications import pool_of
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
+from swarmlet.coordinator.scheduling.shared_volumes import why_split
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
-from swarmlet.coordinator.transfers.move_plans import unit_of
+from swarmlet.coordinator.transfers.move_plans import target_for, unit_of
+from swarmlet.errors import SwarmletError
 from swarmlet.model.spec import Together, Volume
 from swarmlet.model.workload import AssignmentState
 from tests.fakes.judging import apply
@@ -46,6 +49,18 @@ def test_a_user_outside_the_network_of_its_application_is_placed_and_moved_with_
     apply(made, decide(made))
     for row in rows:
         assert {name for name, _ in unit_of(made, row, 0).replicas} == {"web", "both", "first"}
+
+
+def test_users_that_an_earlier_release_placed_apart_are_named_and_not_moved() -> None:
+    rows = [workload(name, app="shop", volumes=(ONE,)) for name in ("first", "both")]
+    nodes = [node("a"), node("b"), node("c")]
+    beside = cluster(nodes, rows, [assignment(name, node_uid="uid-a") for name in ("first", "both")])
+    assert why_split(beside, rows) == ""
+    made = cluster(nodes, rows, [assignment("first", node_uid="uid-a"), assignment("both", node_uid="uid-b")])
+    assert "first on a and both on b share a volume" in why_split(made, rows)
+    with pytest.raises(SwarmletError) as refused:
+        target_for(made, pool_of(made), unit_of(made, rows[0], 0), nodes[2])
+    assert "each has a copy of its own" in refused.value.next
 
 
 @pytest.mark.parametrize(
