@@ -11,6 +11,8 @@ T = TypeVar("T")
 
 #: Seconds until a test gives up.
 DEADLINE_S = 30.0
+#: The same for dozens of calls to a container engine: on a busy machine Podman takes seconds for each.
+MANY_CONTAINERS_S = 150.0
 _PAUSES_S = 0.002, 0.05
 
 

@@ -60,7 +60,11 @@ def runs(world: World, word: str) -> str:
         lines = world.stratoswarm("logs", "web").stdout.splitlines()
         return str(current["assignment_id"]) if lines[-2:-1] == [word] else None
 
-    return eventually(replica, f"web running {word}")
+    try:
+        return eventually(replica, f"web running {word}")
+    except AssertionError as late:
+        late.add_note(f"{world.stratoswarm('logs', 'web')}\n{world.workload('web')}")
+        raise
 
 
 def test_missing_and_foreign_images_are_named_in_one_message_and_nothing_changes(

@@ -132,7 +132,13 @@ def test_files_of_the_release_deploy_at_each_step_of_an_update(tmp_path: Path) -
     with shell_image() as image, seen_off(World(tmp_path)) as world:
         world.of_cluster = world.of_devices = programs("83b5fb21", tmp_path / "released")
         shop = Shop(world, image)
-        shop.deploy("shop", SHOP)
+        try:
+            shop.deploy("shop", SHOP)
+        except AssertionError as failure:
+            # That release's agent pads the archives that it sends, and a busy Docker hangs up on the padding.
+            if "SWL-503" not in str(failure):
+                raise
+            shop.deploy("shop", SHOP)
         shop.deploy("left", LEFT_OUT, "--dry-run")
         inspected = set(filled(world.view("inspect", "web")))
         volumes = lambda: {path for path in filled(world.view("nodes", "ls")) if ".volumes" in path}  # noqa: E731

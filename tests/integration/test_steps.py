@@ -17,6 +17,7 @@ from tests.fakes.images import shell_image
 from tests.integration import own_engines as own
 from tests.integration.harness import World, eventually
 from tests.integration.test_container_files import Sent
+from tests.fakes.waiting import MANY_CONTAINERS_S
 from tests.integration.workload_node import workload_node
 from tests.unit.workloads.samples import assignment
 
@@ -57,7 +58,9 @@ async def share_between_users(data: Path, image: str, other_image: str, **node_o
     )
     async with workload_node(data, **node_options) as node:
         await node.run(work)
-        await node.until(lambda: (seen := node.seen()) and seen.exit_code is not None, "it did not end")
+        await node.until(
+            lambda: (seen := node.seen()) and seen.exit_code is not None, "its end", MANY_CONTAINERS_S
+        )
         lines = (await node.output()).splitlines()
         assert lines == ["level=1", "own", "a", "shared", "755", "777", "1500"]
         await node.until_state(State.SUCCEEDED)

@@ -142,8 +142,11 @@ def test_t1_every_single_bit_flip_of_200_tokens_is_refused(seed: int) -> None:
             damaged[bit // 8] ^= 1 << bit % 8
             tried += 1
             # A character above 127 is no ASCII; as text it can only come in as something else entirely.
-            with pytest.raises(native.NativeError):
+            try:  # pytest.raises would take most of the time
                 native.Token.parse(damaged.decode("latin-1"))
+            except native.NativeError:
+                continue
+            pytest.fail(f"bit {bit} of {text!r} may be flipped")
     print(f"refused {tried} damaged texts of {FLIPPED_TOKENS} tokens")
     assert tried >= FLIPPED_TOKENS * 2400
 
