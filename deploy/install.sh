@@ -74,7 +74,7 @@ say "installed $("$root$venv/bin/swarmlet" --version) in $venv from ${wheels:-Py
 
 # A new unit would found a second, empty cluster beside one that somebody has started by  stratoswarm up.
 if [ -n "$coordinator" ] && [ -z "$root" ] && [ ! -e /var/lib/stratoswarm ]; then
-  other=$("$venv/bin/python" -I -c 'from swarmlet.boot.present import find; print(find("stratoswarm")[0].directory)' 2>/dev/null) || other=''
+  other=$("$venv/bin/python" -I -c 'from swarmlet.boot.installed import find; print(find("stratoswarm")[0].directory)' 2>/dev/null) || other=''
   [ -z "$other" ] || fail "this machine has a cluster already, in $other; no unit was written" \
     "sudo $venv/bin/stratoswarm up --at-boot  starts that cluster at every boot"
 fi

@@ -32,7 +32,7 @@ sys.path.insert(1, sys.base_prefix + "/lib/swarmlet/packages.zip")
 from swarmlet import start
 {start}
 """
-# `stratoswarm up` starts its node with the first argument that swarmlet/config/installation.py names.
+# `stratoswarm up` starts its node with the first argument that swarmlet/system/installation.py names.
 STARTS = {
     "agent": "start.swarmlet()",
     "coordinator": """\

@@ -8,10 +8,10 @@ from pathlib import Path
 import command_list
 import manifest_tables
 
-from swarmlet.cli.admin import recipes
+from swarmlet.cli.output import recipes
 from swarmlet.config.document import operations
-from swarmlet.coordinator.api.call import Nothing
 from swarmlet.coordinator.api.routes import ROUTES, Route
+from swarmlet.coordinator.control.call import Nothing
 from swarmlet.errors import CATALOGUE
 from swarmlet.manifests import body
 

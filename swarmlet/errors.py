@@ -13,7 +13,7 @@
     ├── NotFoundError             no such thing (exit 5)
     └── WorkError                 a workload could not do what was asked
 
-An error is raised by code: ``raise error("SWL-104", ago="2 h", at="2024-08-01 15:30 UTC")``. Its text has four
+An error is raised by name: ``raise error(Code.TOKEN_EXPIRED, ago="2 h", at="2024-08-01 15:30 UTC")``. Its text has four
 parts: what failed and why, what stayed unchanged, the next command. Texts are lower case, have no final
 period and carry their values in fields. An exception never logs itself. The catalogue is also
 ``docs/errors.md``; a test fails when an entry has no example.
@@ -22,7 +22,7 @@ period and carry their values in fields. An exception never logs itself. The cat
 from __future__ import annotations
 
 import enum
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 
 class Exit(enum.IntEnum):
@@ -118,9 +118,8 @@ class WorkError(SwarmletError):
 
 
 class CatalogueEntry(NamedTuple):
-    """One line of the catalogue. ``slug`` is the native kind that maps here, where there is one."""
+    """One line of the catalogue."""
 
-    slug: str
     kind: type[SwarmletError]
     exit_code: Exit
     what: str
@@ -146,1294 +145,1307 @@ _NOTHING_HERE = "nothing was changed on this device"
 NOTHING = "nothing was changed"
 _MINT = "on the coordinator run  stratoswarm cluster create-join-token"
 
-# Ranges: 1xx tokens and admission, 2xx network and trust, 3xx identity and local state,
-# 4xx usage and configuration, 5xx workloads, 6xx coordinator and store, 7xx admin and local API.
-CATALOGUE: dict[str, CatalogueEntry] = {
+#: The entry of each code.
+CATALOGUE: dict[str, CatalogueEntry] = {}
+
+
+def _entry(code: str, kind: type[SwarmletError], exit_code: Exit, *texts: str) -> str:
+    """Add an entry to the catalogue, and return its code."""
+    CATALOGUE[code] = CatalogueEntry(kind, exit_code, *texts)
+    return code
+
+
+# fmt: off
+class Code:
+    """The codes of all errors by their names; plain texts, since an enum would slow every start.
+
+    A kind of native failure has the name of its error, in small letters and with hyphens.
+    """
+
     # ---- 1xx tokens and admission
-    "SWL-100": CatalogueEntry(
-        "join-refused", RefusedError, Exit.REFUSED,
+    JOIN_REFUSED: Final = _entry(
+        "SWL-100", RefusedError, Exit.REFUSED,
         "the cluster refused the join: it did not make this token, or somebody altered the token",
         _NOTHING_HERE, _MINT,
-    ),
-    "SWL-101": CatalogueEntry(
-        "token-prefix", RefusedError, Exit.REFUSED,
+    )
+    TOKEN_PREFIX: Final = _entry(
+        "SWL-101", RefusedError, Exit.REFUSED,
         "this is not a join token: {detail}",
         _NOTHING_HERE, "paste the whole token, it begins with swarm_join_; or " + _MINT,
-    ),
-    "SWL-102": CatalogueEntry(
-        "token-checksum", RefusedError, Exit.REFUSED,
+    )
+    TOKEN_CHECKSUM: Final = _entry(
+        "SWL-102", RefusedError, Exit.REFUSED,
         "the join token is damaged, probably by copying: {detail}",
         _NOTHING_HERE, "copy the whole token again, or use --token-file; or " + _MINT,
-    ),
-    "SWL-103": CatalogueEntry(
-        "token-version", RefusedError, Exit.REFUSED,
+    )
+    TOKEN_VERSION: Final = _entry(
+        "SWL-103", RefusedError, Exit.REFUSED,
         "the join token has a format this version does not know: {detail}",
         _NOTHING_HERE, "update swarmlet, or " + _MINT,
-    ),
-    "SWL-104": CatalogueEntry(
-        "token-expired", RefusedError, Exit.REFUSED,
+    )
+    TOKEN_EXPIRED: Final = _entry(
+        "SWL-104", RefusedError, Exit.REFUSED,
         "the token expired {ago} ago ({at})",
         _NOTHING_HERE, _MINT + " --expires 1h",
-    ),
-    "SWL-105": CatalogueEntry(
-        "token-revoked", RefusedError, Exit.REFUSED,
+    )
+    TOKEN_REVOKED: Final = _entry(
+        "SWL-105", RefusedError, Exit.REFUSED,
         "the token {jti} was revoked",
         _NOTHING_HERE, _MINT,
-    ),
-    "SWL-106": CatalogueEntry(
-        "token-used-up", RefusedError, Exit.REFUSED,
+    )
+    TOKEN_USED_UP: Final = _entry(
+        "SWL-106", RefusedError, Exit.REFUSED,
         "the token {jti} has no use left ({uses} of {max_uses} used)",
         _NOTHING_HERE, _MINT,
-    ),
-    "SWL-107": CatalogueEntry(
-        "token-network", RefusedError, Exit.REFUSED,
+    )
+    TOKEN_NETWORK: Final = _entry(
+        "SWL-107", RefusedError, Exit.REFUSED,
         "the token does not admit devices from the address {seen}, only from {cidrs}",
         _NOTHING_HERE, _MINT + " --cidr {seen}",
-    ),
-    "SWL-108": CatalogueEntry(
-        "token-class", RefusedError, Exit.REFUSED,
+    )
+    TOKEN_CLASS: Final = _entry(
+        "SWL-108", RefusedError, Exit.REFUSED,
         "the token admits {allowed} nodes and this device is {found}",
         _NOTHING_HERE, _MINT + " --node-type {found}",
-    ),
-    "SWL-109": CatalogueEntry(
-        "token-name", RefusedError, Exit.REFUSED,
+    )
+    TOKEN_NAME: Final = _entry(
+        "SWL-109", RefusedError, Exit.REFUSED,
         "the token admits only a node named {pattern} and this one is named {name}",
         _NOTHING_HERE, "set SWARM_NODE_NAME to a name that fits, or " + _MINT,
-    ),
-    "SWL-110": CatalogueEntry(
-        "join-throttled", RefusedError, Exit.REFUSED,
+    )
+    JOIN_THROTTLED: Final = _entry(
+        "SWL-110", RefusedError, Exit.REFUSED,
         "too many joins from {seen} failed, so the cluster refuses joins from there for {seconds} s",
         _NOTHING_HERE, "wait {seconds} s and join again with a good token",
-    ),
-    "SWL-111": CatalogueEntry(
-        "node-blocked", RefusedError, Exit.REFUSED,
+    )
+    NODE_BLOCKED: Final = _entry(
+        "SWL-111", RefusedError, Exit.REFUSED,
         "an administrator removed this device from the cluster and blocked its hardware",
         _NOTHING_HERE,
         "on the coordinator run  stratoswarm nodes allow {name}  and join with a new token;"
         "  stratoswarm nodes inspect {name}  shows when and why it was removed",
-    ),
-    "SWL-112": CatalogueEntry(
-        "token-missing", UsageError, Exit.USAGE,
+    )
+    TOKEN_MISSING: Final = _entry(
+        "SWL-112", UsageError, Exit.USAGE,
         "no join token was given and this device has no identity yet",
         _NOTHING_HERE, "swarmlet join --token-file FILE; to make one, " + _MINT,
-    ),
-    "SWL-113": CatalogueEntry(
-        "token-file-permissions", LocalError, Exit.REFUSED,
+    )
+    TOKEN_FILE_PERMISSIONS: Final = _entry(
+        "SWL-113", LocalError, Exit.REFUSED,
         "other users can write the token file {path}, so it is not safe to use",
         _NOTHING_HERE, "chmod go-w {path}",
-    ),
-    "SWL-114": CatalogueEntry(
-        "token-unreadable", LocalError, Exit.FAILED,
+    )
+    TOKEN_UNREADABLE: Final = _entry(
+        "SWL-114", LocalError, Exit.FAILED,
         "the token file {path} cannot be read: {detail}",
         _NOTHING_HERE, "check the path and its permissions",
-    ),
-    "SWL-115": CatalogueEntry(
-        "refused-unknown", RefusedError, Exit.REFUSED,
+    )
+    REFUSED_UNKNOWN: Final = _entry(
+        "SWL-115", RefusedError, Exit.REFUSED,
         "the cluster refused the join for a reason this version does not know ({theirs})",
         _NOTHING_HERE, "update swarmlet; on the coordinator  stratoswarm audit  shows the reason",
-    ),
-    "SWL-116": CatalogueEntry(
-        "cluster-troubled", PeerError, Exit.FAILED,
+    )
+    CLUSTER_TROUBLED: Final = _entry(
+        "SWL-116", PeerError, Exit.FAILED,
         "the coordinator has a problem of its own and cannot admit devices now ({theirs})",
         _NOTHING_HERE,
         "on the coordinator  stratoswarm cluster status  shows the problem; solve it, then join again",
-    ),
-    "SWL-117": CatalogueEntry(
-        "join-needs-token", UsageError, Exit.USAGE,
+    )
+    JOIN_NEEDS_TOKEN: Final = _entry(
+        "SWL-117", UsageError, Exit.USAGE,
         "{found}; to join a cluster you need a token from it",
         _NOTHING_HERE,
         _MINT + "  and on this device  swarmlet discover-and-join --token-file FILE",
-    ),
-    "SWL-118": CatalogueEntry(
-        "token-empty", RefusedError, Exit.REFUSED,
+    )
+    TOKEN_EMPTY: Final = _entry(
+        "SWL-118", RefusedError, Exit.REFUSED,
         "{source} is empty and should hold a join token",
         _NOTHING_HERE,
         _MINT + " -q  and put the line that it prints there",
-    ),
-    "SWL-119": CatalogueEntry(
-        "pairing-off", RefusedError, Exit.REFUSED,
+    )
+    PAIRING_OFF: Final = _entry(
+        "SWL-119", RefusedError, Exit.REFUSED,
         "the cluster {cluster} at {address} admits no device without a join token",
         _NOTHING_HERE,
         "on the coordinator run  stratoswarm cluster discovery on,  or make a token:"
         "  stratoswarm cluster create-join-token",
-    ),
-    "SWL-120": CatalogueEntry(
-        "pairing-denied", RefusedError, Exit.REFUSED,
+    )
+    PAIRING_DENIED: Final = _entry(
+        "SWL-120", RefusedError, Exit.REFUSED,
         "an administrator of the cluster {cluster} denied this device, which showed the code {shown}",
         _NOTHING_HERE, "ask an administrator of the cluster for a join token; a device that has one needs no code",
-    ),
-    "SWL-121": CatalogueEntry(
-        "pairing-over", RefusedError, Exit.TIMED_OUT,
+    )
+    PAIRING_OVER: Final = _entry(
+        "SWL-121", RefusedError, Exit.TIMED_OUT,
         "the code {shown} is no longer valid: no administrator approved it in time, or the coordinator restarted",
         _NOTHING_HERE, "run the same command again to get a new code",
-    ),
-    "SWL-122": CatalogueEntry(
-        "pairing-busy", RefusedError, Exit.REFUSED,
+    )
+    PAIRING_BUSY: Final = _entry(
+        "SWL-122", RefusedError, Exit.REFUSED,
         "too many devices already wait for approval by the cluster {cluster}",
         _NOTHING_HERE, "try again in {seconds} s, or use a token: stratoswarm cluster create-join-token",
-    ),
-    "SWL-123": CatalogueEntry(
-        "pairing-choice", UsageError, Exit.USAGE,
+    )
+    PAIRING_CHOICE: Final = _entry(
+        "SWL-123", UsageError, Exit.USAGE,
         "{found}; without a join token you have to name the one that this device should ask",
         _NOTHING_HERE,
         "swarmlet discover-and-join --cluster HOST:PORT;  on a coordinator  stratoswarm cluster status  shows the key"
         " of its cluster",
-    ),
-    "SWL-124": CatalogueEntry(
-        "pairing-forged", RefusedError, Exit.REFUSED,
+    )
+    PAIRING_FORGED: Final = _entry(
+        "SWL-124", RefusedError, Exit.REFUSED,
         "the answer of {address} does not approve this device: {detail}",
         _NOTHING_HERE, "use a join token: on the coordinator run  stratoswarm cluster create-join-token",
-    ),
-    "SWL-125": CatalogueEntry(
-        "token-file-place", LocalError, Exit.REFUSED,
+    )
+    TOKEN_FILE_PLACE: Final = _entry(
+        "SWL-125", LocalError, Exit.REFUSED,
         "other users can write the token file {path}, so it is not safe to use: it is on {system}, which stores no"
         " permissions",
         _NOTHING_HERE, "copy it to a disk of this machine, or give it as  --token-file - <{path}",
-    ),
-    "SWL-126": CatalogueEntry(
-        "token-several", RefusedError, Exit.REFUSED,
+    )
+    TOKEN_SEVERAL: Final = _entry(
+        "SWL-126", RefusedError, Exit.REFUSED,
         "there is more than one join token: {detail}",
         _NOTHING_HERE, "keep only the token you want to use, or put  #  before the others",
-    ),
-    "SWL-127": CatalogueEntry(
-        "not-replaceable", RefusedError, Exit.REFUSED,
+    )
+    NOT_REPLACEABLE: Final = _entry(
+        "SWL-127", RefusedError, Exit.REFUSED,
         "no device can replace {name}: {detail}",
         NOTHING, "to replace the node that has its place now:  stratoswarm cluster create-join-token --replace {name}",
-    ),
+    )
     # ---- 2xx network and trust
-    "SWL-200": CatalogueEntry(
-        "unreachable", UnreachableError, Exit.UNREACHABLE,
+    UNREACHABLE: Final = _entry(
+        "SWL-200", UnreachableError, Exit.UNREACHABLE,
         "{address} cannot be reached: {detail}",
         _NOTHING_HERE, "swarmlet test-connection --cluster {address}",
-    ),
-    "SWL-201": CatalogueEntry(
-        "not-swarmlet", UnreachableError, Exit.UNREACHABLE,
+    )
+    NOT_SWARMLET: Final = _entry(
+        "SWL-201", UnreachableError, Exit.UNREACHABLE,
         "the program that answers at {address} is not a StratoSwarm coordinator: {detail}",
         _NOTHING_HERE,
         "check the address:  stratoswarm cluster create-join-token  prints it as  Cluster IP",
-    ),
-    "SWL-202": CatalogueEntry(
-        "pin-mismatch", RefusedError, Exit.REFUSED,
+    )
+    PIN_MISMATCH: Final = _entry(
+        "SWL-202", RefusedError, Exit.REFUSED,
         "another cluster answers at {address}: its key is {found} and this device expects {expected}",
         "nothing was sent to it and " + _NOTHING_HERE,
         "check the address; to join that cluster, use a token from it; if the cluster of this node is lost, restore it:"
         "  stratoswarm cluster restore BACKUP",
-    ),
-    "SWL-203": CatalogueEntry(
-        "certificate-refused", RefusedError, Exit.REFUSED,
+    )
+    CERTIFICATE_REFUSED: Final = _entry(
+        "SWL-203", RefusedError, Exit.REFUSED,
         "the cluster refused this node's certificate: {detail}",
         "the node kept its identity", "swarmlet identity show; on the coordinator  stratoswarm nodes ls",
-    ),
-    "SWL-204": CatalogueEntry(
-        "name-unresolved", UnreachableError, Exit.UNREACHABLE,
+    )
+    NAME_UNRESOLVED: Final = _entry(
+        "SWL-204", UnreachableError, Exit.UNREACHABLE,
         "the name {host} has no address: {detail}",
         _NOTHING_HERE, "check the name, or give the address as --cluster IP:PORT",
-    ),
-    "SWL-205": CatalogueEntry(
-        "timed-out", UnreachableError, Exit.TIMED_OUT,
+    )
+    TIMED_OUT: Final = _entry(
+        "SWL-205", UnreachableError, Exit.TIMED_OUT,
         "{what_waited} took longer than {seconds} s",
         NOTHING, "try again, with a longer --timeout where there is one",
-    ),
-    "SWL-206": CatalogueEntry(
-        "certificate-role", RefusedError, Exit.REFUSED,
+    )
+    CERTIFICATE_ROLE: Final = _entry(
+        "SWL-206", RefusedError, Exit.REFUSED,
         "{address} showed the certificate of a node of this cluster, not of its coordinator",
         "nothing was sent to it and " + _NOTHING_HERE, "check the address",
-    ),
-    "SWL-207": CatalogueEntry(
-        "node-revoked", RefusedError, Exit.REFUSED,
+    )
+    NODE_REVOKED: Final = _entry(
+        "SWL-207", RefusedError, Exit.REFUSED,
         "an administrator removed this node from the cluster, or let another device replace it",
         "the node stopped its workloads and kept its identity, which the cluster no longer accepts",
         "to join again run  swarmlet leave,  then join with a new token",
-    ),
-    "SWL-208": CatalogueEntry(
-        "protocol-version", PeerError, Exit.FAILED,
+    )
+    PROTOCOL_VERSION: Final = _entry(
+        "SWL-208", PeerError, Exit.FAILED,
         "the coordinator at {address} speaks protocol version {theirs}, this swarmlet speaks {ours}",
         _NOTHING_HERE, "update the older of the two",
-    ),
-    "SWL-209": CatalogueEntry(
-        "leave-unconfirmed", UnreachableError, Exit.UNREACHABLE,
+    )
+    LEAVE_UNCONFIRMED: Final = _entry(
+        "SWL-209", UnreachableError, Exit.UNREACHABLE,
         "this node could not tell the cluster that it leaves: {detail}",
         "the node kept its identity and is still a member",
         "try again when the coordinator can be reached; or run  swarmlet leave --force  here and"
         "  stratoswarm nodes rm {name}  on the coordinator",
-    ),
-    "SWL-210": CatalogueEntry(
-        "superseded", PeerError, Exit.FAILED,
+    )
+    SUPERSEDED: Final = _entry(
+        "SWL-210", PeerError, Exit.FAILED,
         "another device or process connected to {address} with this node's identity",
         "the work of this node goes on", "make sure that no copy of the data directory is in use elsewhere",
-    ),
-    "SWL-211": CatalogueEntry(
-        "certificate-invalid", RefusedError, Exit.REFUSED,
+    )
+    CERTIFICATE_INVALID: Final = _entry(
+        "SWL-211", RefusedError, Exit.REFUSED,
         "the certificate of {address} is not valid: {detail}",
         "nothing was sent to it and " + _NOTHING_HERE,
         "check the clock of the coordinator's machine and restart the coordinator, which renews its certificate",
-    ),
-    "SWL-212": CatalogueEntry(
-        "cluster-not-found", NotFoundError, Exit.NOT_FOUND,
+    )
+    CLUSTER_NOT_FOUND: Final = _entry(
+        "SWL-212", NotFoundError, Exit.NOT_FOUND,
         "this device did not find the cluster of the token in {seconds} s: {detail}",
         "the token did not leave this device and " + NOTHING,
         "swarmlet discover  shows each way to find clusters and what went wrong with it; or name the address:"
         "  swarmlet join --cluster HOST:PORT",
-    ),
-    "SWL-213": CatalogueEntry(
-        "grace-over", RefusedError, Exit.REFUSED,
+    )
+    GRACE_OVER: Final = _entry(
+        "SWL-213", RefusedError, Exit.REFUSED,
         "this device was away for too long to come back by itself: {detail}",
         "the device kept its identity and goes on asking the cluster",
         "on the coordinator run  stratoswarm nodes readmit {name}; or here  swarmlet leave --force  and join with a new"
         " token",
-    ),
-    "SWL-214": CatalogueEntry(
-        "node-unknown", RefusedError, Exit.REFUSED,
+    )
+    NODE_UNKNOWN: Final = _entry(
+        "SWL-214", RefusedError, Exit.REFUSED,
         "the cluster does not know this node at the moment: {detail}",
         "the node kept its identity, its work goes on, and it asks again",
         "on the coordinator  stratoswarm nodes ls --all",
-    ),
-    "SWL-215": CatalogueEntry(
-        "coordinator-outranked", RefusedError, Exit.REFUSED,
+    )
+    COORDINATOR_OUTRANKED: Final = _entry(
+        "SWL-215", RefusedError, Exit.REFUSED,
         "the coordinator at {address} is a former one: the cluster was restored elsewhere since",
         "the node takes no work from it, its work goes on, and it looks for the restored cluster",
         "start the restored coordinator: stratoswarm up  there; if that one is lost for good, update the"
         " former one and run  stratoswarm cluster recover  on its machine",
-    ),
-    "SWL-216": CatalogueEntry(
-        "node-restored-elsewhere", RefusedError, Exit.REFUSED,
+    )
+    NODE_RESTORED_ELSEWHERE: Final = _entry(
+        "SWL-216", RefusedError, Exit.REFUSED,
         "the cluster was restored on {machine}, and that machine is this node now",
         "this machine stopped its workloads and takes no more; its volumes stay in {path}",
         "to join as a new node run  swarmlet leave --data-dir {path},  then join with a new token and another"
         " name:  swarmlet join --node-name NAME",
-    ),
+    )
     # ---- 3xx identity and local state
-    "SWL-300": CatalogueEntry(
-        "identity-damaged", StateError, Exit.FAILED,
+    IDENTITY_DAMAGED: Final = _entry(
+        "SWL-300", StateError, Exit.FAILED,
         "both copies of this node's identity are damaged: {detail}",
         "the node kept the damaged files", "join again with a new token: swarmlet join --token-file FILE --reset-identity",
-    ),
-    "SWL-301": CatalogueEntry(
-        "data-dir-unwritable", StateError, Exit.FAILED,
+    )
+    DATA_DIR_UNWRITABLE: Final = _entry(
+        "SWL-301", StateError, Exit.FAILED,
         "the data directory {path} cannot be written: {detail}",
         _NOTHING_HERE, "make it writable or choose another with --data-dir",
-    ),
-    "SWL-302": CatalogueEntry(
-        "disk-full", StateError, Exit.FAILED,
+    )
+    DISK_FULL: Final = _entry(
+        "SWL-302", StateError, Exit.FAILED,
         "the disk that holds {path} is full",
         "the files that were on it are unharmed", "free some space and run the same command again",
-    ),
-    "SWL-303": CatalogueEntry(
-        "identity-permissions", StateError, Exit.FAILED,
+    )
+    IDENTITY_PERMISSIONS: Final = _entry(
+        "SWL-303", StateError, Exit.FAILED,
         "the identity in {path} belongs to another user or other users can read it",
         "the agent did not use it", "{first}let only its owner read it (chmod 600), or join again with a new token",
-    ),
-    "SWL-304": CatalogueEntry(
-        "port-in-use", LocalError, Exit.FAILED,
+    )
+    PORT_IN_USE: Final = _entry(
+        "SWL-304", LocalError, Exit.FAILED,
         "port {port} is taken{holder}",
         _NOTHING_HERE, "stop the program that uses it, or choose another port with {key}",
-    ),
-    "SWL-305": CatalogueEntry(
-        "port-forbidden", LocalError, Exit.FAILED,
+    )
+    PORT_FORBIDDEN: Final = _entry(
+        "SWL-305", LocalError, Exit.FAILED,
         "this user may not listen on port {port}",
         _NOTHING_HERE, "choose a port above 1023 with {key}, or grant CAP_NET_BIND_SERVICE",
-    ),
-    "SWL-306": CatalogueEntry(
-        "already-running", LocalError, Exit.FAILED,
+    )
+    ALREADY_RUNNING: Final = _entry(
+        "SWL-306", LocalError, Exit.FAILED,
         "another {program} already uses {path} (process {pid})",
         NOTHING, "{first}stop it first, or choose another data directory",
-    ),
-    "SWL-307": CatalogueEntry(
-        "not-joined", StateError, Exit.FAILED,
+    )
+    NOT_JOINED: Final = _entry(
+        "SWL-307", StateError, Exit.FAILED,
         "this device has no identity in {path}",
         _NOTHING_HERE, "{first}swarmlet join --token-file FILE",
-    ),
-    "SWL-308": CatalogueEntry(
-        "agent-not-running", LocalError, Exit.UNREACHABLE,
+    )
+    AGENT_NOT_RUNNING: Final = _entry(
+        "SWL-308", LocalError, Exit.UNREACHABLE,
         "no swarmlet agent is running with the data directory {path}{because}",
         _NOTHING_HERE, "{first}swarmlet run",
-    ),
-    "SWL-309": CatalogueEntry(
-        "journal-damaged", StateError, Exit.FAILED,
+    )
+    JOURNAL_DAMAGED: Final = _entry(
+        "SWL-309", StateError, Exit.FAILED,
         "both copies of the assignment journal are damaged: {detail}",
         "containers go on, processes had ended with the agent, and the agent kept the damaged files beside the new ones",
         "do nothing if the node reaches the coordinator, which sends the assignments again",
-    ),
-    "SWL-310": CatalogueEntry(
-        "identity-not-removed", StateError, Exit.FAILED,
+    )
+    IDENTITY_NOT_REMOVED: Final = _entry(
+        "SWL-310", StateError, Exit.FAILED,
         "{told}, but the agent could not remove the identity of this device from {path}: {detail}",
         "the identity is still there, and the work of this node has ended",
         "make {path} writable, then run  swarmlet leave  again",
-    ),
-    "SWL-311": CatalogueEntry(
-        "data-dir-owner", StateError, Exit.FAILED,
+    )
+    DATA_DIR_OWNER: Final = _entry(
+        "SWL-311", StateError, Exit.FAILED,
         "the data directory {path} belongs to user {owner}; this program runs as user {uid}, who may not use it",
         _NOTHING_HERE,
         "as root run  chown -R {uid}:{gid} {path}  (for a container: on the host, with the folder that is mounted there)",
-    ),
-    "SWL-312": CatalogueEntry(
-        "user-unchangeable", LocalError, Exit.FAILED,
+    )
+    USER_UNCHANGEABLE: Final = _entry(
+        "SWL-312", LocalError, Exit.FAILED,
         "the agent started as root and could not change to the user {user} of SWARM_RUN_AS: {detail}",
         "nothing was started",
         "if that user may not read a file, let all users read the program (chmod -R go+rX); else give the container the"
         " capabilities SETUID, SETGID, CHOWN and DAC_OVERRIDE (--cap-add), or start it with  --user {user}; or set"
         " SWARM_RUN_AS=none to stay root",
-    ),
-    "SWL-313": CatalogueEntry(
-        "address-not-ours", LocalError, Exit.FAILED,
+    )
+    ADDRESS_NOT_OURS: Final = _entry(
+        "SWL-313", LocalError, Exit.FAILED,
         "the coordinator cannot listen on {address}, which is not an address of this machine: {detail}",
         "nothing was started",
         "choose an address that  ip address  shows, or leave out --bind to listen on all addresses",
-    ),
-    "SWL-314": CatalogueEntry(
-        "disk-short", LocalError, Exit.FAILED,
+    )
+    DISK_SHORT: Final = _entry(
+        "SWL-314", LocalError, Exit.FAILED,
         "the disk that holds {path} is full: {detail}",
         "running workloads go on; a workload that you stop ends and frees its space",
         "free some space, or stop the workload that fills the disk (stratoswarm stop NAME); --max-storage-gb limits all"
         " workloads together",
-    ),
-    "SWL-315": CatalogueEntry(
-        "data-dir-unfit", StateError, Exit.FAILED,
+    )
+    DATA_DIR_UNFIT: Final = _entry(
+        "SWL-315", StateError, Exit.FAILED,
         "{path} is on {system}, where {detail}: a key is not safe there",
         _NOTHING_HERE,
         "choose a directory on a disk of this machine with ext4, xfs or btrfs (--data-dir; for a container mount a"
         " folder from there)",
-    ),
-    "SWL-320": CatalogueEntry(
-        "program-damaged", LocalError, Exit.FAILED,
+    )
+    PROGRAM_DAMAGED: Final = _entry(
+        "SWL-320", LocalError, Exit.FAILED,
         "{path} is not the program that was signed: {detail}",
         "the version that ran goes on",
         "take the file and its .sig from the release again, or build them again:  make programs",
-    ),
-    "SWL-321": CatalogueEntry(
-        "update-refused", RefusedError, Exit.REFUSED,
+    )
+    UPDATE_REFUSED: Final = _entry(
+        "SWL-321", RefusedError, Exit.REFUSED,
         "{program} does not take version {version}: {detail}",
         "the version that ran goes on",
         "{hint}",
-    ),
-    "SWL-322": CatalogueEntry(
-        "update-not-installed", LocalError, Exit.FAILED,
+    )
+    UPDATE_NOT_INSTALLED: Final = _entry(
+        "SWL-322", LocalError, Exit.FAILED,
         "version {version} cannot be installed in {path}: {detail}",
         "the version that ran goes on, and nothing is left of the new one",
         "solve that on the device, then ask for the update again",
-    ),
-    "SWL-323": CatalogueEntry(
-        "update-under-way", LocalError, Exit.FAILED,
+    )
+    UPDATE_UNDER_WAY: Final = _entry(
+        "SWL-323", LocalError, Exit.FAILED,
         "an update to version {version} is under way there",
         "that update goes on",
         "wait until it has ended, which takes some minutes at most",
-    ),
-    "SWL-330": CatalogueEntry(
-        "no-service-manager", LocalError, Exit.FAILED,
+    )
+    NO_SERVICE_MANAGER: Final = _entry(
+        "SWL-330", LocalError, Exit.FAILED,
         "nothing here can start {program} at boot: {detail}",
         _NOTHING_HERE, "{hint}",
-    ),
-    "SWL-331": CatalogueEntry(
-        "at-boot-in-container", UsageError, Exit.USAGE,
+    )
+    AT_BOOT_IN_CONTAINER: Final = _entry(
+        "SWL-331", UsageError, Exit.USAGE,
         "--at-boot is not for a container: the restart policy of its engine starts it at boot",
         _NOTHING_HERE, "the same command without --at-boot, and on the host:  docker update --restart unless-stopped NAME",
-    ),
-    "SWL-332": CatalogueEntry(
-        "second-beside-it", UsageError, Exit.USAGE,
+    )
+    SECOND_BESIDE_IT: Final = _entry(
+        "SWL-332", UsageError, Exit.USAGE,
         "this machine has a {thing} already, {where}, and --at-boot starts no second one beside it",
         _NOTHING_HERE, "{hint}",
-    ),
-    "SWL-333": CatalogueEntry(
-        "not-installed", LocalError, Exit.FAILED,
+    )
+    NOT_INSTALLED: Final = _entry(
+        "SWL-333", LocalError, Exit.FAILED,
         "{what} cannot be installed: {detail}",
         "nothing of it is left", "make room there or let this user write there, then run the same command again",
-    ),
-    "SWL-334": CatalogueEntry(
-        "service-failed", LocalError, Exit.FAILED,
+    )
+    SERVICE_FAILED: Final = _entry(
+        "SWL-334", LocalError, Exit.FAILED,
         "the service {program} did not start: {detail}",
         "{state}", "{hint}",
-    ),
-    "SWL-335": CatalogueEntry(
-        "service-manager-refused", LocalError, Exit.FAILED,
+    )
+    SERVICE_MANAGER_REFUSED: Final = _entry(
+        "SWL-335", LocalError, Exit.FAILED,
         "the command  {command}  failed: {detail}",
         "all data stay", "solve that, then run the same command again",
-    ),
-    "SWL-336": CatalogueEntry(
-        "service-of-another", LocalError, Exit.FAILED,
+    )
+    SERVICE_OF_ANOTHER: Final = _entry(
+        "SWL-336", LocalError, Exit.FAILED,
         "{path} starts a service of this name, and Swarmlet did not write it",
         _NOTHING_HERE, "go on with that service, or stop it, remove the file and run the same command again",
-    ),
-    "SWL-337": CatalogueEntry(
-        "not-removed", LocalError, Exit.FAILED,
+    )
+    NOT_REMOVED: Final = _entry(
+        "SWL-337", LocalError, Exit.FAILED,
         "{path} cannot be removed: {detail}",
         "what was removed before stays removed", "solve that, then run the same command again",
-    ),
+    )
     # ---- 4xx usage and configuration
-    "SWL-400": CatalogueEntry(
-        "usage", UsageError, Exit.USAGE,
+    USAGE: Final = _entry(
+        "SWL-400", UsageError, Exit.USAGE,
         "{detail}",
         NOTHING, "{hint}",
-    ),
-    "SWL-401": CatalogueEntry(
-        "config", ConfigError, Exit.USAGE,
+    )
+    CONFIG: Final = _entry(
+        "SWL-401", ConfigError, Exit.USAGE,
         "{count} setting(s) are wrong:{problems}",
         NOTHING, "{look}",
-    ),
-    "SWL-402": CatalogueEntry(
-        "tls-required", ConfigError, Exit.USAGE,
+    )
+    TLS_REQUIRED: Final = _entry(
+        "SWL-402", ConfigError, Exit.USAGE,
         "SWARM_TLS_ENABLED=false works only with a coordinator on this machine and {address} is not on it",
         NOTHING, "leave SWARM_TLS_ENABLED at its default",
-    ),
-    "SWL-403": CatalogueEntry(
-        "extra-missing", UsageError, Exit.USAGE,
+    )
+    EXTRA_MISSING: Final = _entry(
+        "SWL-403", UsageError, Exit.USAGE,
         "{feature} needs the package {package}, which is not installed",
         NOTHING, "pip install 'swarmlet[{extra}]'",
-    ),
-    "SWL-404": CatalogueEntry(
-        "interface-unusable", ConfigError, Exit.USAGE,
+    )
+    INTERFACE_UNUSABLE: Final = _entry(
+        "SWL-404", ConfigError, Exit.USAGE,
         "the network interface {interface} {detail}",
         NOTHING, "choose another with SWARM_BIND_INTERFACE, or unset it to let the routing table decide",
-    ),
-    "SWL-405": CatalogueEntry(
-        "file-faults", UsageError, Exit.USAGE,
+    )
+    FILE_FAULTS: Final = _entry(
+        "SWL-405", UsageError, Exit.USAGE,
         "{file} cannot be deployed; found {count} wrong:{problems}",
         NOTHING, "{hint}",
-    ),
-    "SWL-406": CatalogueEntry(
-        "no-packages", UsageError, Exit.USAGE,
+    )
+    NO_PACKAGES: Final = _entry(
+        "SWL-406", UsageError, Exit.USAGE,
         "{detail}",
         NOTHING, "{hint}",
-    ),
+    )
     # ---- 5xx workloads
-    "SWL-500": CatalogueEntry(
-        "no-node-fits", WorkError, Exit.NO_NODE_FITS,
+    NO_NODE_FITS: Final = _entry(
+        "SWL-500", WorkError, Exit.NO_NODE_FITS,
         "no node fits {workload}: {reasons}",
         "the workload stays pending and starts when a node fits", "{first}stratoswarm inspect {workload}",
-    ),
-    "SWL-501": CatalogueEntry(
-        "command-not-found", WorkError, Exit.FAILED,
+    )
+    COMMAND_NOT_FOUND: Final = _entry(
+        "SWL-501", WorkError, Exit.FAILED,
         "the command {command} does not exist {location}",
         "nothing else was started",
         "check the path of the command, or give the full one; --source brings a program of your machine;"
         " for a process,  --constraint name==NODE  chooses a node that has it",
-    ),
-    "SWL-502": CatalogueEntry(
-        "image-not-found", WorkError, Exit.FAILED,
+    )
+    IMAGE_NOT_FOUND: Final = _entry(
+        "SWL-502", WorkError, Exit.FAILED,
         "the image {image} is not on the node and cannot be pulled: {detail}",
         "nothing else was started",
         "check the image's name, or load it on the node; an image of your machine needs  stratoswarm image push IMAGE,"
         "  a private registry needs  stratoswarm secret set registry/HOST",
-    ),
-    "SWL-503": CatalogueEntry(
-        "engine-missing", WorkError, Exit.FAILED,
+    )
+    ENGINE_MISSING: Final = _entry(
+        "SWL-503", WorkError, Exit.FAILED,
         "no container engine answers on this node: {detail}",
         "process workloads still run", "start Docker, and mount /var/run/docker.sock into the agent's container",
-    ),
-    "SWL-504": CatalogueEntry(
-        "workload-not-found", NotFoundError, Exit.NOT_FOUND,
+    )
+    WORKLOAD_NOT_FOUND: Final = _entry(
+        "SWL-504", NotFoundError, Exit.NOT_FOUND,
         "there is no workload {name}",
         NOTHING, "stratoswarm ps --all",
-    ),
-    "SWL-505": CatalogueEntry(
-        "name-taken", UsageError, Exit.USAGE,
+    )
+    NAME_TAKEN: Final = _entry(
+        "SWL-505", UsageError, Exit.USAGE,
         "a workload named {name} exists already",
         NOTHING, "choose another --name, or  stratoswarm stop {name}",
-    ),
-    "SWL-506": CatalogueEntry(
-        "over-limit", WorkError, Exit.FAILED,
+    )
+    OVER_LIMIT: Final = _entry(
+        "SWL-506", WorkError, Exit.FAILED,
         "{wanted}, and this node allows {limit} ({key})",
         "the node did not start the workload", "ask for less, or raise {key} on the node",
-    ),
-    "SWL-507": CatalogueEntry(
-        "engine-refused", WorkError, Exit.FAILED,
+    )
+    ENGINE_REFUSED: Final = _entry(
+        "SWL-507", WorkError, Exit.FAILED,
         "the container engine refused the workload: {detail}",
         "nothing else was started", "change the option of the workload that the engine names",
-    ),
-    "SWL-508": CatalogueEntry(
-        "spawn-failed", WorkError, Exit.FAILED,
+    )
+    SPAWN_FAILED: Final = _entry(
+        "SWL-508", WorkError, Exit.FAILED,
         "the process could not be started on the node {node}: {detail}",
         "nothing else was started", "on the node run  swarmlet profile-hardware",
-    ),
-    "SWL-509": CatalogueEntry(
-        "output-unreachable", WorkError, Exit.UNREACHABLE,
+    )
+    OUTPUT_UNREACHABLE: Final = _entry(
+        "SWL-509", WorkError, Exit.UNREACHABLE,
         "the output of {workload} cannot be read from the node {node}: {detail}",
         "the workload itself did not change", "stratoswarm nodes inspect {node}",
-    ),
-    "SWL-510": CatalogueEntry(
-        "command-forbidden", WorkError, Exit.FAILED,
+    )
+    COMMAND_FORBIDDEN: Final = _entry(
+        "SWL-510", WorkError, Exit.FAILED,
         "the command cannot be run {location}: {detail}",
         "nothing else was started", "correct that {location}, or in the files that you brought, or run another command",
-    ),
-    "SWL-511": CatalogueEntry(
-        "wait-over", UnreachableError, Exit.TIMED_OUT,
+    )
+    WAIT_OVER: Final = _entry(
+        "SWL-511", UnreachableError, Exit.TIMED_OUT,
         "{workload} is still {state} after {seconds} s",
         "{workload} goes on", "stratoswarm inspect {workload}, or  stratoswarm {command} {workload}",
-    ),
-    "SWL-512": CatalogueEntry(
-        "not-started", WorkError, Exit.FAILED,
+    )
+    NOT_STARTED: Final = _entry(
+        "SWL-512", WorkError, Exit.FAILED,
         "{workload} failed to start: {reason}",
         "nothing else was started", "{hint}; stratoswarm inspect {workload}",
-    ),
-    "SWL-513": CatalogueEntry(
-        "output-gone", NotFoundError, Exit.NOT_FOUND,
+    )
+    OUTPUT_GONE: Final = _entry(
+        "SWL-513", NotFoundError, Exit.NOT_FOUND,
         "the output of {workload} is gone: the agent on {node} kept it in memory, and has restarted since or needed the"
         " room",
         "the cluster still knows how the workload ended",
         "stratoswarm inspect {workload};  next time save the output while it runs:  stratoswarm logs -f NAME > FILE",
-    ),
-    "SWL-514": CatalogueEntry(
-        "other-processor", WorkError, Exit.FAILED,
+    )
+    OTHER_PROCESSOR: Final = _entry(
+        "SWL-514", WorkError, Exit.FAILED,
         "the image {image} is for {made_for} processors and the processor of the node {node} is {processor}",
         "nothing else was started", "build the image for {processor} too, or  --constraint arch=={made_for}",
-    ),
-    "SWL-515": CatalogueEntry(
-        "update-failed", WorkError, Exit.FAILED,
+    )
+    UPDATE_FAILED: Final = _entry(
+        "SWL-515", WorkError, Exit.FAILED,
         "version {version} of {workload} failed: {reason}",
         "{serves}", "{look};  correct the version and deploy it again",
-    ),
-    "SWL-516": CatalogueEntry(
-        "overtaken", WorkError, Exit.FAILED,
+    )
+    OVERTAKEN: Final = _entry(
+        "SWL-516", WorkError, Exit.FAILED,
         "somebody else changed {workload} after you: it becomes version {theirs}, yours was {version}",
         "the later change goes on", "stratoswarm inspect {workload}",
-    ),
-    "SWL-517": CatalogueEntry(
-        "update-paused", WorkError, Exit.FAILED,
+    )
+    UPDATE_PAUSED: Final = _entry(
+        "SWL-517", WorkError, Exit.FAILED,
         "the update of {workload} to version {version} is paused",
         "replicas of both versions keep running", "stratoswarm update resume {workload}, or  stratoswarm update revert {workload}",
-    ),
-    "SWL-518": CatalogueEntry(
-        "node-unreachable", WorkError, Exit.UNREACHABLE,
+    )
+    NODE_UNREACHABLE: Final = _entry(
+        "SWL-518", WorkError, Exit.UNREACHABLE,
         "the node {node} cannot be asked for that: {detail}",
         "what runs there goes on", "stratoswarm nodes inspect {node}",
-    ),
-    "SWL-519": CatalogueEntry(
-        "port-closed", WorkError, Exit.UNREACHABLE,
+    )
+    PORT_CLOSED: Final = _entry(
+        "SWL-519", WorkError, Exit.UNREACHABLE,
         "port {port} of {workload} cannot be reached: {detail}",
         NOTHING, "{first}stratoswarm logs {workload}, to see whether it listens there",
-    ),
-    "SWL-520": CatalogueEntry(
-        "none-runs", WorkError, Exit.FAILED,
+    )
+    NONE_RUNS: Final = _entry(
+        "SWL-520", WorkError, Exit.FAILED,
         "{workload} cannot be reached: {detail}",
         NOTHING, "stratoswarm why {workload}",
-    ),
-    "SWL-521": CatalogueEntry(
-        "content-missing", WorkError, Exit.FAILED,
+    )
+    CONTENT_MISSING: Final = _entry(
+        "SWL-521", WorkError, Exit.FAILED,
         "the file {digest} cannot be had from the coordinator: {detail}",
         "nothing was started", "deploy the workload again: that brings its files anew",
-    ),
-    "SWL-522": CatalogueEntry(
-        "content-damaged", UsageError, Exit.USAGE,
+    )
+    CONTENT_DAMAGED: Final = _entry(
+        "SWL-522", UsageError, Exit.USAGE,
         "the file {digest} came damaged: it is {found}",
         "nothing of it was kept", "run the same command again; did the file change meanwhile?",
-    ),
-    "SWL-523": CatalogueEntry(
-        "content-refused", WorkError, Exit.FAILED,
+    )
+    CONTENT_REFUSED: Final = _entry(
+        "SWL-523", WorkError, Exit.FAILED,
         "what was brought for {path} cannot be put there: {detail}",
         "nothing was started", "correct what is brought, and deploy the workload again",
-    ),
-    "SWL-524": CatalogueEntry(
-        "move-failed", WorkError, Exit.FAILED,
+    )
+    MOVE_FAILED: Final = _entry(
+        "SWL-524", WorkError, Exit.FAILED,
         "{workload} did not move: {reason}",
         "the replica goes on where it is", "stratoswarm logs --previous {workload},  or choose another node",
-    ),
-    "SWL-530": CatalogueEntry(
-        "port-published", UsageError, Exit.USAGE,
+    )
+    PORT_PUBLISHED: Final = _entry(
+        "SWL-530", UsageError, Exit.USAGE,
         "port {port} of the coordinator leads to {workload} already",
         NOTHING, "publish another port, or  stratoswarm stop {workload}",
-    ),
-    "SWL-533": CatalogueEntry(
-        "port-shared", UsageError, Exit.USAGE,
+    )
+    PORT_SHARED: Final = _entry(
+        "SWL-533", UsageError, Exit.USAGE,
         "{workload} cannot listen on port {port} of {node}: the cluster itself does, to publish it on that machine",
         NOTHING, "-p {port}:OTHER  with the program on port OTHER, or  -p {port}:  with it on $SWARM_PORT",
-    ),
-    "SWL-549": CatalogueEntry(
-        "port-not-open", WorkError, Exit.FAILED,
+    )
+    PORT_NOT_OPEN: Final = _entry(
+        "SWL-549", WorkError, Exit.FAILED,
         "{workload} cannot be reached as asked: {ports}",
         "the workload stays, and the cluster goes on trying to open the port",
         "free the port, or publish another one; to look again:  stratoswarm why {workload}",
-    ),
-    "SWL-534": CatalogueEntry(
-        "port-itself", LocalError, Exit.FAILED,
+    )
+    PORT_ITSELF: Final = _entry(
+        "SWL-534", LocalError, Exit.FAILED,
         "port {port} is that of {workload} itself, which runs on this machine and can be reached there",
         NOTHING, "for another port  stratoswarm port-forward {workload} :{port}",
-    ),
-    "SWL-550": CatalogueEntry(
-        "port-not-lent", WorkError, Exit.FAILED,
+    )
+    PORT_NOT_LENT: Final = _entry(
+        "SWL-550", WorkError, Exit.FAILED,
         "the owner of the node {node} does not let containers open its port {port}",
         "nothing was started", "add {port} to SWARM_HOST_PORTS there, or  publish: {port}  at the coordinator",
-    ),
-    "SWL-560": CatalogueEntry(
-        "gpu-unavailable", WorkError, Exit.FAILED,
+    )
+    GPU_UNAVAILABLE: Final = _entry(
+        "SWL-560", WorkError, Exit.FAILED,
         "the node {node} cannot give it the GPUs that it asks for: {detail}",
         "nothing was started", "mend that on {node};  swarmlet profile-hardware  there shows its GPUs",
-    ),
-    "SWL-561": CatalogueEntry(
-        "gpu-toolkit-missing", WorkError, Exit.FAILED,
+    )
+    GPU_TOOLKIT_MISSING: Final = _entry(
+        "SWL-561", WorkError, Exit.FAILED,
         "the container engine of the node {node} lacks what NVIDIA's GPUs need",
         "nothing was started",
         "install NVIDIA's container toolkit there; then for Docker  nvidia-ctk runtime configure  and restart it, "
         "for Podman  nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml",
-    ),
-    "SWL-548": CatalogueEntry(
-        "disk-noexec", WorkError, Exit.FAILED,
+    )
+    DISK_NOEXEC: Final = _entry(
+        "SWL-548", WorkError, Exit.FAILED,
         "the node {node} cannot run programs that work brings: its data directory is mounted noexec",
         "nothing was started",
         "on {node}: mount it without noexec, or set SWARM_DATA_DIR; in a unit of systemd name it in ExecPaths=",
-    ),
-    "SWL-555": CatalogueEntry(
-        "device-missing", WorkError, Exit.FAILED,
+    )
+    DEVICE_MISSING: Final = _entry(
+        "SWL-555", WorkError, Exit.FAILED,
         "{device} of the node {node} cannot be used: {detail}",
         "nothing was started; the node tries again", "on {node}: {hint}",
-    ),
-    "SWL-531": CatalogueEntry(
-        "packages-missing", WorkError, Exit.FAILED,
+    )
+    PACKAGES_MISSING: Final = _entry(
+        "SWL-531", WorkError, Exit.FAILED,
         "it was brought without Python packages for {interpreter}",
         "nothing was started", "deploy the workload again: that brings them for every interpreter that nodes have now",
-    ),
-    "SWL-532": CatalogueEntry(
-        "wheel-damaged", WorkError, Exit.FAILED,
+    )
+    WHEEL_DAMAGED: Final = _entry(
+        "SWL-532", WorkError, Exit.FAILED,
         "the Python package {name} cannot be unpacked: {detail}",
         "nothing was started", "deploy the workload again with another version of the package",
-    ),
-    "SWL-525": CatalogueEntry(
-        "exec-not-allowed", WorkError, Exit.FAILED,
+    )
+    EXEC_NOT_ALLOWED: Final = _entry(
+        "SWL-525", WorkError, Exit.FAILED,
         "the owner of the node {node} does not allow commands inside its workloads",
         "{workload} runs on as before",
         "set SWARM_ALLOW_EXEC=true for the agent on {node} and start the agent again",
-    ),
-    "SWL-526": CatalogueEntry(
-        "exec-cut-off", WorkError, Exit.UNREACHABLE,
+    )
+    EXEC_CUT_OFF: Final = _entry(
+        "SWL-526", WorkError, Exit.UNREACHABLE,
         "the command inside {workload} did not come to its end: {detail}",
         "what it did until then stays done", "stratoswarm inspect {workload}",
-    ),
-    "SWL-527": CatalogueEntry(
-        "copy-failed", WorkError, Exit.FAILED,
+    )
+    COPY_FAILED: Final = _entry(
+        "SWL-527", WorkError, Exit.FAILED,
         "{path} in {workload} cannot be copied: {detail}",
         "what was copied until then stays",
         "{hint}",
-    ),
-    "SWL-528": CatalogueEntry(
-        "no-node-for-application", WorkError, Exit.NO_NODE_FITS,
+    )
+    NO_NODE_FOR_APPLICATION: Final = _entry(
+        "SWL-528", WorkError, Exit.NO_NODE_FITS,
         "no node can run all of {app} ({workloads}): {reasons}",
         NOTHING, "{hint}",
-    ),
-    "SWL-529": CatalogueEntry(
-        "images-unusable", WorkError, Exit.FAILED,
+    )
+    IMAGES_UNUSABLE: Final = _entry(
+        "SWL-529", WorkError, Exit.FAILED,
         "{app} cannot be deployed with these images:{problems}",
         NOTHING, "{hint}",
-    ),
-    "SWL-545": CatalogueEntry(
-        "images-late", UnreachableError, Exit.TIMED_OUT,
+    )
+    IMAGES_LATE: Final = _entry(
+        "SWL-545", UnreachableError, Exit.TIMED_OUT,
         "the images are still being fetched after {seconds} s",
         NOTHING, "deploy again with a longer --timeout, or without one",
-    ),
-    "SWL-535": CatalogueEntry(
-        "no-local-image", NotFoundError, Exit.NOT_FOUND,
+    )
+    NO_LOCAL_IMAGE: Final = _entry(
+        "SWL-535", NotFoundError, Exit.NOT_FOUND,
         "the container engine at {path} has no image {image}",
         NOTHING, "docker images  lists those that it has;  docker build -t {image} .  makes one",
-    ),
-    "SWL-536": CatalogueEntry(
-        "image-unknown", NotFoundError, Exit.NOT_FOUND,
+    )
+    IMAGE_UNKNOWN: Final = _entry(
+        "SWL-536", NotFoundError, Exit.NOT_FOUND,
         "nobody has pushed an image {name}",
         NOTHING, "stratoswarm image ls",
-    ),
-    "SWL-537": CatalogueEntry(
-        "image-in-use", UsageError, Exit.USAGE,
+    )
+    IMAGE_IN_USE: Final = _entry(
+        "SWL-537", UsageError, Exit.USAGE,
         "the image {name} is needed by {users}",
         NOTHING, "stratoswarm stop {user},  then remove it",
-    ),
-    "SWL-538": CatalogueEntry(
-        "export-failed", WorkError, Exit.FAILED,
+    )
+    EXPORT_FAILED: Final = _entry(
+        "SWL-538", WorkError, Exit.FAILED,
         "the image {image} cannot be read from the container engine at {path}: {detail}",
         "what was pushed before stays as it is", "{hint}",
-    ),
-    "SWL-539": CatalogueEntry(
-        "build-failed", WorkError, Exit.FAILED,
+    )
+    BUILD_FAILED: Final = _entry(
+        "SWL-539", WorkError, Exit.FAILED,
         "the image of {name} cannot be built: {detail}",
         "nothing was deployed", "{hint}",
-    ),
-    "SWL-540": CatalogueEntry(
-        "secret-unknown", NotFoundError, Exit.NOT_FOUND,
+    )
+    SECRET_UNKNOWN: Final = _entry(
+        "SWL-540", NotFoundError, Exit.NOT_FOUND,
         "nobody has set a secret {name}",
         NOTHING, "stratoswarm secret set {name}",
-    ),
-    "SWL-541": CatalogueEntry(
-        "secret-in-use", UsageError, Exit.USAGE,
+    )
+    SECRET_IN_USE: Final = _entry(
+        "SWL-541", UsageError, Exit.USAGE,
         "the secret {name} is needed by {users}",
         NOTHING, "stratoswarm stop {user},  then remove it",
-    ),
-    "SWL-546": CatalogueEntry(
-        "object-changed", UsageError, Exit.USAGE,
+    )
+    OBJECT_CHANGED: Final = _entry(
+        "SWL-546", UsageError, Exit.USAGE,
         "{name} was changed since it was read",
         NOTHING, "read it again, and make the change once more",
-    ),
-    "SWL-547": CatalogueEntry(
-        "too-many-objects", UsageError, Exit.USAGE,
+    )
+    TOO_MANY_OBJECTS: Final = _entry(
+        "SWL-547", UsageError, Exit.USAGE,
         "the cluster stores at most {count} objects of kubectl, with {size} together",
         NOTHING, "kubectl get configmaps --all-namespaces,  then delete those that nothing needs",
-    ),
-    "SWL-542": CatalogueEntry(
-        "secret-ungiven", WorkError, Exit.FAILED,
+    )
+    SECRET_UNGIVEN: Final = _entry(
+        "SWL-542", WorkError, Exit.FAILED,
         "the node {node} cannot give it the secret {name}: {detail}",
         "nothing was started", "{hint}",
-    ),
-    "SWL-543": CatalogueEntry(
-        "place-unseen", WorkError, Exit.FAILED,
+    )
+    PLACE_UNSEEN: Final = _entry(
+        "SWL-543", WorkError, Exit.FAILED,
         "the container engine of the node {node} does not see {place}, where the agent keeps {path} for it",
         "nothing was started", "start the agent's container with  -v {place}:{place}",
-    ),
-    "SWL-544": CatalogueEntry(
-        "secret-unsent", WorkError, Exit.FAILED,
+    )
+    SECRET_UNSENT: Final = _entry(
+        "SWL-544", WorkError, Exit.FAILED,
         "the secret {name} is not on the node yet: {detail}",
         "it is asked for again", "stratoswarm secret ls",
-    ),
-    "SWL-570": CatalogueEntry(
-        "transfer-interrupted", UnreachableError, Exit.UNREACHABLE,
+    )
+    TRANSFER_INTERRUPTED: Final = _entry(
+        "SWL-570", UnreachableError, Exit.UNREACHABLE,
         "the connection ended while volumes were copied",
         "no data was changed, and what has arrived is kept", "the same command goes on where this one ended",
-    ),
-    "SWL-571": CatalogueEntry(
-        "no-room-for-copy", LocalError, Exit.FAILED,
+    )
+    NO_ROOM_FOR_COPY: Final = _entry(
+        "SWL-571", LocalError, Exit.FAILED,
         "{path} has no room for the copy: {detail}",
         "no data was changed", "make room there, or choose another place",
-    ),
-    "SWL-572": CatalogueEntry(
-        "copy-under-way", WorkError, Exit.FAILED,
+    )
+    COPY_UNDER_WAY: Final = _entry(
+        "SWL-572", WorkError, Exit.FAILED,
         "{detail}",
         NOTHING, "try again when that has ended",
-    ),
-    "SWL-573": CatalogueEntry(
-        "volume-backup-damaged", UsageError, Exit.USAGE,
+    )
+    VOLUME_BACKUP_DAMAGED: Final = _entry(
+        "SWL-573", UsageError, Exit.USAGE,
         "{path} cannot be restored: {detail}",
         NOTHING, "restore another file that  stratoswarm volume backup  wrote",
-    ),
-    "SWL-574": CatalogueEntry(
-        "volume-backup-too-new", UsageError, Exit.USAGE,
+    )
+    VOLUME_BACKUP_TOO_NEW: Final = _entry(
+        "SWL-574", UsageError, Exit.USAGE,
         "a newer version wrote {path}, in format {found}; this one reads formats up to {known}",
         NOTHING, "update stratoswarm, then restore it",
-    ),
-    "SWL-575": CatalogueEntry(
-        "backup-command-failed", WorkError, Exit.FAILED,
+    )
+    BACKUP_COMMAND_FAILED: Final = _entry(
+        "SWL-575", WorkError, Exit.FAILED,
         "{command}, which runs before the backup, {detail}",
         "no backup was written, and earlier ones stay",
         "correct  x-backup: command  in the Compose file, or  backup: command  in the deploy file, and deploy it again",
-    ),
-    "SWL-576": CatalogueEntry(
-        "transfer-failed", WorkError, Exit.FAILED,
+    )
+    TRANSFER_FAILED: Final = _entry(
+        "SWL-576", WorkError, Exit.FAILED,
         "the volumes cannot be copied: {detail}",
         "no data was changed, and nothing is half there", "mend that, and run the same command again",
-    ),
-    "SWL-577": CatalogueEntry(
-        "restore-over-data", UsageError, Exit.USAGE,
+    )
+    RESTORE_OVER_DATA: Final = _entry(
+        "SWL-577", UsageError, Exit.USAGE,
         "this would destroy data that is there: {volumes}",
         NOTHING, "{hint}",
-    ),
-    "SWL-578": CatalogueEntry(
-        "data-move-failed", WorkError, Exit.FAILED,
+    )
+    DATA_MOVE_FAILED: Final = _entry(
+        "SWL-578", WorkError, Exit.FAILED,
         "{name} did not move to {node}: {reason}",
         "{state}", "mend that, and run the same command again",
-    ),
-    "SWL-581": CatalogueEntry(
-        "restore-unfinished", WorkError, Exit.FAILED,
+    )
+    RESTORE_UNFINISHED: Final = _entry(
+        "SWL-581", WorkError, Exit.FAILED,
         "{name} is not finished: {detail}",
         "the volumes on {nodes} are restored, and what was deployed before runs with them",
         "mend that, and run the same command again with  --replace",
-    ),
-    "SWL-582": CatalogueEntry(
-        "transfer-forgotten", UnreachableError, Exit.UNREACHABLE,
+    )
+    TRANSFER_FORGOTTEN: Final = _entry(
+        "SWL-582", UnreachableError, Exit.UNREACHABLE,
         "the coordinator has restarted during {name}, which may or may not be complete",
         "the work runs where its newest data is, and no volume is half there",
         "stratoswarm ps  and  stratoswarm volume ls  show how far it came; the same command does what is left",
-    ),
-    "SWL-588": CatalogueEntry(
-        "update-waits", WorkError, Exit.NO_NODE_FITS,
+    )
+    UPDATE_WAITS: Final = _entry(
+        "SWL-588", WorkError, Exit.NO_NODE_FITS,
         "version {version} of {workload} waits: {reason}",
         "{serves}, and the update goes on by itself when it can",
         "{first}deploy another version;  or  stratoswarm update revert {workload}  drops this one",
-    ),
-    "SWL-589": CatalogueEntry(
-        "volume-lost", WorkError, Exit.FAILED,
+    )
+    VOLUME_LOST: Final = _entry(
+        "SWL-589", WorkError, Exit.FAILED,
         "the volume {volume} is not on {node} any more ({last})",
         "the replica waits, so that it does not begin without its data",
         "stratoswarm volume restore FILE  brings a backup;  stratoswarm volume rm {volume}  lets it begin empty",
-    ),
-    "SWL-579": CatalogueEntry(
-        "transfer-timeout", WorkError, Exit.TIMED_OUT,
+    )
+    TRANSFER_TIMEOUT: Final = _entry(
+        "SWL-579", WorkError, Exit.TIMED_OUT,
         "{name} has not ended within {seconds} s: {stage}",
         "it goes on", "stratoswarm ps",
-    ),
-    "SWL-580": CatalogueEntry(
-        "compose-engine-failed", LocalError, Exit.FAILED,
+    )
+    COMPOSE_ENGINE_FAILED: Final = _entry(
+        "SWL-580", LocalError, Exit.FAILED,
         "the project cannot be taken from the container engine at {path}: {detail}",
         "its data is as it was", "run this as a user who may use Docker;  DOCKER_HOST=unix://PATH  names another socket",
-    ),
-    "SWL-586": CatalogueEntry(
-        "copy-not-exact", WorkError, Exit.FAILED,
+    )
+    COPY_NOT_EXACT: Final = _entry(
+        "SWL-586", WorkError, Exit.FAILED,
         "the copy would lack {losses}",
         "the original is as it was",
         "remove what is not needed, or choose another node;  stratoswarm volume backup  and  volume restore --to NODE --replace  go on without it",
-    ),
-    "SWL-587": CatalogueEntry(
-        "image-differs", WorkError, Exit.FAILED,
+    )
+    IMAGE_DIFFERS: Final = _entry(
+        "SWL-587", WorkError, Exit.FAILED,
         "{node} cannot get the image that {name} runs as {image}: {detail}",
         "it runs on, with its data",
         "on {source}, make sure by  docker tag  that {image} means the image of the container that runs; then  stratoswarm image push {image} , deploy again, and move it",
-    ),
-    "SWL-583": CatalogueEntry(
-        "compose-image-moved", LocalError, Exit.FAILED,
+    )
+    COMPOSE_IMAGE_MOVED: Final = _entry(
+        "SWL-583", LocalError, Exit.FAILED,
         "the service {name} ran with another image than {image} means now, and the cluster cannot ask for the earlier one",
         "the project and its data are as they were",
         "docker compose up -d  gives the data to the image of now; adopt the project when that works",
-    ),
-    "SWL-590": CatalogueEntry(
-        "volume-full", WorkError, Exit.FAILED,
+    )
+    VOLUME_FULL: Final = _entry(
+        "SWL-590", WorkError, Exit.FAILED,
         "it wrote more than its volume {name} may hold: {size} of {limit}",
         "the data stays where it is", "deploy it again with a larger  size  for that volume",
-    ),
-    "SWL-591": CatalogueEntry(
-        "volume-not-found", NotFoundError, Exit.NOT_FOUND,
+    )
+    VOLUME_NOT_FOUND: Final = _entry(
+        "SWL-591", NotFoundError, Exit.NOT_FOUND,
         "there is no volume {name}",
         NOTHING, "stratoswarm volume ls",
-    ),
-    "SWL-592": CatalogueEntry(
-        "volume-in-use", UsageError, Exit.USAGE,
+    )
+    VOLUME_IN_USE: Final = _entry(
+        "SWL-592", UsageError, Exit.USAGE,
         "replica {replica} of {workload} uses the volume {name}",
         NOTHING, "stratoswarm stop {workload},  then remove it",
-    ),
-    "SWL-593": CatalogueEntry(
-        "volume-left-behind", UsageError, Exit.USAGE,
+    )
+    VOLUME_LEFT_BEHIND: Final = _entry(
+        "SWL-593", UsageError, Exit.USAGE,
         "this would leave data behind on {node}: {volumes}",
         NOTHING,
         "{hint};  with  --leave-volumes  the work begins elsewhere with empty volumes",
-    ),
-    "SWL-594": CatalogueEntry(
-        "scratch-full", WorkError, Exit.FAILED,
+    )
+    SCRATCH_FULL: Final = _entry(
+        "SWL-594", WorkError, Exit.FAILED,
         "it wrote more than its scratch directories may hold: {size} of {limit}",
         "its volumes stay",
         "deploy it with more in  container: {{scratch: SIZE}},  or in an emptyDir's sizeLimit",
-    ),
+    )
     # ---- 6xx coordinator and store
-    "SWL-600": CatalogueEntry(
-        "cluster-exists", UsageError, Exit.USAGE,
+    CLUSTER_EXISTS: Final = _entry(
+        "SWL-600", UsageError, Exit.USAGE,
         "there is already a cluster in {path}",
         NOTHING, "stratoswarm cluster start",
-    ),
-    "SWL-601": CatalogueEntry(
-        "cluster-missing", StateError, Exit.FAILED,
+    )
+    CLUSTER_MISSING: Final = _entry(
+        "SWL-601", StateError, Exit.FAILED,
         "there is no cluster in {path}",
         NOTHING, "stratoswarm cluster init, or  stratoswarm up",
-    ),
-    "SWL-602": CatalogueEntry(
-        "store-damaged", StateError, Exit.FAILED,
+    )
+    STORE_DAMAGED: Final = _entry(
+        "SWL-602", StateError, Exit.FAILED,
         "the cluster database {path} is damaged: {detail}",
         "the coordinator did not start and did not change the file",
         "move this directory away and run  stratoswarm cluster restore BACKUP; work on the nodes goes on meanwhile",
-    ),
-    "SWL-603": CatalogueEntry(
-        "ca-key-missing", StateError, Exit.FAILED,
+    )
+    CA_KEY_MISSING: Final = _entry(
+        "SWL-603", StateError, Exit.FAILED,
         "the key that opens the certificate authority is missing or wrong: {path}",
         "the coordinator did not start and changed nothing",
         "copy the key file back from where you keep it, or restore a backup, which has all keys:"
         "  stratoswarm cluster restore BACKUP",
-    ),
-    "SWL-604": CatalogueEntry(
-        "token-not-found", NotFoundError, Exit.NOT_FOUND,
+    )
+    TOKEN_NOT_FOUND: Final = _entry(
+        "SWL-604", NotFoundError, Exit.NOT_FOUND,
         "there is no token {name}",
         NOTHING, "stratoswarm cluster token ls",
-    ),
-    "SWL-605": CatalogueEntry(
-        "node-not-found", NotFoundError, Exit.NOT_FOUND,
+    )
+    NODE_NOT_FOUND: Final = _entry(
+        "SWL-605", NotFoundError, Exit.NOT_FOUND,
         "there is no node {name}",
         NOTHING, "stratoswarm nodes ls",
-    ),
-    "SWL-606": CatalogueEntry(
-        "ambiguous", UsageError, Exit.USAGE,
+    )
+    AMBIGUOUS: Final = _entry(
+        "SWL-606", UsageError, Exit.USAGE,
         "{name} could be any of {matches}",
         NOTHING, "give more of the id, or the full name",
-    ),
-    "SWL-607": CatalogueEntry(
-        "token-too-long-lived", UsageError, Exit.USAGE,
+    )
+    TOKEN_TOO_LONG_LIVED: Final = _entry(
+        "SWL-607", UsageError, Exit.USAGE,
         "a token that is valid for {asked} is a risk; without --force 7d is the most",
         NOTHING, "choose a shorter --expires, or add --force",
-    ),
-    "SWL-608": CatalogueEntry(
-        "request-refused", UsageError, Exit.USAGE,
+    )
+    REQUEST_REFUSED: Final = _entry(
+        "SWL-608", UsageError, Exit.USAGE,
         "the coordinator cannot take this request: {detail}",
         NOTHING, "{hint}",
-    ),
-    "SWL-609": CatalogueEntry(
-        "store-newer", StateError, Exit.FAILED,
+    )
+    STORE_NEWER: Final = _entry(
+        "SWL-609", StateError, Exit.FAILED,
         "the cluster database {path} was written by a newer version (schema {theirs}, this one knows {ours})",
         "the coordinator did not start and did not change the file", "start the newer version again",
-    ),
-    "SWL-610": CatalogueEntry(
-        "key-permissions", StateError, Exit.FAILED,
+    )
+    KEY_PERMISSIONS: Final = _entry(
+        "SWL-610", StateError, Exit.FAILED,
         "the key file {path} can be read by others or belongs to another user",
         "the coordinator did not start and changed nothing", "chmod 600 {path}",
-    ),
-    "SWL-611": CatalogueEntry(
-        "key-damaged", StateError, Exit.FAILED,
+    )
+    KEY_DAMAGED: Final = _entry(
+        "SWL-611", StateError, Exit.FAILED,
         "the key file {path} is damaged: {detail}",
         "the coordinator did not start and changed nothing", "copy the file back from where you keep it",
-    ),
-    "SWL-612": CatalogueEntry(
-        "key-unreadable", StateError, Exit.FAILED,
+    )
+    KEY_UNREADABLE: Final = _entry(
+        "SWL-612", StateError, Exit.FAILED,
         "the key file {path} cannot be read: {detail}",
         "the coordinator did not start and changed nothing", "check the path and its permissions",
-    ),
-    "SWL-613": CatalogueEntry(
-        "ca-expired", StateError, Exit.FAILED,
+    )
+    CA_EXPIRED: Final = _entry(
+        "SWL-613", StateError, Exit.FAILED,
         "the certificate authority cannot sign: its intermediate certificate expired on {at}",
         "workloads on the nodes go on",
         "set this machine's clock if it is wrong; else copy the root key {path} back and restart the coordinator, which"
         " makes a new certificate with it",
-    ),
-    "SWL-614": CatalogueEntry(
-        "clock-unset", StateError, Exit.FAILED,
+    )
+    CLOCK_UNSET: Final = _entry(
+        "SWL-614", StateError, Exit.FAILED,
         "this machine's clock says {at}; certificates that a cluster gets now would expire as soon as the clock is right",
         NOTHING, "set the clock (timedatectl set-ntp true), then run the same command again",
-    ),
-    "SWL-615": CatalogueEntry(
-        "database-missing", StateError, Exit.FAILED,
+    )
+    DATABASE_MISSING: Final = _entry(
+        "SWL-615", StateError, Exit.FAILED,
         "the database {path}/{database} is missing, but the keys of its cluster are there",
         "the coordinator did not start a new cluster with them",
         "mv {path} {path}.old  and  stratoswarm cluster restore BACKUP; without a backup  stratoswarm up  starts a new"
         " cluster, which every device has to join again",
-    ),
-    "SWL-616": CatalogueEntry(
-        "node-unasked", StateError, Exit.UNREACHABLE,
+    )
+    NODE_UNASKED: Final = _entry(
+        "SWL-616", StateError, Exit.UNREACHABLE,
         "the coordinator cannot ask the node {node}: {detail}",
         "nothing was changed", "stratoswarm nodes inspect {node}",
-    ),
-    "SWL-617": CatalogueEntry(
-        "event-untold", StateError, Exit.FAILED,
+    )
+    EVENT_UNTOLD: Final = _entry(
+        "SWL-617", StateError, Exit.FAILED,
         "the coordinator did not send the event: {detail}",
         "no node received it", "shorten it, or start the coordinator with  STRATOSWARM_GOSSIP_MS=1000",
-    ),
-    "SWL-618": CatalogueEntry(
-        "pairing-not-found", NotFoundError, Exit.NOT_FOUND,
+    )
+    PAIRING_NOT_FOUND: Final = _entry(
+        "SWL-618", NotFoundError, Exit.NOT_FOUND,
         "no device with the code or id {name} waits for approval",
         NOTHING,
         "compare it with the code that the device shows;  stratoswarm nodes pending  lists the devices that wait",
-    ),
-    "SWL-619": CatalogueEntry(
-        "clock-ahead", StateError, Exit.FAILED,
+    )
+    CLOCK_AHEAD: Final = _entry(
+        "SWL-619", StateError, Exit.FAILED,
         "this machine's clock says {at}, {ahead} later than the last record of this cluster",
         "the coordinator signed and deleted nothing by that clock",
         "set the clock (timedatectl set-ntp true); if it is right, run  stratoswarm down  and once"
         "  stratoswarm up --accept-clock",
-    ),
-    "SWL-620": CatalogueEntry(
-        "backup-unusable", StateError, Exit.FAILED,
+    )
+    BACKUP_UNUSABLE: Final = _entry(
+        "SWL-620", StateError, Exit.FAILED,
         "{path} cannot be restored: {detail}",
         NOTHING, "{hint}",
-    ),
-    "SWL-621": CatalogueEntry(
-        "backup-passphrase", StateError, Exit.REFUSED,
+    )
+    BACKUP_PASSPHRASE: Final = _entry(
+        "SWL-621", StateError, Exit.REFUSED,
         "the passphrase does not open the keys in {path}",
         NOTHING, "run the same command with the passphrase that you gave when you made the backup",
-    ),
-    "SWL-622": CatalogueEntry(
-        "backup-unwritten", StateError, Exit.FAILED,
+    )
+    BACKUP_UNWRITTEN: Final = _entry(
+        "SWL-622", StateError, Exit.FAILED,
         "the backup {path} was not written: {detail}",
         "the cluster goes on, and {kept}", "{hint}",
-    ),
-    "SWL-623": CatalogueEntry(
-        "restore-occupied", StateError, Exit.FAILED,
+    )
+    RESTORE_OCCUPIED: Final = _entry(
+        "SWL-623", StateError, Exit.FAILED,
         "the backup is not restored into {path}: {detail}",
         NOTHING, "{hint}",
-    ),
-    "SWL-624": CatalogueEntry(
-        "restored-elsewhere", RefusedError, Exit.REFUSED,
+    )
+    RESTORED_ELSEWHERE: Final = _entry(
+        "SWL-624", RefusedError, Exit.REFUSED,
         "this cluster was restored elsewhere, on {machine} at {at}, and its nodes have moved there",
         "this coordinator decides nothing any more, and {path} still has its data and all keys",
         "use the cluster on {machine}; here run  stratoswarm down  and delete what is in {path}, but for the"
         " directory node; to go on here instead, stop the coordinator on {machine} and run"
         "  stratoswarm cluster recover",
-    ),
-    "SWL-625": CatalogueEntry(
-        "restore-beside-living", RefusedError, Exit.REFUSED,
+    )
+    RESTORE_BESIDE_LIVING: Final = _entry(
+        "SWL-625", RefusedError, Exit.REFUSED,
         "the cluster of this backup still runs at {address}, and a restored copy would end it",
         NOTHING,
         "to try the backup, add  --trial; to move the cluster, run  stratoswarm down  on its coordinators"
         " first, or add  --force  and stop them before you start this one",
-    ),
-    "SWL-626": CatalogueEntry(
-        "trial-stays-alone", RefusedError, Exit.REFUSED,
+    )
+    TRIAL_STAYS_ALONE: Final = _entry(
+        "SWL-626", RefusedError, Exit.REFUSED,
         "this is a trial of a backup, which gets no other coordinators",
         NOTHING, "to use the backup for real, restore it into another directory without  --trial",
-    ),
-    "SWL-627": CatalogueEntry(
-        "not-started-by-up", LocalError, Exit.UNREACHABLE,
+    )
+    NOT_STARTED_BY_UP: Final = _entry(
+        "SWL-627", LocalError, Exit.UNREACHABLE,
         "the coordinator in {path} runs by  cluster start  (process {pid}), and  down  stops only what  up  started",
         "it goes on", "press Ctrl-C where it runs, or  kill {pid}",
-    ),
+    )
     # ---- 7xx admin and local API
-    "SWL-700": CatalogueEntry(
-        "coordinator-not-running", UnreachableError, Exit.UNREACHABLE,
+    COORDINATOR_NOT_RUNNING: Final = _entry(
+        "SWL-700", UnreachableError, Exit.UNREACHABLE,
         "no coordinator answers on {path}: {detail}",
         NOTHING, "{first}stratoswarm up, or  stratoswarm cluster start",
-    ),
-    "SWL-701": CatalogueEntry(
-        "forbidden", RefusedError, Exit.REFUSED,
+    )
+    FORBIDDEN: Final = _entry(
+        "SWL-701", RefusedError, Exit.REFUSED,
         "user {user} may not do this; the role {role} is needed",
         NOTHING, "run it as the user that runs the coordinator, or as root",
-    ),
-    "SWL-702": CatalogueEntry(
-        "coordinator-lost", UnreachableError, Exit.UNREACHABLE,
+    )
+    COORDINATOR_LOST: Final = _entry(
+        "SWL-702", UnreachableError, Exit.UNREACHABLE,
         "the coordinator on {path} went away before it answered: {detail}",
         "it may have made the change or not", "when it answers again, look first: {look}",
-    ),
-    "SWL-703": CatalogueEntry(
-        "coordinator-away", UnreachableError, Exit.UNREACHABLE,
+    )
+    COORDINATOR_AWAY: Final = _entry(
+        "SWL-703", UnreachableError, Exit.UNREACHABLE,
         "the coordinator on {path} went away and did not come back in {seconds} s: {detail}",
         "the work that it had accepted goes on",
         "on its machine run  stratoswarm up;  look what is done already (stratoswarm ps), then run the same command for"
         " the rest",
-    ),
-    "SWL-704": CatalogueEntry(
-        "no-session", RefusedError, Exit.REFUSED,
+    )
+    NO_SESSION: Final = _entry(
+        "SWL-704", RefusedError, Exit.REFUSED,
         "this page's session is over, or its address was used before",
         NOTHING, "press Enter where  stratoswarm ui  runs, or run it again, and open the new address",
-    ),
-    "SWL-705": CatalogueEntry(
-        "unknown-token", RefusedError, Exit.REFUSED,
+    )
+    UNKNOWN_TOKEN: Final = _entry(
+        "SWL-705", RefusedError, Exit.REFUSED,
         "the cluster does not know who asks: the token is missing, expired, revoked, or another cluster's",
         NOTHING,
         "ask an administrator of the cluster for an invitation (stratoswarm users invite NAME), then run  stratoswarm"
         " login INVITATION",
-    ),
-    "SWL-706": CatalogueEntry(
-        "not-granted", RefusedError, Exit.REFUSED,
+    )
+    NOT_GRANTED: Final = _entry(
+        "SWL-706", RefusedError, Exit.REFUSED,
         "{user} has the role {role}, and this needs {needed}",
         NOTHING, "an administrator of the cluster can change that:  stratoswarm users grant {command}",
-    ),
-    "SWL-707": CatalogueEntry(
-        "user-not-found", NotFoundError, Exit.NOT_FOUND,
+    )
+    USER_NOT_FOUND: Final = _entry(
+        "SWL-707", NotFoundError, Exit.NOT_FOUND,
         "no person, robot or token is called {name}",
         NOTHING, "stratoswarm users ls",
-    ),
-    "SWL-708": CatalogueEntry(
-        "user-exists", UsageError, Exit.USAGE,
+    )
+    USER_EXISTS: Final = _entry(
+        "SWL-708", UsageError, Exit.USAGE,
         "{name} has the role {role} already",
         NOTHING, "stratoswarm users grant {name} ROLE  changes it",
-    ),
-    "SWL-709": CatalogueEntry(
-        "api-off", UsageError, Exit.USAGE,
+    )
+    API_OFF: Final = _entry(
+        "SWL-709", UsageError, Exit.USAGE,
         "the cluster does not answer other machines",
         NOTHING,
         "start the coordinator with  STRATOSWARM_API=0.0.0.0  (port 7947), then invite again; a service by"
         "  sudo stratoswarm up --at-boot --api 0.0.0.0",
-    ),
-    "SWL-710": CatalogueEntry(
-        "invitation-over", RefusedError, Exit.REFUSED,
+    )
+    INVITATION_OVER: Final = _entry(
+        "SWL-710", RefusedError, Exit.REFUSED,
         "the cluster does not take this invitation: somebody used it, or it is more than an hour old",
         NOTHING,
         "ask for another one:  stratoswarm users invite NAME,  for a browser  stratoswarm ui --link,  for a coordinator"
         "  stratoswarm cluster members add",
-    ),
-    "SWL-711": CatalogueEntry(
-        "context-unusable", LocalError, Exit.FAILED,
+    )
+    CONTEXT_UNUSABLE: Final = _entry(
+        "SWL-711", LocalError, Exit.FAILED,
         "the context {name} cannot be used: {detail}",
         NOTHING, "{hint}",
-    ),
-    "SWL-712": CatalogueEntry(
-        "other-authority", RefusedError, Exit.REFUSED,
+    )
+    OTHER_AUTHORITY: Final = _entry(
+        "SWL-712", RefusedError, Exit.REFUSED,
         "{address} does not prove that it is the cluster that you mean: {detail}",
         "no code and no token was sent", "check the address, and ask an administrator for a new invitation",
-    ),
-    "SWL-713": CatalogueEntry(
-        "too-many-tokens", RefusedError, Exit.REFUSED,
+    )
+    TOO_MANY_TOKENS: Final = _entry(
+        "SWL-713", RefusedError, Exit.REFUSED,
         "too many wrong tokens came from {seen}",
         NOTHING, "wait {seconds} s, then try again with a good one",
-    ),
-    "SWL-714": CatalogueEntry(
-        "signed-in-unknown", RefusedError, Exit.REFUSED,
+    )
+    SIGNED_IN_UNKNOWN: Final = _entry(
+        "SWL-714", RefusedError, Exit.REFUSED,
         "you have signed in as {name}, and the cluster knows no person with that name",
         NOTHING, "an administrator of the cluster can let you in:  stratoswarm users invite {name} --role viewer",
-    ),
-    "SWL-716": CatalogueEntry(
-        "outside-the-scope", RefusedError, Exit.REFUSED,
+    )
+    OUTSIDE_THE_SCOPE: Final = _entry(
+        "SWL-716", RefusedError, Exit.REFUSED,
         "{user} may use the part of the cluster with the label {scope}, and this is for people who may use all of it",
         NOTHING, "an administrator of the cluster can change that:  stratoswarm users grant {user} ROLE --on all",
-    ),
-    "SWL-717": CatalogueEntry(
-        "label-of-a-scope", RefusedError, Exit.REFUSED,
+    )
+    LABEL_OF_A_SCOPE: Final = _entry(
+        "SWL-717", RefusedError, Exit.REFUSED,
         "the label {label} says who may use a node, so only administrators change it",
         NOTHING, "ask an administrator of the cluster to do it",
-    ),
-    "SWL-718": CatalogueEntry(
-        "too-many-watches", RefusedError, Exit.REFUSED,
+    )
+    TOO_MANY_WATCHES: Final = _entry(
+        "SWL-718", RefusedError, Exit.REFUSED,
         "{who} {most} watches open, and more are not served",
         NOTHING, "end a program that watches or follows output, or close a page of the dashboard; then try again",
-    ),
-    "SWL-719": CatalogueEntry(
-        "keeps-sealed-values", RefusedError, Exit.REFUSED,
+    )
+    KEEPS_SEALED_VALUES: Final = _entry(
+        "SWL-719", RefusedError, Exit.REFUSED,
         "{name} has sealed variables, and a change of {part} could show their values to {user}, who may not exec",
         NOTHING,
         "apply or deploy its file with all values, or ask an administrator for  stratoswarm users grant {user} operator --exec",
-    ),
-    "SWL-720": CatalogueEntry(
-        "coordinator-name-taken", WorkError, Exit.FAILED,
+    )
+    COORDINATOR_NAME_TAKEN: Final = _entry(
+        "SWL-720", WorkError, Exit.FAILED,
         "another coordinator of this cluster is called {name}",
         NOTHING, "choose another name with --name, or see who there is: stratoswarm cluster members",
-    ),
-    "SWL-721": CatalogueEntry(
-        "not-the-leader", UnreachableError, Exit.UNREACHABLE,
+    )
+    NOT_THE_LEADER: Final = _entry(
+        "SWL-721", UnreachableError, Exit.UNREACHABLE,
         "{leader} decides for the cluster now, not this coordinator",
         NOTHING, "ask there ({api}), or run the same command again when one is elected",
-    ),
-    "SWL-722": CatalogueEntry(
-        "no-leader", UnreachableError, Exit.UNREACHABLE,
+    )
+    NO_LEADER: Final = _entry(
+        "SWL-722", UnreachableError, Exit.UNREACHABLE,
         "no coordinator decides for the cluster at the moment",
         "work goes on where it runs", "run the same command again in a few seconds; if that does not help, start the"
         " coordinators that are down: stratoswarm cluster members",
-    ),
-    "SWL-723": CatalogueEntry(
-        "no-such-coordinator", NotFoundError, Exit.NOT_FOUND,
+    )
+    NO_SUCH_COORDINATOR: Final = _entry(
+        "SWL-723", NotFoundError, Exit.NOT_FOUND,
         "there is no coordinator {name}",
         NOTHING, "stratoswarm cluster members",
-    ),
-    "SWL-724": CatalogueEntry(
-        "coordinator-leads", WorkError, Exit.FAILED,
+    )
+    COORDINATOR_LEADS: Final = _entry(
+        "SWL-724", WorkError, Exit.FAILED,
         "{name} decides for the cluster now, and cannot be removed meanwhile",
         NOTHING, "stratoswarm cluster members handover  and the same command again",
-    ),
-    "SWL-725": CatalogueEntry(
-        "no-other-coordinators", WorkError, Exit.FAILED,
+    )
+    NO_OTHER_COORDINATORS: Final = _entry(
+        "SWL-725", WorkError, Exit.FAILED,
         "this cluster has one coordinator",
         NOTHING, "to add another: stratoswarm cluster members add",
-    ),
-    "SWL-726": CatalogueEntry(
-        "other-coordinator-away", UnreachableError, Exit.UNREACHABLE,
+    )
+    OTHER_COORDINATOR_AWAY: Final = _entry(
+        "SWL-726", UnreachableError, Exit.UNREACHABLE,
         "the coordinator {name} does not answer: {detail}",
         NOTHING, "stratoswarm cluster members  shows who answers",
-    ),
-    "SWL-727": CatalogueEntry(
-        "few-coordinators", UnreachableError, Exit.UNREACHABLE,
+    )
+    FEW_COORDINATORS: Final = _entry(
+        "SWL-727", UnreachableError, Exit.UNREACHABLE,
         "fewer coordinators than decide could take what this needs: {detail}",
         NOTHING, "stratoswarm cluster members  shows who answers, then run the same command again",
-    ),
-    "SWL-728": CatalogueEntry(
-        "coordinator-removed", RefusedError, Exit.REFUSED,
+    )
+    COORDINATOR_REMOVED: Final = _entry(
+        "SWL-728", RefusedError, Exit.REFUSED,
         "this coordinator was removed from the cluster",
         "the cluster goes on without it, and {path} still has a copy of everything and all keys",
         "use the cluster on another coordinator; here run  stratoswarm down  and"
         " delete what is in {path}, but for the directory node: with that this machine stays a node;"
         " to make it a coordinator again: stratoswarm cluster members add  on another one",
-    ),
-    "SWL-729": CatalogueEntry(
-        "coordinator-behind", WorkError, Exit.FAILED,
+    )
+    COORDINATOR_BEHIND: Final = _entry(
+        "SWL-729", WorkError, Exit.FAILED,
         "{who} does not answer, or lacks some of what was recorded",
         NOTHING, "stratoswarm cluster members  shows who is behind; then run the same command again",
-    ),
-    "SWL-730": CatalogueEntry(
-        "leader-changed", UnreachableError, Exit.UNREACHABLE,
+    )
+    LEADER_CHANGED: Final = _entry(
+        "SWL-730", UnreachableError, Exit.UNREACHABLE,
         "this coordinator stopped deciding for the cluster before the others had confirmed the change",
         "it may have been recorded or not", "look first, or run the same command again: stratoswarm audit",
-    ),
-    "SWL-731": CatalogueEntry(
-        "join-occupied", UsageError, Exit.USAGE,
+    )
+    JOIN_OCCUPIED: Final = _entry(
+        "SWL-731", UsageError, Exit.USAGE,
         "there is a cluster in {path}, so that this machine cannot be a coordinator of another one",
         NOTHING, "choose another  --data-dir,  or move away what is in {path}, but for the directory node,"
         " and run the same command again",
-    ),
-    "SWL-732": CatalogueEntry(
-        "log-damaged", StateError, Exit.FAILED,
+    )
+    LOG_DAMAGED: Final = _entry(
+        "SWL-732", StateError, Exit.FAILED,
         "what this coordinator keeps of the common log in {path} is damaged: {detail}",
         "it did not start and changed nothing; the other coordinators go on",
         "move {path} away, then on another coordinator run  stratoswarm cluster members remove NAME  and"
         "  stratoswarm cluster members add",
-    ),
-    "SWL-733": CatalogueEntry(
-        "nothing-lost", UsageError, Exit.USAGE,
+    )
+    NOTHING_LOST: Final = _entry(
+        "SWL-733", UsageError, Exit.USAGE,
         "the cluster needs no recovery: {name} decides for it",
         NOTHING, "stratoswarm cluster members",
-    ),
-    "SWL-734": CatalogueEntry(
-        "files-on-their-way", UnreachableError, Exit.UNREACHABLE,
+    )
+    FILES_ON_THEIR_WAY: Final = _entry(
+        "SWL-734", UnreachableError, Exit.UNREACHABLE,
         "other coordinators are still fetching the files that this needs",
         NOTHING, "run the same command again: they go on",
-    ),
-    "SWL-735": CatalogueEntry(
-        "node-cannot-vote", WorkError, Exit.FAILED,
+    )
+    NODE_CANNOT_VOTE: Final = _entry(
+        "SWL-735", WorkError, Exit.FAILED,
         "{name} cannot vote: {detail}",
         NOTHING, "choose another node, or run the same command again when that has changed: stratoswarm nodes ls",
-    ),
-    "SWL-736": CatalogueEntry(
-        "coordinator-older", WorkError, Exit.FAILED,
+    )
+    COORDINATOR_OLDER: Final = _entry(
+        "SWL-736", WorkError, Exit.FAILED,
         "the coordinator {name} is of an older version, which does not know this",
         NOTHING, "update it first, then run the same command again",
-    ),
-    "SWL-737": CatalogueEntry(
-        "no-line", WorkError, Exit.FAILED,
+    )
+    NO_LINE: Final = _entry(
+        "SWL-737", WorkError, Exit.FAILED,
         "the coordinator has no agents to hand out, so no line can install one",
         "the token that was made for the line is revoked",
         "put the files swarmlet-PROCESSOR and their .sig (of a release, or of  make programs) beside the"
         " program stratoswarm or into STRATOSWARM_AGENTS_DIR; or use  --output docker",
-    ),
-    "SWL-738": CatalogueEntry(
-        "node-name-taken", UsageError, Exit.USAGE,
+    )
+    NODE_NAME_TAKEN: Final = _entry(
+        "SWL-738", UsageError, Exit.USAGE,
         "another node is called {name}",
         "{old} keeps its name",
         "choose another name, or free this one first:  stratoswarm nodes rename {name} OTHER",
-    ),
-    "SWL-739": CatalogueEntry(
-        "coordinator-unfit", WorkError, Exit.FAILED,
+    )
+    COORDINATOR_UNFIT: Final = _entry(
+        "SWL-739", WorkError, Exit.FAILED,
         "{name} should not lead: {why}",
         "another one leads", "mend that on its machine, or name another one: stratoswarm cluster members",
-    ),
-    "SWL-740": CatalogueEntry(
-        "node-update-under-way", WorkError, Exit.FAILED,
+    )
+    NODE_UPDATE_UNDER_WAY: Final = _entry(
+        "SWL-740", WorkError, Exit.FAILED,
         "an update of nodes to version {version} is under way",
         "that update goes on",
         "see how far it is:  stratoswarm nodes update --status;  to end it:  stratoswarm nodes update --stop",
-    ),
-    "SWL-741": CatalogueEntry(
-        "node-update-halted", WorkError, Exit.FAILED,
+    )
+    NODE_UPDATE_HALTED: Final = _entry(
+        "SWL-741", WorkError, Exit.FAILED,
         "the update of nodes to {version} is halted by {detail}",
         "{updated} node(s) have the new version; no further node is asked",
         "update to a corrected, higher version; to give this one up:  stratoswarm nodes update --stop;  if the"
         " fault was the device's:  stratoswarm nodes update --retry",
-    ),
-    "SWL-742": CatalogueEntry(
-        "no-node-update", NotFoundError, Exit.NOT_FOUND,
+    )
+    NO_NODE_UPDATE: Final = _entry(
+        "SWL-742", NotFoundError, Exit.NOT_FOUND,
         "there was no update of nodes yet",
         NOTHING, "begin one:  stratoswarm nodes update",
-    ),
-    "SWL-743": CatalogueEntry(
-        "no-agents", WorkError, Exit.FAILED,
+    )
+    NO_AGENTS: Final = _entry(
+        "SWL-743", WorkError, Exit.FAILED,
         "the coordinator has no signed agents to give to nodes",
         NOTHING,
         "put swarmlet-PROCESSOR and its .sig from the release's archive beside the coordinator's program, or start it with"
         " STRATOSWARM_AGENTS_DIR",
-    ),
-    "SWL-744": CatalogueEntry(
-        "no-node-meant", NotFoundError, Exit.NOT_FOUND,
+    )
+    NO_NODE_MEANT: Final = _entry(
+        "SWL-744", NotFoundError, Exit.NOT_FOUND,
         "the cluster has no such node to update",
         NOTHING, "see the nodes and their labels:  stratoswarm nodes ls -o wide",
-    ),
-    "SWL-745": CatalogueEntry(
-        "coordinator-needed", WorkError, Exit.FAILED,
+    )
+    COORDINATOR_NEEDED: Final = _entry(
+        "SWL-745", WorkError, Exit.FAILED,
         "the coordinator {name} cannot restart for the update: {detail}",
         "it keeps its version, and so do the coordinators after it and the nodes",
         "see who is there:  stratoswarm cluster members;  when all are, run the same command again",
-    ),
-    "SWL-746": CatalogueEntry(
-        "coordinator-update-failed", WorkError, Exit.FAILED,
+    )
+    COORDINATOR_UPDATE_FAILED: Final = _entry(
+        "SWL-746", WorkError, Exit.FAILED,
         "the coordinator {name} did not keep version {version}: {detail}",
         "no further coordinator and no node was asked",
         "see its log on its machine, and:  stratoswarm cluster members",
-    ),
-    "SWL-747": CatalogueEntry(
-        "coordinator-cannot-go-back", WorkError, Exit.FAILED,
+    )
+    COORDINATOR_CANNOT_GO_BACK: Final = _entry(
+        "SWL-747", WorkError, Exit.FAILED,
         "version {version} failed its trial on the coordinator {name}, and stays: {detail}",
         "no change was lost; no further coordinator and no node was asked",
         "see its log on its machine; update to a corrected version, or go back by hand (docs/upgrade.md)",
-    ),
-    "SWL-748": CatalogueEntry(
-        "no-release", UsageError, Exit.USAGE,
+    )
+    NO_RELEASE: Final = _entry(
+        "SWL-748", UsageError, Exit.USAGE,
         "{path} is no release: {detail}",
         NOTHING, "name a release's stratoswarm-VERSION-PROCESSOR.tar.gz, or the folder that  make programs  fills",
-    ),
-    "SWL-799": CatalogueEntry(
-        "internal", SwarmletError, Exit.FAILED,
+    )
+    INTERNAL: Final = _entry(
+        "SWL-799", SwarmletError, Exit.FAILED,
         "the program has a fault: {detail}",
         "every change that it had confirmed is safe", "run the command again with --debug and report the output",
-    ),
-}  # fmt: skip
+    )
+# fmt: on
 
-_BY_SLUG: dict[str, str] = {entry.slug: code for code, entry in CATALOGUE.items()}
 
 #: Native kinds that share an entry with another kind.
 _ALIASES: dict[str, str] = {
@@ -1461,7 +1473,7 @@ def error(code: str, **fields: str) -> SwarmletError:
     """Return the exception for a catalogue ``code``, ready to raise.
 
     Args:
-        code: A catalogue code such as ``SWL-104``.
+        code: One of :class:`Code`.
         fields: The values its texts name.
     """
     return CATALOGUE[code].kind(code, **fields)
@@ -1469,12 +1481,12 @@ def error(code: str, **fields: str) -> SwarmletError:
 
 def usage_error(detail: str, hint: str) -> SwarmletError:
     """Return the error of a command line that cannot be carried out as it is (``SWL-400``)."""
-    return error("SWL-400", detail=detail, hint=hint)
+    return error(Code.USAGE, detail=detail, hint=hint)
 
 
 def invalid_request(detail: str, hint: str) -> SwarmletError:
     """Return the error of a request that the coordinator refuses as it is (``SWL-608``)."""
-    return error("SWL-608", detail=detail, hint=hint)
+    return error(Code.REQUEST_REFUSED, detail=detail, hint=hint)
 
 
 def from_native(kind: str, detail: str, **fields: str) -> SwarmletError:
@@ -1485,10 +1497,9 @@ def from_native(kind: str, detail: str, **fields: str) -> SwarmletError:
         detail: The sentence in ``NativeError.args[1]``.
         fields: Further values the entry's texts name.
     """
-    slug = _ALIASES.get(kind, kind)
-    code = _BY_SLUG.get(slug)
-    if code is None:
-        return error("SWL-799", detail=f"{kind}: {detail}", **fields)
+    code = getattr(Code, _ALIASES.get(kind, kind).upper().replace("-", "_"), "")
+    if code not in CATALOGUE:
+        return error(Code.INTERNAL, detail=f"{kind}: {detail}", **fields)
     return error(code, **{"detail": detail, **fields})
 
 
@@ -1499,4 +1510,4 @@ def retold(code: str, fields: dict[str, str]) -> SwarmletError:
             return error(code, **fields)
         except KeyError:
             pass
-    return error("SWL-799", detail=f"the node answers {code}")
+    return error(Code.INTERNAL, detail=f"the node answers {code}")

@@ -31,12 +31,15 @@ OWNERS = {
         "coordinator/sealing/nodes.py",
         "coordinator/sealing/values.py",
     },
-    "docker": {"workloads/containers/package.py"},
+    "docker": {"workloads/containers/docker_sdk.py"},
     "sqlite3": {"coordinator/store"},
     "psutil": {"hardware/readings.py"},
-    "prometheus_client": {"report/metrics.py", "coordinator/api/metrics.py"},
+    "prometheus_client": {"report/metrics.py", "coordinator/views/metrics.py"},
     "h11": {"report/http.py"},
-    "aiohttp": {"coordinator/api"},
+    "aiohttp": {
+        *(f"coordinator/{folder}" for folder in ("api", "dashboard", "http", "kube", "peers")),
+        "coordinator/control/node_streams.py",
+    },
     "cffi": {"hardware/nvml.py"},
     "yaml": {"cli/render.py", "manifests/document.py", "manifests/sizes.py"},
     "segno": {"cli/admin/tokens.py"},
@@ -86,7 +89,7 @@ def test_each_outside_thing_has_one_owner(thing: str) -> None:
 
 
 def test_only_the_configuration_reads_the_environment() -> None:
-    allowed = {"config", "cli", "workloads/containers/engine.py"}
+    allowed = {"config", "system", "cli", "workloads/containers/engine.py"}
     offenders = [
         str(path.relative_to(PACKAGE))
         for path in PACKAGE.rglob("*.py")

@@ -88,7 +88,7 @@ static bool find_own_file(char *file) {
   return realpath("/proc/self/exe", file) || (started && realpath(started, file));
 }
 
-/* Becomes the interpreter below `root`; returns when that fails. swarmlet/config/installation.py reads the -X options. */
+/* Becomes the interpreter below `root`; returns when that fails. swarmlet/system/installation.py reads the -X options. */
 static void start(const char *root, const char *file, int argc, char **argv) {
   static char python[PATH_MAX], application[PATH_MAX], program[PATH_MAX];
   /* Isolated (-I), without site packages (-S), optimised (-OO): no variable and no folder of the user's changes it. */

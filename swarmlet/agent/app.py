@@ -25,13 +25,13 @@ from swarmlet.agent.connection.member import Member, MemberParts
 from swarmlet.agent.connection.node import Node
 from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.agent.connection.updater import Updater, has_updates, trusted_keys
+from swarmlet.agent.factories import supervisor
 from swarmlet.agent.lifecycle import Life, LifeParts, Signals
 from swarmlet.agent.local import control
 from swarmlet.agent.local.api import ViewParts, Views
 from swarmlet.agent.local.control import Command, ControlServer
 from swarmlet.agent.local.health_loop import HealthLoop, PulseParts
 from swarmlet.agent.local.ports import LocalPorts
-from swarmlet.agent.making import supervisor
 from swarmlet.agent.options import Options, TokenSource
 from swarmlet.agent.place import datadir, startup
 from swarmlet.agent.place.device import Device, read_device
@@ -40,7 +40,7 @@ from swarmlet.clock import SystemClock, process_began
 from swarmlet.config.node_settings import Config
 from swarmlet.config.notify import Notifier
 from swarmlet.discovery.direct import Resolver
-from swarmlet.errors import Exit, SwarmletError, error
+from swarmlet.errors import Code, Exit, SwarmletError, error
 from swarmlet.hardware.readings import Sensors
 from swarmlet.identity import store as cr
 from swarmlet.identity.store import Credentials, Vault
@@ -48,7 +48,7 @@ from swarmlet.join import steps as st
 from swarmlet.join.steps import Silent, Steps
 from swarmlet.link import events as link_events
 from swarmlet.link.engine import Link
-from swarmlet.mesh.gossiping import Gossiping, MeshIdentity
+from swarmlet.mesh.gossip import Gossiping, MeshIdentity
 from swarmlet.mesh.removals import Removals
 from swarmlet.model.engines import untested
 from swarmlet.report.health import HealthBoard, HealthView
@@ -110,7 +110,7 @@ async def _ask(config: Config, command: Command, timeout_s: float) -> object:
     try:
         return await control.send_command(config.data_dir, command, timeout_s)
     except SwarmletError as failure:
-        if failure.code == "SWL-308":
+        if failure.code == Code.AGENT_NOT_RUNNING:
             raise cr.absence(config.data_dir) from None
         raise
 
@@ -195,7 +195,7 @@ class Agent:
         try:
             credentials = self._vault.load()
         except SwarmletError as failure:
-            if failure.code == "SWL-300" and self._options.reset_identity:
+            if failure.code == Code.IDENTITY_DAMAGED and self._options.reset_identity:
                 # The damaged files stay until a join has worked: saving the new identity moves them aside.
                 return None
             raise
@@ -231,7 +231,7 @@ class Agent:
     def _no_token(self) -> int:
         if self._signals.stopped.is_set():
             return Exit.INTERRUPTED
-        raise error("SWL-112")
+        raise error(Code.TOKEN_MISSING)
 
     async def _or_stopped(self, work: Coroutine[Any, Any, T]) -> T | None:
         """Return what ``work`` returns, or ``None`` when a signal came first."""
@@ -263,7 +263,7 @@ class Agent:
             if self._gossiping is not None:
                 self._gossiping.happened(event)
         elif isinstance(event, link_events.Failed) and not self._broken.done():
-            self._broken.set_exception(error("SWL-799", detail=f"the link broke: {event.detail}"))
+            self._broken.set_exception(error(Code.INTERNAL, detail=f"the link broke: {event.detail}"))
             self._broken.exception()  # a join that this error ends never reads the future
 
     # ---- as a member
@@ -288,9 +288,9 @@ class Agent:
             await workloads.close()
         if outcome is Outcome.REVOKED:
             await asyncio.to_thread(self._vault.note_removal, is_removed=True)
-            raise error("SWL-207")
+            raise error(Code.NODE_REVOKED)
         if outcome is Outcome.DISPLACED:
-            raise error("SWL-216", machine=node.displaced_to, path=self._config.data_dir)
+            raise error(Code.NODE_RESTORED_ELSEWHERE, machine=node.displaced_to, path=self._config.data_dir)
         if outcome is Outcome.STOPPED and not self._signals.stopped.is_set() and updater.restart.is_set():
             return RESTART
         return Exit.INTERRUPTED if self._signals.number == signal.SIGINT else Exit.DONE

@@ -17,16 +17,16 @@ from swarmlet.agent.connection.events import Outcome
 from swarmlet.agent.connection.member import Member, MemberParts
 from swarmlet.agent.connection.node import Node
 from swarmlet.agent.connection.status import ConnectionStatus
+from swarmlet.agent.factories import supervisor
 from swarmlet.agent.lifecycle import LEAVE_S, forget
 from swarmlet.agent.local import control
 from swarmlet.agent.local.control import Command
-from swarmlet.agent.making import supervisor
 from swarmlet.agent.place import datadir
 from swarmlet.agent.place.device import read_device
 from swarmlet.clock import SystemClock
 from swarmlet.config.node_settings import Config
 from swarmlet.discovery.direct import Resolver
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.identity.store import Credentials, Vault, recall_time
 from swarmlet.link.engine import Link
 from swarmlet.model.views import View
@@ -67,7 +67,7 @@ async def leave(config: Config, *, force: bool = False) -> LeaveView:
             config.data_dir, Command("leave", force=force), AGENT_S, stay=True
         )
     except SwarmletError as failure:
-        if failure.code != "SWL-308":
+        if failure.code != Code.AGENT_NOT_RUNNING:
             raise
         return await _leave_alone(config, force=force)
     return msgspec.convert(result, LeaveView)
@@ -78,7 +78,7 @@ async def _leave_alone(config: Config, *, force: bool) -> LeaveView:
     if await asyncio.to_thread(_has_no_identity, vault):
         # A join without an answer may have left its key, which is useless after a leave.
         await asyncio.to_thread(vault.forget_joining)
-        raise error("SWL-307", path=config.data_dir)
+        raise error(Code.NOT_JOINED, path=config.data_dir)
     lock = datadir.lock(config.data_dir)
     try:
         credentials = await asyncio.to_thread(_load, vault, force=force)
@@ -103,7 +103,7 @@ def _load(vault: Vault, *, force: bool) -> Credentials | None:
     try:
         return vault.load()
     except SwarmletError as failure:
-        if force and failure.code == "SWL-300":
+        if force and failure.code == Code.IDENTITY_DAMAGED:
             return None
         raise
 
@@ -123,7 +123,7 @@ class _Leaving:
         trouble = self._connection_status.trouble
         detail = trouble.what if trouble is not None else "it did not confirm in time"
         if not confirmed and not force:
-            raise error("SWL-209", detail=detail, name=name)
+            raise error(Code.LEAVE_UNCONFIRMED, detail=detail, name=name)
         await self._remove(told=confirmed)
         return LeaveView(left=True, node=name, told=confirmed, detail="" if confirmed else detail)
 

@@ -24,7 +24,7 @@ from swarmlet.agent.local.health_loop import HealthLoop
 from swarmlet.agent.local.ports import LocalPorts
 from swarmlet.agent.voting.seat import keep_seat
 from swarmlet.config.notify import Notifier, Watchdog
-from swarmlet.errors import SwarmletError, error, usage_error
+from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.identity.store import Vault
 from swarmlet.workloads.supervisor import Supervisor
 
@@ -254,7 +254,7 @@ class Life:
         trouble = parts.connection_status.trouble
         detail = trouble.what if trouble is not None else "it did not confirm in time"
         if not force:
-            raise error("SWL-209", detail=detail, name=name)
+            raise error(Code.LEAVE_UNCONFIRMED, detail=detail, name=name)
         await self._forget("the node leaves although the cluster did not answer", told=False)
         parts.signals.stopped.set()
         return {"left": True, "node": name, "told": False, "detail": detail}
@@ -272,4 +272,4 @@ async def forget(vault: Vault, *, told: bool) -> None:
     except SwarmletError as failure:
         result = "the cluster was told that this node leaves" if told else "the cluster was not told"
         path, detail = failure.fields.get("path", "?"), failure.fields.get("detail", failure.what)
-        raise error("SWL-310", told=result, path=path, detail=detail) from failure
+        raise error(Code.IDENTITY_NOT_REMOVED, told=result, path=path, detail=detail) from failure

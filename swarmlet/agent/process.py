@@ -73,7 +73,7 @@ def run_process(start: Start, steps: Steps) -> int:
         return asyncio.run(
             _to_its_end(run_agent(config, token, steps=steps, options=options), options.parent)
         )
-    from swarmlet.agent.connection.finding import find  # noqa: PLC0415 - most starts do not need it
+    from swarmlet.agent.connection.cluster_search import find  # noqa: PLC0415 - most starts do not need it
 
     address, ask = find(config, join_token, search, steps, is_new=is_new)
     config, options = structs.replace(config, cluster=address), options._replace(ask=ask)

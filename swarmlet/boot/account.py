@@ -12,7 +12,7 @@ from typing import Final
 
 from swarmlet.boot.changes import Changes
 from swarmlet.boot.manager import attempt
-from swarmlet.boot.reading import text_of
+from swarmlet.boot.optional_files import text_of
 from swarmlet.boot.service import AGENT
 
 #: The comment of the account, by which it is known as ours.

@@ -10,8 +10,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from swarmlet.config.places import missing
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.system.places import missing
 
 
 class Changes:
@@ -133,7 +133,9 @@ def _installing(path: Path) -> Iterator[None]:
     try:
         yield
     except OSError as fault:
-        raise error("SWL-333", what=str(path), detail=(fault.strerror or str(fault)).lower()) from None
+        raise error(
+            Code.NOT_INSTALLED, what=str(path), detail=(fault.strerror or str(fault)).lower()
+        ) from None
 
 
 def remove(path: Path) -> bool:
@@ -151,7 +153,7 @@ def remove(path: Path) -> bool:
         else:
             path.unlink()
     except OSError as fault:
-        raise error("SWL-337", path=str(path), detail=(fault.strerror or str(fault)).lower()) from None
+        raise error(Code.NOT_REMOVED, path=str(path), detail=(fault.strerror or str(fault)).lower()) from None
     return True
 
 

@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Final
 
 from swarmlet.boot.changes import Changes
-from swarmlet.boot.reading import text_of
+from swarmlet.boot.optional_files import text_of
 from swarmlet.boot.service import Needs, Service, options_in
 from swarmlet.config import service_settings
 from swarmlet.config.load import foreign_variable
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 
 _PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 #: Seconds for a manager's command; systemd gives a unit 300 to start.
@@ -131,7 +131,7 @@ def run(*words: str, text: str = "", variables: Mapping[str, str] | None = None)
     """
     done = attempt(*words, text=text, variables=variables)
     if done.returncode:
-        raise error("SWL-335", command=" ".join(words), detail=complaint(done))
+        raise error(Code.SERVICE_MANAGER_REFUSED, command=" ".join(words), detail=complaint(done))
 
 
 def complaint(done: subprocess.CompletedProcess[str]) -> str:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import os
 
-from swarmlet.boot import keepers, systemd
+from swarmlet.boot import openrc_cron, systemd
 from swarmlet.boot.changes import Changes
 from swarmlet.boot.manager import Manager
 from swarmlet.config.load import in_container
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 
 
 def installed(program: str, home: str | None) -> Manager | None:
@@ -25,12 +25,12 @@ def chosen(program: str, home: str | None, changes: Changes) -> Manager:
     """
     present = installed(program, home)
     candidates = [present] if present else _managers(program, home)
-    if isinstance(candidates[0], keepers.Cron) and in_container():
-        raise error("SWL-331")
+    if isinstance(candidates[0], openrc_cron.Cron) and in_container():
+        raise error(Code.AT_BOOT_IN_CONTAINER)
     refusals: list[SwarmletError] = []
     for manager in candidates:
         if present is None and os.path.lexists(manager.file):
-            raise error("SWL-336", path=str(manager.file))
+            raise error(Code.SERVICE_OF_ANOTHER, path=str(manager.file))
         before = changes.count
         try:
             manager.prepare(changes)
@@ -47,7 +47,7 @@ def _managers(program: str, home: str | None) -> list[Manager]:
     kinds: list[type[Manager]] = []
     if systemd.is_running():
         kinds.append(systemd.Systemd if home is None else systemd.UserSystemd)
-    elif home is None and keepers.has_openrc():
-        kinds.append(keepers.OpenRc)
-    kinds.append(keepers.Cron)
+    elif home is None and openrc_cron.has_openrc():
+        kinds.append(openrc_cron.OpenRc)
+    kinds.append(openrc_cron.Cron)
     return [kind(program, home) for kind in kinds]

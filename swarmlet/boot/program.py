@@ -12,10 +12,10 @@ from typing import NamedTuple
 
 from swarmlet.boot.changes import Changes, remove, remove_if_empty
 from swarmlet.boot.manager import attempt, complaint
-from swarmlet.boot.reading import text_of
+from swarmlet.boot.optional_files import text_of
 from swarmlet.boot.service import AGENT, CLUSTER
-from swarmlet.config import installation
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.system import installation
 
 
 class Place(NamedTuple):
@@ -65,7 +65,7 @@ def install(program: str, home: str | None, variables: dict[str, str], changes: 
         except SwarmletError as failure:
             refusals.append(f"{failure.fields['what']}: {failure.fields['detail']}")
         changes.undo(before)
-    raise error("SWL-333", what=name, detail="; ".join(refusals))
+    raise error(Code.NOT_INSTALLED, what=name, detail="; ".join(refusals))
 
 
 def _copy(source: Path, name: str, place: Place, changes: Changes) -> None:

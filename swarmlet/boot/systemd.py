@@ -12,9 +12,9 @@ from typing import Final
 from swarmlet.boot import account, units
 from swarmlet.boot.changes import Changes, remove, remove_if_empty
 from swarmlet.boot.manager import Manager, attempt, check_writable, complaint, run
-from swarmlet.boot.reading import text_of
+from swarmlet.boot.optional_files import text_of
 from swarmlet.boot.service import AGENT, CLUSTER, Needs, Service
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 
 #: In a user's unit, where Swarmlet turned lingering on.
 _LINGERS: Final = "# It turned on lingering, which ends with the last such unit.\n"
@@ -193,13 +193,13 @@ class UserSystemd(Systemd):
             changes.on_failure(lambda: end_lingering(user))
             if refusal := let_linger(user):
                 detail = f"systemd does not let {user} run programs without a login ({refusal})"
-                raise error("SWL-330", program=self.program, detail=detail, hint=hint)
+                raise error(Code.NO_SERVICE_MANAGER, program=self.program, detail=detail, hint=hint)
             self._made_linger = True
         until = time.monotonic() + _USERS_S
         while not self._ask("show", "--property=Version"):
             if time.monotonic() > until:
                 detail, hint = f"the systemd of {user} does not answer", "the same command with sudo"
-                raise error("SWL-330", program=self.program, detail=detail, hint=hint)
+                raise error(Code.NO_SERVICE_MANAGER, program=self.program, detail=detail, hint=hint)
             time.sleep(0.2)
         super().prepare(changes)
 

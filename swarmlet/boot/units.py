@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from swarmlet.boot.service import AGENT, KEPT, Needs, Service, heading
-from swarmlet.config import capabilities
+from swarmlet.system import capabilities
 
 #: The token's file on the device, and the virtual environment of the pip form. Neither is in
 #: ``/opt/swarmlet``, which is the data directory of the container form.

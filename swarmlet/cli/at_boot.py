@@ -20,21 +20,22 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from swarmlet.boot import managers, present, systemd
+from swarmlet.boot import installed, managers, systemd
 from swarmlet.boot import program as programs
 from swarmlet.boot.changes import Changes
+from swarmlet.boot.installed import Found
 from swarmlet.boot.manager import Manager
-from swarmlet.boot.present import Found
-from swarmlet.boot.reading import text_of
+from swarmlet.boot.optional_files import text_of
 from swarmlet.boot.service import AGENT, CLUSTER, Needs, Service, at_boot
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import directory_of, home, path_advice, sudo, sudo_user, to_path
-from swarmlet.config import devices, installation, service_settings
+from swarmlet.config import devices, service_settings
 from swarmlet.config.load import NODE, Program, as_variables, load
 from swarmlet.config.node_settings import Config
-from swarmlet.config.places import closed
 from swarmlet.config.show import taken_flags
-from swarmlet.errors import Exit, SwarmletError, error
+from swarmlet.errors import Code, Exit, SwarmletError, error
+from swarmlet.system import installation
+from swarmlet.system.places import closed
 
 _THINGS: Final = {AGENT: "node", CLUSTER: "cluster"}
 _CONFIG: Final = "--config"
@@ -73,7 +74,7 @@ def of_process(program: Program[Any], pid: int) -> Given:
     """Return the settings with which a process was started, as far as this user may see them."""
     words = [
         part
-        for word in present.arguments_of(pid)
+        for word in installed.arguments_of(pid)
         for part in (word.split("=", 1) if word.startswith("--") else [word])
     ]
     values = dict(pairwise(words))
@@ -82,7 +83,7 @@ def of_process(program: Program[Any], pid: int) -> Given:
         with contextlib.suppress(OSError):  # its paths may be relative
             stack.enter_context(contextlib.chdir(f"/proc/{pid}/cwd"))
         switches = tuple(switch for switch in _SWITCHES if switch in words)
-        return _given(program, flags, present.environment_of(pid), values.get(_CONFIG), switches)
+        return _given(program, flags, installed.environment_of(pid), values.get(_CONFIG), switches)
 
 
 def _given(
@@ -124,13 +125,15 @@ def what_is_there(program: Program[Any], args: argparse.Namespace) -> Found:
     name, directory = program.name, loaded.config.data_dir
     service = managers.installed(name, home())
     other = directory if service is None else directory_of(service)
-    if os.path.realpath(other) != os.path.realpath(directory) and present.has_data(name, other):
+    if os.path.realpath(other) != os.path.realpath(directory) and installed.has_data(name, other):
         undo = "swarmlet leave" if name == AGENT else "stratoswarm down --not-at-boot"
         hint = f"for that one  {at_boot(name)} --data-dir {other},  or first  {undo} --data-dir {other}"
-        raise error("SWL-332", thing=_THINGS[name], where=f"whose service uses {other}", hint=hint)
-    if present.has_data(name, directory):
-        return Found(directory, present.owner_of(directory))
-    others = [] if loaded.chosen("data_dir") else present.find(name)
+        raise error(
+            Code.SECOND_BESIDE_IT, thing=_THINGS[name], where=f"whose service uses {other}", hint=hint
+        )
+    if installed.has_data(name, directory):
+        return Found(directory, installed.owner_of(directory))
+    others = [] if loaded.chosen("data_dir") else installed.find(name)
     if not others:
         return Found(directory, os.geteuid())
     first = others[0]
@@ -152,7 +155,7 @@ def second(program: str, others: Sequence[Found], thing: str = "") -> SwarmletEr
             f" --data-dir {directory}  if it runs or starts at boot, then  {sudo(uid)}{deletion(directory)}"
         )
     where = "in " + " and in ".join(other.directory for other in others)
-    return error("SWL-332", thing=thing or _THINGS[program], where=where, hint=hint)
+    return error(Code.SECOND_BESIDE_IT, thing=thing or _THINGS[program], where=where, hint=hint)
 
 
 def deletion(directory: str) -> str:
@@ -249,7 +252,9 @@ class Installation:
         variables = {**given.variables, f"{self._program.prefix}DATA_DIR": self._directory}
         os.environ.update(variables)  # for the steps before the service starts
         if any("\n" in text for text in (*variables.values(), *given.options)):
-            raise error("SWL-333", what=str(self.manager.settings), detail="a setting has a line break")
+            raise error(
+                Code.NOT_INSTALLED, what=str(self.manager.settings), detail="a setting has a line break"
+            )
         launcher = {name: os.environ[name] for name in ("HOME", _UNPACK) if name in os.environ}
         self._start = programs.install(name, self.manager.home, launcher, self._changes)
         self._options = given.options
@@ -274,7 +279,7 @@ class Installation:
 
     def _is_behind(self) -> bool:
         """Return whether somebody changed the settings after the running program had read them."""
-        lock = present.lock_of(self._program.name, self._directory)
+        lock = installed.lock_of(self._program.name, self._directory)
         return (
             self.was_running
             and lock.exists()
@@ -288,7 +293,7 @@ class Installation:
             0 when the service runs, up or not; else the exit code for this command.
         """
         manager = self.manager
-        self._changes.on_failure(lambda: present.take_back(self._directory))
+        self._changes.on_failure(lambda: installed.take_back(self._directory))
         self._changes.on_failure(manager.stop)
         code = run_service(manager, is_up, seconds, self._render)
         if code is None:
@@ -343,7 +348,7 @@ def reason_in(output: str) -> str:
 def ended(manager: Manager, code: int, state: str, hint: str) -> SwarmletError:
     """Return the error of a service whose program ended at its start."""
     detail = f"it ended with exit code {code}"
-    return error("SWL-334", program=manager.program, detail=detail, state=state, hint=hint)
+    return error(Code.SERVICE_FAILED, program=manager.program, detail=detail, state=state, hint=hint)
 
 
 def stop_process(pid: int, holds: Callable[[], bool]) -> None:
@@ -357,7 +362,7 @@ def stop_process(pid: int, holds: Callable[[], bool]) -> None:
     until = time.monotonic() + _STOP_S
     while holds():
         if time.monotonic() > until:
-            raise error("SWL-205", what_waited=f"stopping process {pid}", seconds=f"{_STOP_S:g}")
+            raise error(Code.TIMED_OUT, what_waited=f"stopping process {pid}", seconds=f"{_STOP_S:g}")
         time.sleep(0.05)
 
 

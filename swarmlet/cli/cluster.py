@@ -19,7 +19,7 @@ from swarmlet.cli.settings import add_settings
 from swarmlet.config import service_settings
 from swarmlet.config.cluster_settings import SETTINGS
 from swarmlet.config.load import find_place
-from swarmlet.errors import SwarmletError
+from swarmlet.errors import Code, SwarmletError
 
 _ADMIN_SETTINGS = frozenset({"data_dir"})
 _NONE: frozenset[str] = frozenset()
@@ -46,17 +46,19 @@ def _run(words: list[str]) -> int:
     except SwarmletError as failure:
         if args.debug:
             raise
-        if failure.code == "SWL-700" and failure.fields.get("path", "").startswith("127.0.0.1:"):
-            from swarmlet.cli.admin.other_clusters import with_roots_service  # noqa: PLC0415 - as below
+        if failure.code == Code.COORDINATOR_NOT_RUNNING and failure.fields.get("path", "").startswith(
+            "127.0.0.1:"
+        ):
+            from swarmlet.cli.server.other_clusters import with_roots_service  # noqa: PLC0415 - as below
 
             return render.fail(with_roots_service(failure))
-        if failure.code != "SWL-700" or "first" in failure.fields:
+        if failure.code != Code.COORDINATOR_NOT_RUNNING or "first" in failure.fields:
             return render.fail(failure)
-        from swarmlet.cli.admin.admin_socket import with_end  # noqa: PLC0415 - only when no coordinator answers
+        from swarmlet.client.admin_socket import with_end  # noqa: PLC0415 - only when no coordinator answers
 
         if (ended := with_end(failure, args)) or (place_of(args) and not _has_service()):
             return render.fail(ended or failure)
-        from swarmlet.cli.admin.other_clusters import with_others  # noqa: PLC0415 - as above
+        from swarmlet.cli.server.other_clusters import with_others  # noqa: PLC0415 - as above
 
         return render.fail(with_others(failure, is_named=bool(place_of(args))))
 
@@ -76,49 +78,98 @@ def build() -> Parser:
     _local(
         commands,
         "up",
-        "coordinator.add_up",
+        "server.coordinator.add_up",
         "start a cluster on this machine and make the machine its first node",
     )
-    _local(commands, "down", "down.add_down", "stop the cluster that  up --detach  started")
-    _admin(commands, "ui", "ui.add_ui", "open the dashboard in a browser")
+    _local(commands, "down", "server.down.add_down", "stop the cluster that  up --detach  started")
+    _admin(commands, "ui", "admin.ui.add_ui", "open the dashboard in a browser")
     _cluster(commands)
     _nodes(commands)
-    _admin(commands, "run", "work.add_run", "run a container image, or the command after  --  as a process")
-    _admin(commands, "deploy", "deploy.add_deploy", "start and update the workloads that a file describes")
+    _admin(
+        commands,
+        "run",
+        "admin.workloads.run.add_run",
+        "run a container image, or the command after  --  as a process",
+    )
+    _admin(
+        commands,
+        "deploy",
+        "admin.workloads.deploy.add_deploy",
+        "start and update the workloads that a file describes",
+    )
     _images(commands)
     _volumes(commands)
     _secrets(commands)
     _templates(commands)
-    _admin(commands, "ps", "ps.add_ps", "list workloads")
-    _admin(commands, "logs", "logs.add_logs", "show what a workload wrote")
-    _admin(commands, "exec", "exec_command.add_exec", "run a command inside a replica")
-    _admin(commands, "cp", "copy.add_cp", "copy files into a replica, or out of it")
-    _admin(commands, "top", "top.add_top", "show which replicas use how much processor and memory now")
-    _admin(commands, "port-forward", "reach.add_port_forward", "reach a port of a workload from this machine")
-    _admin(commands, "stop", "workloads.add_stop", "stop workloads")
-    _admin(commands, "rebalance", "rebalance.add_rebalance", "move work from crowded nodes to idle ones")
-    _admin(commands, "scale", "change.add_scale", "change how many replicas a workload has")
-    _admin(commands, "restart", "change.add_restart", "replace every replica by a new one, a few at a time")
-    _admin(commands, "trigger", "change.add_trigger", "run a scheduled workload now, or an ended batch again")
-    _admin(commands, "migrate", "change.add_migrate", "move a replica or an application, with its data")
+    _admin(commands, "ps", "admin.workloads.ps.add_ps", "list workloads")
+    _admin(commands, "logs", "admin.workloads.logs.add_logs", "show what a workload wrote")
+    _admin(commands, "exec", "admin.workloads.exec_command.add_exec", "run a command inside a replica")
+    _admin(commands, "cp", "admin.workloads.copy.add_cp", "copy files into a replica, or out of it")
+    _admin(
+        commands,
+        "top",
+        "admin.workloads.top.add_top",
+        "show which replicas use how much processor and memory now",
+    )
+    _admin(
+        commands,
+        "port-forward",
+        "admin.workloads.port_forward.add_port_forward",
+        "reach a port of a workload from this machine",
+    )
+    _admin(commands, "stop", "admin.workloads.inspect_stop.add_stop", "stop workloads")
+    _admin(
+        commands,
+        "rebalance",
+        "admin.workloads.rebalance.add_rebalance",
+        "move work from crowded nodes to idle ones",
+    )
+    _admin(commands, "scale", "admin.workloads.scale.add_scale", "change how many replicas a workload has")
+    _admin(
+        commands,
+        "restart",
+        "admin.workloads.scale.add_restart",
+        "replace every replica by a new one, a few at a time",
+    )
+    _admin(
+        commands,
+        "trigger",
+        "admin.workloads.scale.add_trigger",
+        "run a scheduled workload now, or an ended batch again",
+    )
+    _admin(
+        commands,
+        "migrate",
+        "admin.workloads.scale.add_migrate",
+        "move a replica or an application, with its data",
+    )
     _updates(commands)
-    _admin(commands, "why", "why.add_why", "say why a workload runs where it runs, or why it waits")
-    _admin(commands, "inspect", "workloads.add_inspect", "show everything about one workload")
-    _admin(commands, "events", "events.add_events", "show what happens to nodes, or send them a message")
+    _admin(
+        commands,
+        "why",
+        "admin.workloads.why.add_why",
+        "say why a workload runs where it runs, or why it waits",
+    )
+    _admin(
+        commands, "inspect", "admin.workloads.inspect_stop.add_inspect", "show everything about one workload"
+    )
+    _admin(
+        commands, "events", "admin.events.add_events", "show what happens to nodes, or send them a message"
+    )
     _users(commands)
     _local(
         commands,
         "login",
-        "login.add_login",
+        "admin.login.add_login",
         "use a cluster on another machine, with an invitation or a token",
         only=_NONE,
     )
     _contexts(commands)
-    _admin(commands, "kubeconfig", "kubeconfig.add_kubeconfig", "let kubectl and k9s use the cluster")
+    _admin(commands, "kubeconfig", "admin.kubeconfig.add_kubeconfig", "let kubectl and k9s use the cluster")
     _admin(
         commands,
         "audit",
-        "audit.add_audit",
+        "admin.audit.add_audit",
         "show who changed what, and check that nobody altered the log",
     )
     return parser
@@ -127,77 +178,96 @@ def build() -> Parser:
 def _cluster(commands: argparse._SubParsersAction[Parser]) -> None:
     text = "create, start, back up and show the cluster, and invite devices to it"
     group = add_group(commands, "cluster", text, habits.INNER_CLUSTER)
-    _local(group, "init", "coordinator.add_init", "create a cluster in the data directory")
-    _local(group, "start", "coordinator.add_start", "run the coordinator in the foreground")
+    _local(group, "init", "server.coordinator.add_init", "create a cluster in the data directory")
+    _local(group, "start", "server.coordinator.add_start", "run the coordinator in the foreground")
     for name, add, text in (
-        ("backup", "backup.add_backup", "save the whole cluster in one file"),
-        ("restore", "backup.add_restore", "restore a cluster from a backup"),
+        ("backup", "server.backup.add_backup", "save the whole cluster in one file"),
+        ("restore", "server.backup.add_restore", "restore a cluster from a backup"),
         (
             "recover",
-            "recovering.add_recover",
+            "server.recover.add_recover",
             "go on with this coordinator alone when most of them are lost for good",
         ),
     ):
         _local(group, name, add, text, only=_ADMIN_SETTINGS)
-    _admin(group, "members", "members.add_members", "list, add and remove coordinators, so that one may fail")
-    _admin(group, "coordinators", "members.add_members", "the same as  members ; for devices see  nodes")
     _admin(
-        group, "update", "cluster_update.add_update", "give the coordinators a release, and then the nodes"
+        group,
+        "members",
+        "admin.members.add_members",
+        "list, add and remove coordinators, so that one may fail",
     )
-    _admin(group, "status", "coordinator.add_status", "show the cluster and its coordinator")
-    _admin(group, "metrics", "coordinator.add_metrics", "print the cluster's metrics in Prometheus' format")
-    _admin(group, "create-join-token", "tokens.add_create", "make a token that lets devices join")
+    _admin(
+        group, "coordinators", "admin.members.add_members", "the same as  members ; for devices see  nodes"
+    )
+    _admin(
+        group,
+        "update",
+        "admin.cluster_update.add_update",
+        "give the coordinators a release, and then the nodes",
+    )
+    _admin(group, "status", "server.coordinator.add_status", "show the cluster and its coordinator")
+    _admin(
+        group,
+        "metrics",
+        "server.coordinator.add_metrics",
+        "print the cluster's metrics in Prometheus' format",
+    )
+    _admin(group, "create-join-token", "admin.tokens.add_create", "make a token that lets devices join")
     _admin(
         group,
         "discovery",
-        "pairing.add_discovery",
+        "admin.pairing.add_discovery",
         "turn on or off that devices without a token may ask to join",
     )
-    _admin(group, "rotate-key", "secrets.add_rotate", "encrypt secrets and environments with a new key")
+    _admin(group, "rotate-key", "admin.secrets.add_rotate", "encrypt secrets and environments with a new key")
     token = add_group(group, "token", "list, show and revoke join tokens")
-    _admin(token, "ls", "tokens.add_ls", "list join tokens")
-    _admin(token, "inspect", "tokens.add_inspect", "show one join token")
-    _admin(token, "revoke", "tokens.add_revoke", "revoke a join token, which then admits no more devices")
+    _admin(token, "ls", "admin.tokens.add_ls", "list join tokens")
+    _admin(token, "inspect", "admin.tokens.add_inspect", "show one join token")
+    _admin(
+        token, "revoke", "admin.tokens.add_revoke", "revoke a join token, which then admits no more devices"
+    )
 
 
 def _images(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "image", "give the cluster images of this machine, which its nodes then run")
-    _admin(group, "push", "images.add_push", "bring an image to the cluster; only what changed is sent")
-    _admin(group, "ls", "images.add_ls", "list the images that were pushed")
-    _admin(group, "rm", "images.add_rm", "remove images that no workload needs")
+    _admin(group, "push", "admin.images.add_push", "bring an image to the cluster; only what changed is sent")
+    _admin(group, "ls", "admin.images.add_ls", "list the images that were pushed")
+    _admin(group, "rm", "admin.images.add_rm", "remove images that no workload needs")
 
 
 def _volumes(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "volume", "list, back up, restore and remove the volumes of workloads")
-    _admin(group, "ls", "volumes.add_ls", "list volumes, where they are and what they hold")
-    _admin(group, "backup", "volume_backup.add_backup", "write all volumes of an application into one file")
-    _admin(group, "restore", "volume_restore.add_restore", "bring an application back from such a file")
-    _admin(group, "rm", "volumes.add_rm", "remove volumes that nothing uses, with all that is in them")
+    _admin(group, "ls", "admin.volumes.add_ls", "list volumes, where they are and what they hold")
+    _admin(
+        group, "backup", "admin.volume_backup.add_backup", "write all volumes of an application into one file"
+    )
+    _admin(group, "restore", "admin.volume_restore.add_restore", "bring an application back from such a file")
+    _admin(group, "rm", "admin.volumes.add_rm", "remove volumes that nothing uses, with all that is in them")
 
 
 def _secrets(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "secret", "keep passwords and keys that workloads find as files")
-    _admin(group, "set", "secrets.add_set", "set a secret from a file, standard input or the terminal")
-    _admin(group, "ls", "secrets.add_ls", "list secrets without their values")
-    _admin(group, "rm", "secrets.add_rm", "remove secrets that no workload needs")
+    _admin(group, "set", "admin.secrets.add_set", "set a secret from a file, standard input or the terminal")
+    _admin(group, "ls", "admin.secrets.add_ls", "list secrets without their values")
+    _admin(group, "rm", "admin.secrets.add_rm", "remove secrets that no workload needs")
 
 
 def _users(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "users", "let people and programs use the cluster from other machines")
-    _admin(group, "ls", "users.add_ls", "list people and robots, what they may do and their tokens")
-    _admin(group, "invite", "users.add_invite", "let a person log in from another machine, once")
-    _admin(group, "token", "users.add_token", "make a token for a program")
-    _admin(group, "grant", "users.add_grant", "change what a person or a robot may do")
-    _admin(group, "rm", "users.add_rm", "remove a person or a robot with all tokens")
-    _admin(group, "revoke", "users.add_revoke", "revoke one token or invitation")
+    _admin(group, "ls", "admin.users.add_ls", "list people and robots, what they may do and their tokens")
+    _admin(group, "invite", "admin.users.add_invite", "let a person log in from another machine, once")
+    _admin(group, "token", "admin.users.add_token", "make a token for a program")
+    _admin(group, "grant", "admin.users.add_grant", "change what a person or a robot may do")
+    _admin(group, "rm", "admin.users.add_rm", "remove a person or a robot with all tokens")
+    _admin(group, "revoke", "admin.users.add_revoke", "revoke one token or invitation")
 
 
 def _contexts(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "context", "choose the cluster that commands are for")
     for name, add, text in (
-        ("ls", "contexts.add_ls", "list the clusters that you are logged in to"),
-        ("use", "contexts.add_use", "use another cluster from now on"),
-        ("rm", "contexts.add_rm", "forget a cluster and the token for it"),
+        ("ls", "admin.contexts.add_ls", "list the clusters that you are logged in to"),
+        ("use", "admin.contexts.add_use", "use another cluster from now on"),
+        ("rm", "admin.contexts.add_rm", "forget a cluster and the token for it"),
     ):
         _local(group, name, add, text, only=_NONE)
 
@@ -205,53 +275,61 @@ def _contexts(commands: argparse._SubParsersAction[Parser]) -> None:
 def _templates(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "template", "begin with a deploy file for what people often build")
     for name, add, text in (
-        ("ls", "templates.add_ls", "list the templates"),
-        ("show", "templates.add_show", "print what a template does and its deploy file"),
-        ("use", "templates.add_use", "copy a template into a folder, to change it and deploy it"),
+        ("ls", "admin.templates.add_ls", "list the templates"),
+        ("show", "admin.templates.add_show", "print what a template does and its deploy file"),
+        ("use", "admin.templates.add_use", "copy a template into a folder, to change it and deploy it"),
     ):
         _local(group, name, add, text, only=frozenset())
 
 
 def _updates(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "update", "show, pause, resume or undo the update of a workload")
-    _admin(group, "status", "change.add_status", "show how far the update is, or how the last one ended")
+    _admin(
+        group,
+        "status",
+        "admin.workloads.scale.add_status",
+        "show how far the update is, or how the last one ended",
+    )
     for action, text in (
         ("pause", "pause the update"),
         ("resume", "continue a paused update"),
         ("revert", "go back to the version before the update"),
     ):
-        _admin(group, action, "change.add_steer", text, action=action)
+        _admin(group, action, "admin.workloads.scale.add_steer", text, action=action)
 
 
 def _nodes(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "nodes", "list, show, label and remove nodes", habits.NODES)
-    _admin(group, "ls", "nodes.add_ls", "list nodes")
-    _admin(group, "inspect", "nodes.add_inspect", "show one node")
-    _admin(group, "logs", "logs.add_node_logs", "show what the agent on a node logged")
-    _admin(group, "pending", "pairing.add_pending", "list the devices that wait for your approval")
-    _admin(group, "approve", "pairing.add_approve", "approve the device that shows this code")
-    _admin(group, "deny", "pairing.add_deny", "refuse a device that waits for your approval")
-    _admin(group, "rtt", "nodes.add_rtt", "show the round trip between two nodes")
-    _admin(group, "rm", "nodes.add_rm", "remove nodes, whose certificates the cluster then refuses")
-    _admin(group, "allow", "nodes.add_allow", "let blocked hardware join again")
+    _admin(group, "ls", "admin.nodes.add_ls", "list nodes")
+    _admin(group, "inspect", "admin.nodes.add_inspect", "show one node")
+    _admin(group, "logs", "admin.workloads.logs.add_node_logs", "show what the agent on a node logged")
+    _admin(group, "pending", "admin.pairing.add_pending", "list the devices that wait for your approval")
+    _admin(group, "approve", "admin.pairing.add_approve", "approve the device that shows this code")
+    _admin(group, "deny", "admin.pairing.add_deny", "refuse a device that waits for your approval")
+    _admin(group, "rtt", "admin.nodes.add_rtt", "show the round trip between two nodes")
+    _admin(group, "rm", "admin.nodes.add_rm", "remove nodes, whose certificates the cluster then refuses")
+    _admin(group, "allow", "admin.nodes.add_allow", "let blocked hardware join again")
     _admin(
         group,
         "readmit",
-        "nodes.add_readmit",
+        "admin.nodes.add_readmit",
         "let a node back that was away for more than 90 days, or allow it more",
     )
     _admin(
-        group, "grant", "nodes.add_readmit", "allow a node more, such as docker or gpu; the same as  readmit"
+        group,
+        "grant",
+        "admin.nodes.add_readmit",
+        "allow a node more, such as docker or gpu; the same as  readmit",
     )
-    _admin(group, "update", "node_update.add_update", "give nodes the cluster's agent, by waves")
-    _admin(group, "rename", "nodes.add_rename", "give a node another name")
-    _admin(group, "label", "nodes.add_label", "set and remove labels")
+    _admin(group, "update", "admin.node_update.add_update", "give nodes the cluster's agent, by waves")
+    _admin(group, "rename", "admin.nodes.add_rename", "give a node another name")
+    _admin(group, "label", "admin.nodes.add_label", "set and remove labels")
     for name, wanted, text in (
         ("cordon", "cordoned", "place no new work on a node"),
         ("drain", "draining", "move a node's work elsewhere"),
         ("uncordon", "active", "place work on a node again"),
     ):
-        _admin(group, name, "nodes.add_availability", text, wanted=wanted)
+        _admin(group, name, "admin.nodes.add_availability", text, wanted=wanted)
 
 
 def _admin(
@@ -276,7 +354,7 @@ def _local(
 
 def _fill(parser: Parser, add: str, only: frozenset[str] | None, *, asks: bool = False, **meant: Any) -> None:
     """Load the module of one command when it is needed: all together take a quarter of a second."""
-    loaded(f"swarmlet.cli.admin.{add}")(parser, **meant)
+    loaded(f"swarmlet.cli.{add}")(parser, **meant)
     parser.set_defaults(local=not asks)
     if asks:
         from swarmlet.cli.admin.contexts import add_choice  # noqa: PLC0415 - as above

@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from swarmlet.cli.advice import place_of
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.config.load import foreign_variable
-from swarmlet.errors import Exit, SwarmletError, error, usage_error
+from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 
 _FULL = frozenset({errno.ENOSPC, errno.EDQUOT})
 
@@ -101,7 +101,7 @@ def _handle_sigterm() -> None:
 
 def _catalogued(failure: Exception) -> SwarmletError:
     """Return the entry of the catalogue for an exception that no part of the program expected."""
-    from swarmlet.config.pip_commands import PACKAGES, missing_package  # noqa: PLC0415 - only after a failure
+    from swarmlet.system.pip_commands import PACKAGES, missing_package  # noqa: PLC0415 - only after a failure
 
     if isinstance(failure, UnicodeEncodeError):
         # The system passes arguments as bytes; bytes that are no text cannot be sent.
@@ -110,14 +110,16 @@ def _catalogued(failure: Exception) -> SwarmletError:
     if isinstance(failure, ModuleNotFoundError) and (module := str(failure.name).split(".")[0]) in PACKAGES:
         return missing_package("this command", module)
     if isinstance(failure, PermissionError) and isinstance(failure.filename, str):
-        return error("SWL-301", path=failure.filename, detail="its owner keeps other users out")
+        return error(
+            Code.DATA_DIR_UNWRITABLE, path=failure.filename, detail="its owner keeps other users out"
+        )
     if isinstance(failure, OSError) and failure.errno in _FULL:
         # Only writes to the output do not handle a full disk themselves.
-        return error("SWL-302", path="the output")
+        return error(Code.DISK_FULL, path="the output")
     if isinstance(failure, FileNotFoundError) and _is_nowhere():
         detail = "the current directory no longer exists, and the command uses a path relative to it"
         return usage_error(detail, "change to another directory (cd), or begin the path with /")
-    return error("SWL-799", detail=f"{type(failure).__name__}: {failure}")
+    return error(Code.INTERNAL, detail=f"{type(failure).__name__}: {failure}")
 
 
 def _is_nowhere() -> bool:

@@ -13,7 +13,7 @@ from swarmlet.cli.advice import place_of
 from swarmlet.cli.arguments import hide_tokens
 from swarmlet.cli.main import guarded, renderer
 from swarmlet.cli.parser import Parser, add_group, loaded, parse
-from swarmlet.errors import SwarmletError, usage_error
+from swarmlet.errors import Code, SwarmletError, usage_error
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -33,7 +33,7 @@ def _run(words: list[str]) -> int:
     except SwarmletError as failure:
         if getattr(args, "debug", False):
             raise
-        if failure.code == "SWL-307" and place_of(args):  # no other node is meant
+        if failure.code == Code.NOT_JOINED and place_of(args):  # no other node is meant
             return render.fail(failure)
         from swarmlet.cli.services import with_service  # noqa: PLC0415 - only after a failure
 

@@ -15,7 +15,7 @@ from types import MappingProxyType
 from typing import Any, NoReturn
 
 from swarmlet.cli.render import FORMATS
-from swarmlet.config.written import DASHES
+from swarmlet.config.text_decoding import DASHES
 from swarmlet.errors import usage_error
 
 # This program has no translations, for which argparse would search files for each of its texts.

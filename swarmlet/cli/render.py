@@ -246,7 +246,7 @@ def from_yaml(data: bytes) -> Any:
     try:
         import yaml  # noqa: PLC0415 - few commands need it
     except ImportError:
-        from swarmlet.config.pip_commands import missing_package  # noqa: PLC0415 - rarely needed
+        from swarmlet.system.pip_commands import missing_package  # noqa: PLC0415 - rarely needed
 
         raise missing_package("reading YAML", "yaml") from None
     try:
@@ -264,7 +264,7 @@ def to_yaml(value: Any) -> str:
     try:
         import yaml  # noqa: PLC0415 - only for -o yaml
     except ImportError:
-        from swarmlet.config.pip_commands import missing_package  # noqa: PLC0415 - rarely needed
+        from swarmlet.system.pip_commands import missing_package  # noqa: PLC0415 - rarely needed
 
         raise missing_package("-o yaml", "yaml") from None
     simple = msgspec.json.decode(msgspec.json.encode(value))

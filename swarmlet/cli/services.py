@@ -12,22 +12,25 @@ from typing import TYPE_CHECKING, Any, Final
 from swarmlet.boot.service import AGENT, CLUSTER, KEPT, at_boot
 from swarmlet.cli.advice import place_of, placed
 from swarmlet.cli.settings import node_to_show
-from swarmlet.config import installation, service_settings
+from swarmlet.config import service_settings
 from swarmlet.config.check import default_data_dir
 from swarmlet.config.load import Program, find_place, foreign_variable, in_container
 from swarmlet.config.show import taken_flags
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.system import installation
 
 if TYPE_CHECKING:
+    from swarmlet.boot.installed import Found
     from swarmlet.boot.manager import Manager
-    from swarmlet.boot.present import Found
 
 # ruff: noqa: PLC0415 - only a command that has to do with a service loads the managers
 
 #: Variables that a service manager gives its programs: ours, systemd's, OpenRC's, supervisord's.
 _OF_MANAGERS: Final = (KEPT, "NOTIFY_SOCKET", "RC_SVCNAME", "SUPERVISOR_ENABLED")
 #: Failures of ``swarmlet`` whose advice changes with a service.
-_ADVISED: Final = frozenset({"SWL-303", "SWL-306", "SWL-307", "SWL-308"})
+_ADVISED: Final = frozenset(
+    {Code.IDENTITY_PERMISSIONS, Code.ALREADY_RUNNING, Code.NOT_JOINED, Code.AGENT_NOT_RUNNING}
+)
 
 
 def home() -> str | None:
@@ -101,7 +104,7 @@ def logout_warning() -> str:
     from pathlib import Path
 
     from swarmlet.boot import systemd
-    from swarmlet.boot.reading import text_of
+    from swarmlet.boot.optional_files import text_of
 
     user = systemd.manager_of(text_of(Path("/proc/self/cgroup")))
     if user is None or is_kept() or systemd.lingers(user):
@@ -134,24 +137,24 @@ def with_service(failure: SwarmletError) -> SwarmletError:
     if failure.code not in _ADVISED or "because" in failure.fields:  # no service starts a removed node
         return failure
     directory = failure.fields.get("path", "").removesuffix("/identity")
-    manager = None if failure.code == "SWL-307" else service_of_node(directory)
+    manager = None if failure.code == Code.NOT_JOINED else service_of_node(directory)
     first = ""
-    if manager is not None and failure.code == "SWL-306":
+    if manager is not None and failure.code == Code.ALREADY_RUNNING:
         first = f"nothing, as {manager.name} keeps it running; for other settings add --at-boot"
     elif manager is not None:
         word = sudo(os.geteuid())
         start = f"{word}{at_boot(manager.program)}  starts its service"
         first = f"{start};  {word}{manager.log_command}  says why it ended"
-    elif failure.code == "SWL-307":
+    elif failure.code == Code.NOT_JOINED:
         first = other_node(directory)
     return error(failure.code, **{**failure.fields, "first": f"{first};  or  "}) if first else failure
 
 
 def service_of_node(directory: str) -> Manager | None:
     """Return the manager of this user's service that runs a node: its own, or that of its cluster."""
-    from swarmlet.boot import present
+    from swarmlet.boot import installed
 
-    cluster = present.cluster_of(directory)
+    cluster = installed.cluster_of(directory)
     return service_of(AGENT, directory) if cluster is None else service_of(CLUSTER, cluster)
 
 
@@ -165,14 +168,14 @@ def settings_of_agent(args: argparse.Namespace) -> tuple[Manager | None, dict[st
 
 def other_node(directory: str) -> str:
     """Return how a command reaches this machine's node if ``directory`` has none; else an empty text."""
-    from swarmlet.boot import present
+    from swarmlet.boot import installed
 
-    if present.has_data(AGENT, directory):
+    if installed.has_data(AGENT, directory):
         return ""
-    others = present.find(AGENT) or [
-        present.Found(f"{cluster.directory}/node", cluster.uid)
-        for cluster in present.find(CLUSTER)
-        if not os.access(cluster.directory, os.X_OK) or present.has_data(AGENT, f"{cluster.directory}/node")
+    others = installed.find(AGENT) or [
+        installed.Found(f"{cluster.directory}/node", cluster.uid)
+        for cluster in installed.find(CLUSTER)
+        if not os.access(cluster.directory, os.X_OK) or installed.has_data(AGENT, f"{cluster.directory}/node")
     ]
     return f"the same command {way_to(others[0])}, for the node in {others[0].directory}" if others else ""
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from swarmlet.config.resolve import Problem
-from swarmlet.errors import ConfigError, error
+from swarmlet.errors import Code, ConfigError, error
 from swarmlet.model.address import is_loopback, parse_address
 
 _TLS_STAYS = (
@@ -34,7 +34,7 @@ def check_tls(*, tls_enabled: bool, address: str) -> None:
         ConfigError: ``SWL-402``.
     """
     if not tls_enabled and not is_loopback(parse_address(address, 1).host):
-        raise error("SWL-402", address=address)
+        raise error(Code.TLS_REQUIRED, address=address)
 
 
 def tls_problems(values: Mapping[str, object], prefix: str) -> tuple[Problem, ...]:

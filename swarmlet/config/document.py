@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from swarmlet.config import cluster_settings, node_settings
 from swarmlet.config.node_settings import Setting
 from swarmlet.config.show import default_text
-from swarmlet.model.ailments import MEANINGS
 from swarmlet.model.classification import NODE_CLASSES, RULES, Rule
+from swarmlet.model.node_conditions import MEANINGS
 
 _AILMENTS = """\
 ## What the agent logged

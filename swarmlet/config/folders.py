@@ -7,11 +7,11 @@ import os
 import stat
 from collections.abc import Sequence
 
-from swarmlet.config.keeping import mountinfo
 from swarmlet.config.load import in_container
 from swarmlet.model.devices import Lent
 from swarmlet.model.folders import FoundFolder, ListedFolder, why_closed
 from swarmlet.model.mounts import IN_MEMORY, mount_of, parse_mounts
+from swarmlet.system.permissions import mountinfo
 
 _GROUP, _OTHERS = 0o050, 0o005
 #: Directories that units of systemd hide from the agent behind an empty one in memory (``ProtectHome``).
@@ -23,7 +23,7 @@ def find_folder(folder: ListedFolder, data_dir: str, *, remember: bool = False) 
 
     With ``remember`` its disk is recorded there, so that the folder is not used without that disk later.
     """
-    from swarmlet.config.disks import missing_disk, remember_disk  # noqa: PLC0415 - few nodes lend folders
+    from swarmlet.system.disks import missing_disk, remember_disk  # noqa: PLC0415 - few nodes lend folders
 
     mounts = parse_mounts(mountinfo() or "")
     own = mount_of(mounts, data_dir)

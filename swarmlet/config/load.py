@@ -10,7 +10,6 @@ from typing import Generic, NamedTuple, TypeVar
 import msgspec
 
 from swarmlet.config import cluster_settings, node_settings, service_settings
-from swarmlet.config.beside import similar_file
 from swarmlet.config.check import (
     Environment,
     complete_address,
@@ -19,9 +18,7 @@ from swarmlet.config.check import (
     tls_problems,
     warnings_without_effect,
 )
-from swarmlet.config.keeping import mountinfo
 from swarmlet.config.node_settings import Setting
-from swarmlet.config.privilege import home_variables
 from swarmlet.config.resolve import (
     Origin,
     Problem,
@@ -33,9 +30,12 @@ from swarmlet.config.resolve import (
     resolve,
 )
 from swarmlet.config.table import read_table
-from swarmlet.config.written import MOST_BYTES, UnclearError, value_of
-from swarmlet.errors import error
+from swarmlet.config.text_decoding import MOST_BYTES, UnclearError, value_of
+from swarmlet.errors import Code, error
 from swarmlet.model.mounts import has_own_disk
+from swarmlet.system.permissions import mountinfo
+from swarmlet.system.privilege import home_variables
+from swarmlet.system.similar_names import similar_file
 
 Settings = TypeVar("Settings", bound=msgspec.Struct)
 
@@ -142,7 +142,7 @@ def load(
     resolution = _gather(program, flags, config_file, environ)
     if resolution.problems:
         lines = "".join(f"\n  {problem}" for problem in resolution.problems)
-        raise error("SWL-401", count=str(len(resolution.problems)), problems=lines, look=program.look)
+        raise error(Code.CONFIG, count=str(len(resolution.problems)), problems=lines, look=program.look)
     return Loaded(
         msgspec.convert(resolution.values, program.settings), resolution.origins, resolution.warnings
     )

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from swarmlet.config.node_settings import Setting
 from swarmlet.config.parse import NotAcceptedError, looks_secret, near_miss, redacted, rooted
-from swarmlet.config.written import UnclearError, has_comment, trimmed, value_of
+from swarmlet.config.text_decoding import UnclearError, has_comment, trimmed, value_of
 
 #: Variables that Kubernetes sets in every pod for a Service whose name begins with swarm; none is a setting.
 _SERVICE_LINK = r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PORT|PROTO|ADDR))?)\Z"

@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING, Final
 
 from swarmlet.config.parse import redacted
-from swarmlet.config.written import UnclearError, is_bent, straightened, text_of
+from swarmlet.config.text_decoding import UnclearError, is_bent, straightened, text_of
 
 if TYPE_CHECKING:
     from tomllib import TOMLDecodeError

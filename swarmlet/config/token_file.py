@@ -11,10 +11,10 @@ import os
 import stat
 from typing import NamedTuple
 
-from swarmlet.config.beside import similar_file
-from swarmlet.config.keeping import mounted
 from swarmlet.config.parse import looks_secret, redacted
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.system.permissions import mounted
+from swarmlet.system.similar_names import similar_file
 
 
 class Verdict(NamedTuple):
@@ -56,7 +56,7 @@ def open_token_file(path: str) -> TokenFile:
         return TokenFile(os.dup(0), ())
     if looks_secret(path):
         # An error with the path would put the token into logs (T11).
-        raise error("SWL-114", path=redacted(path), detail="it is the token itself, not a file")
+        raise error(Code.TOKEN_UNREADABLE, path=redacted(path), detail="it is the token itself, not a file")
     path = os.path.expanduser(path)  # noqa: PTH111 - a shell leaves the ~ in --token-file=~/FILE
     try:
         # Non-blocking, so that a named pipe without a writer is an empty token rather than an endless wait.
@@ -65,12 +65,16 @@ def open_token_file(path: str) -> TokenFile:
         similar = similar_file(path) if isinstance(fault, FileNotFoundError) else None
         detail = (getattr(fault, "strerror", None) or str(fault)).lower()
         raise error(
-            "SWL-114", path=path, detail=f"{detail}; there is {similar}" if similar else detail
+            Code.TOKEN_UNREADABLE, path=path, detail=f"{detail}; there is {similar}" if similar else detail
         ) from None
     verdict = judge_mode(os.fstat(fd).st_mode)
     if verdict.refused or verdict.unusable:
         os.close(fd)
-        raise _writable(path) if verdict.refused else error("SWL-114", path=path, detail=verdict.unusable)
+        raise (
+            _writable(path)
+            if verdict.refused
+            else error(Code.TOKEN_UNREADABLE, path=path, detail=verdict.unusable)
+        )
     os.set_blocking(fd, True)
     return TokenFile(fd, (f"the token file {path} {verdict.warning}",) if verdict.warning else ())
 
@@ -79,5 +83,5 @@ def _writable(path: str) -> SwarmletError:
     """Return the error for a file that others can write, with the fix for its file system."""
     mount = mounted(path)
     if mount is not None and mount.is_without_modes:
-        return error("SWL-125", path=path, system=str(mount))
-    return error("SWL-113", path=path)
+        return error(Code.TOKEN_FILE_PLACE, path=path, system=str(mount))
+    return error(Code.TOKEN_FILE_PERMISSIONS, path=path)

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from swarmlet.config.written import UnclearError, is_bent, marks_of, trimmed, unbent
+from swarmlet.config.text_decoding import UnclearError, is_bent, marks_of, trimmed, unbent
 
 #: The prefixes of names in shells: those of Unix, PowerShell, and Windows' old one.
 _EXPORT: Final = re.compile(r"\A(?:export\s+|\$env:|set\s+)", re.IGNORECASE)

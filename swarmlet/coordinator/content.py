@@ -16,7 +16,7 @@ from collections.abc import Collection, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.digest import Growing
 from swarmlet.model.names import is_digest
 
@@ -100,12 +100,12 @@ class Content:
                 os.fsync(file.fileno())
         except OSError as failure:
             if failure.errno in {errno.ENOSPC, errno.EDQUOT}:
-                raise error("SWL-302", path=str(self._directory)) from failure
+                raise error(Code.DISK_FULL, path=str(self._directory)) from failure
             detail = failure.strerror or str(failure)
-            raise error("SWL-301", path=str(self._directory), detail=detail) from failure
+            raise error(Code.DATA_DIR_UNWRITABLE, path=str(self._directory), detail=detail) from failure
         if actual != digest:
             part.unlink()
-            raise error("SWL-522", digest=digest[:12], found=actual[:12])
+            raise error(Code.CONTENT_DAMAGED, digest=digest[:12], found=actual[:12])
         part.rename(self._directory / digest)
         return size
 

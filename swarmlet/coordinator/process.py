@@ -16,24 +16,24 @@ from typing import Final, NoReturn
 from swarmlet import signals
 from swarmlet._native import harden
 from swarmlet.clock import SystemClock
-from swarmlet.config import installation
 from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.config.load import Loaded
-from swarmlet.coordinator.api.certificates import Own
-from swarmlet.coordinator.api.opening import ApiWish
-from swarmlet.coordinator.api.proxies import Proxies
-from swarmlet.coordinator.host import tuning
+from swarmlet.coordinator.api.https_setup import ApiWish
+from swarmlet.coordinator.host import process_limits
 from swarmlet.coordinator.host.addresses import ANY_IPV4, usual_bind
 from swarmlet.coordinator.host.ended import note_end
-from swarmlet.coordinator.host.listening import Flood, ListenOptions
+from swarmlet.coordinator.host.listeners import Flood, ListenOptions
 from swarmlet.coordinator.host.tasks import leaves_of, wait_for_first, waits_of
+from swarmlet.coordinator.http.certificates import Own
+from swarmlet.coordinator.http.proxies import Proxies
 from swarmlet.coordinator.service import CoordinatorConfig
-from swarmlet.coordinator.serving import serve
+from swarmlet.coordinator.startup import serve
 from swarmlet.coordinator.updating.own_program import OwnProgram
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model import places
 from swarmlet.model.address import parse_address
 from swarmlet.model.coordinator_updates import PROGRAM
+from swarmlet.system import installation
 from swarmlet.updates.parent import Parent
 
 #: Seconds for an orderly stop; container engines kill after ten.
@@ -80,8 +80,8 @@ def run_coordinator(loaded: Loaded[ClusterConfig], *, accept_clock: bool = False
         agents_dir=_agents_dir(config),
         program=program,
     )
-    tuning.take_all()
-    tuning.spare()
+    process_limits.take_all()
+    process_limits.spare()
     try:
         with contextlib.ExitStack() as cleanup, asyncio.Runner(loop_factory=_loop_factory()) as runner:
             is_update = runner.run(_until_ended(coordinator_config, cleanup))
@@ -110,7 +110,7 @@ def _restart(program: OwnProgram) -> NoReturn:
 
 def _start_newest(program: OwnProgram, directory: Path) -> None:
     """Become the newest version that came as an update, after its trial if that is due."""
-    from swarmlet.coordinator.group.going_back import go_back, keep_copy  # noqa: PLC0415 - most starts need none
+    from swarmlet.coordinator.group.rollback import go_back, keep_copy  # noqa: PLC0415 - most starts need none
     from swarmlet.updates.handover import Data, hand_over  # noqa: PLC0415 - likewise
 
     hand_over(program.store, program.keys, Data(partial(keep_copy, directory), partial(go_back, directory)))

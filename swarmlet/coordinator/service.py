@@ -18,46 +18,46 @@ from typing import TYPE_CHECKING, NamedTuple
 from msgspec import UNSET
 
 from swarmlet._native import ServerTls
-from swarmlet.config.holders import Use, mark
-from swarmlet.coordinator.api import opening, pending_objects, sockets
-from swarmlet.coordinator.api.call import Services
-from swarmlet.coordinator.api.opening import ApiWish
-from swarmlet.coordinator.api.overview import FixedValues, overview
-from swarmlet.coordinator.api.pull_loop import PullLoop
+from swarmlet.coordinator.api import https_setup
+from swarmlet.coordinator.api.https_setup import ApiWish
 from swarmlet.coordinator.api.server import served
 from swarmlet.coordinator.authority import clock_recovery
 from swarmlet.coordinator.authority.ca import Authority
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.leaf import Leaf
-from swarmlet.coordinator.collecting import Collecting
 from swarmlet.coordinator.content import Content
-from swarmlet.coordinator.discovery.announcing import Announcing
+from swarmlet.coordinator.control.call import Services
+from swarmlet.coordinator.control.images.pull_loop import PullLoop
+from swarmlet.coordinator.discovery.announcer import Announcing
+from swarmlet.coordinator.downloads.agent_files import signing_keys
 from swarmlet.coordinator.downloads.server import Downloads
-from swarmlet.coordinator.downloads.shelf import signing_keys
 from swarmlet.coordinator.host.addresses import reached_at
-from swarmlet.coordinator.host.listening import Flood, Listening, ListenOptions, listen
+from swarmlet.coordinator.host.listeners import Flood, Listening, ListenOptions, listen
 from swarmlet.coordinator.host.local_agent import LocalAgent
 from swarmlet.coordinator.host.timekeeper import Timekeeper
+from swarmlet.coordinator.http import sockets
 from swarmlet.coordinator.joining.enrollment import Enrollment
 from swarmlet.coordinator.joining.minter import Minter
 from swarmlet.coordinator.joining.pairing import PairingService
 from swarmlet.coordinator.joining.pairings import Pairings
-from swarmlet.coordinator.logbook import Logbook
-from swarmlet.coordinator.members.attendance import Attendance
-from swarmlet.coordinator.members.connections import Connections, Peer, node_bytes, node_text
-from swarmlet.coordinator.members.expired_certificates import ExpiredCertificates
-from swarmlet.coordinator.members.image_requests import fetch_image
-from swarmlet.coordinator.members.lease_events import Leases, longest_return_ms
-from swarmlet.coordinator.members.lost_volumes import LostVolumes
-from swarmlet.coordinator.members.members import Members, MembersParts, Terms
-from swarmlet.coordinator.members.node_states import NodeStates
-from swarmlet.coordinator.members.rank import Rank
-from swarmlet.coordinator.members.recording import Recording
-from swarmlet.coordinator.members.secrets import Secrets
-from swarmlet.coordinator.members.singleton_hold import release_singletons
+from swarmlet.coordinator.kube import pending_objects
+from swarmlet.coordinator.log_collector import LogCollector
+from swarmlet.coordinator.log_store import LogStore
 from swarmlet.coordinator.mesh.hub import Hub, Peers
 from swarmlet.coordinator.mesh.hub import Terms as MeshTerms
-from swarmlet.coordinator.publishing import Publishing
+from swarmlet.coordinator.nodes.attendance import Attendance
+from swarmlet.coordinator.nodes.connections import Connections, Peer, node_bytes, node_text
+from swarmlet.coordinator.nodes.expired_certificates import ExpiredCertificates
+from swarmlet.coordinator.nodes.history_recorder import Recording
+from swarmlet.coordinator.nodes.image_requests import fetch_image
+from swarmlet.coordinator.nodes.lease_events import Leases, longest_return_ms
+from swarmlet.coordinator.nodes.lost_volumes import LostVolumes
+from swarmlet.coordinator.nodes.members import Members, MembersParts, Terms
+from swarmlet.coordinator.nodes.node_states import NodeStates
+from swarmlet.coordinator.nodes.restore_fencing import RestoreFencing
+from swarmlet.coordinator.nodes.secrets import Secrets
+from swarmlet.coordinator.nodes.singleton_hold import release_singletons
+from swarmlet.coordinator.port_proxy import PortProxy
 from swarmlet.coordinator.scheduling.load_sampler import LoadSampler
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -73,7 +73,8 @@ from swarmlet.coordinator.transfers.schedule import Transfers
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.coordinator.updating.node_updates import NodeUpdates, UpdateParts
 from swarmlet.coordinator.updating.own_program import UNCHANGING, OwnProgram
-from swarmlet.errors import SwarmletError, error
+from swarmlet.coordinator.views.overview import FixedValues, overview
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link import events as ev
 from swarmlet.link.engine import Link
 from swarmlet.link.here import is_here
@@ -82,9 +83,10 @@ from swarmlet.model import places
 from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.announcement import Announcement
 from swarmlet.model.views import ClusterView
+from swarmlet.system.port_holders import Use, mark
 
 if TYPE_CHECKING:
-    from swarmlet.coordinator.api.group.group import Group
+    from swarmlet.coordinator.peers.group import Group
 
 logger = logging.getLogger(__name__)
 
@@ -107,7 +109,7 @@ class CoordinatorConfig(NamedTuple):
     local_logins: bool = False
     agents_dir: Path | None = None
     program: OwnProgram = UNCHANGING
-    rank: Rank | None = None
+    rank: RestoreFencing | None = None
     notes: tuple[str, ...] = ()
 
 
@@ -133,7 +135,7 @@ class Coordinator:
         group: Group | None = None,
     ) -> None:
         if snapshot.cluster is None:
-            raise error("SWL-601", path=str(config.directory))
+            raise error(Code.CLUSTER_MISSING, path=str(config.directory))
         self._config = config
         self._store = store
         self._clock = clock
@@ -211,13 +213,13 @@ class Coordinator:
             **self._pairing.handlers,
             **Secrets(store, cluster, keys.data, self._members.streams.is_lent).handlers,
         }
-        rank = config.rank or Rank(config.directory, self._ended)
+        rank = config.rank or RestoreFencing(config.directory, self._ended)
         rank.on_outranked, self._restore = self._ended.set, rank.own
         self._hold = rank.begin(snapshot, clock, config.terms.lease_ms)
         handlers[Outranked] = partial(rank.reported, cluster.nodes)
         self._connections = Connections(engine, cluster, clock, tasks, handlers, state_writer.apply, rank.own)
         self._leases = Leases(registry, cluster, state_writer, clock, tasks)
-        self._publishing = Publishing(
+        self._publishing = PortProxy(
             cluster, self._members.open_stream, config.options.bind, tasks, LocalAgent(config.directory)
         )
         self._publishing.is_off = self._is_trial = rank.is_trial
@@ -231,8 +233,8 @@ class Coordinator:
             fetch_image=partial(fetch_image, self._members),
         )
         self._recording = Recording(cluster, self._members.heartbeats, clock)
-        self._collecting = Collecting(
-            cluster, self._members.output, Logbook(config.directory / places.LOGS, config.logs_bytes)
+        self._collecting = LogCollector(
+            cluster, self._members.output, LogStore(config.directory / places.LOGS, config.logs_bytes)
         )
         self._housekeeping = Housekeeping(store, state_writer, cluster, clock, clock.proven_ms, self._content)
         steps = Steps(cluster, self._members, state_writer, store, self._content, clock, self._planning.wake)
@@ -276,8 +278,8 @@ class Coordinator:
             self._members.on_lent = self._planning.wake
             self._planning.wake()
             self._publishing.begin()
-            api = self._config.api or (opening.LOCAL if self._config.local_logins else None)
-            services, outside = await opening.open_outside(
+            api = self._config.api or (https_setup.LOCAL if self._config.local_logins else None)
+            services, outside = await https_setup.open_outside(
                 api, self._services(), self._api_authority, self._api_hosts
             )
             loops += [start(PullLoop(services).run()), start(self._transfers.run())]
@@ -326,7 +328,7 @@ class Coordinator:
         finally:
             ending.cancel()
         if self._failure is not None:
-            raise error("SWL-799", detail=f"the network engine ended: {self._failure}")
+            raise error(Code.INTERNAL, detail=f"the network engine ended: {self._failure}")
         return self._ending
 
     def _restart_in_group(self) -> None:
@@ -336,7 +338,7 @@ class Coordinator:
             SwarmletError: ``SWL-626`` for a trial.
         """
         if self._is_trial:
-            raise error("SWL-626")
+            raise error(Code.TRIAL_STAYS_ALONE)
         self._ending = Ending.RESTART_IN_GROUP
         asyncio.get_running_loop().call_later(_ANSWERED_S, self._ended.set)
 

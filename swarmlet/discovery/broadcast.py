@@ -14,7 +14,7 @@ import sys
 from collections import Counter
 from typing import Final
 
-from swarmlet.discovery.sighting import BROADCAST, Sighting
+from swarmlet.discovery.sightings import BROADCAST, Sighting
 from swarmlet.discovery.ways import Tell
 from swarmlet.link import datagrams
 from swarmlet.link.datagrams import Datagram

@@ -12,7 +12,7 @@ import socket
 import threading
 from collections.abc import Iterable
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.address import Address, parse_address
 
 #: The most addresses of one name that are tried: a name with hundreds would keep a node busy for hours.
@@ -115,11 +115,13 @@ def _look_up(address: Address) -> tuple[str, ...] | SwarmletError:
         if neighbours_answer:
             return neighbours_answer
         detail = getattr(fault, "strerror", None) or str(fault)
-        return error("SWL-204", host=address.host, detail=detail.lower())
+        return error(Code.NAME_UNRESOLVED, host=address.host, detail=detail.lower())
     addresses = dict.fromkeys(
         _text(entry[4]) for entry in entries if entry[0] in {socket.AF_INET, socket.AF_INET6}
     )
-    return tuple(addresses)[:MAX_PER_NAME] or error("SWL-204", host=address.host, detail="no address")
+    return tuple(addresses)[:MAX_PER_NAME] or error(
+        Code.NAME_UNRESOLVED, host=address.host, detail="no address"
+    )
 
 
 def _ask_neighbours(address: Address) -> tuple[str, ...]:

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from swarmlet.discovery.prove import Proof, Prover
-from swarmlet.discovery.sighting import DIRECT, Pool, Sighting
+from swarmlet.discovery.sightings import DIRECT, Pool, Sighting
 from swarmlet.discovery.ways import Tell, Way
 
 #: The most addresses that are tried at a time: a hundred that hang must not delay the right one.

@@ -14,7 +14,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, Any, Final
 
 from swarmlet.discovery.broadcast import NO_NETWORK
-from swarmlet.discovery.sighting import MDNS, MOST_OF_WAY, Sighting
+from swarmlet.discovery.sightings import MDNS, MOST_OF_WAY, Sighting
 from swarmlet.discovery.ways import Tell
 from swarmlet.link import multicast
 from swarmlet.link.interfaces import interfaces

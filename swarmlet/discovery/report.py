@@ -12,7 +12,7 @@ import msgspec
 
 from swarmlet.discovery.finder import Outcome, Trial
 from swarmlet.discovery.prove import Proof
-from swarmlet.discovery.sighting import BROADCAST, MDNS
+from swarmlet.discovery.sightings import BROADCAST, MDNS
 from swarmlet.discovery.ways import Way
 from swarmlet.model.views import View
 

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Protocol
 
-from swarmlet.discovery.sighting import Sighting
+from swarmlet.discovery.sightings import Sighting
 
 Tell = Callable[[Sighting], None]
 

@@ -12,14 +12,14 @@ import msgspec
 
 from swarmlet.agent.connection.reach import ReachView
 from swarmlet.doctor.facts import Facts, Port
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.hardware.engine import Lack, narrow_system
-from swarmlet.model.ailments import MEANINGS, Ailment
 from swarmlet.model.devices import name_of
 from swarmlet.model.engines import UPDATE_ENGINE, untested
 from swarmlet.model.folders import why_denied
 from swarmlet.model.health import Sample, is_hot
 from swarmlet.model.interpreter import OPENED
+from swarmlet.model.node_conditions import MEANINGS, Ailment
 from swarmlet.model.views import View
 from swarmlet.report.readings import judge
 
@@ -33,7 +33,7 @@ SMALLEST_MTU = 1280
 SKEW_S = 5.0
 #: 2024-01-01: a clock with an earlier time was never set.
 LONG_AGO_MS = 1_704_067_200_000
-_CODE_NO_NAME = "SWL-204"
+_CODE_NO_NAME = Code.NAME_UNRESOLVED
 #: The most devices that an advice lists.
 _DEVICES_SHOWN = 6
 
@@ -166,7 +166,7 @@ def _reached(view: ReachView) -> Iterator[Finding]:
     duration = "" if view.rtt_ms is None else f", {view.rtt_ms:.0f} ms"
     yield _finding("connection", OK, f"{address} answers with TLS 1.3{duration}")
     if view.trusted is False:
-        yield _finding("trust", FAILED, str(view.problem), error(view.code or "SWL-202").next)
+        yield _finding("trust", FAILED, str(view.problem), error(view.code or Code.PIN_MISMATCH).next)
     elif view.trusted is None:
         fix = (
             "give the token (--token-file FILE), or compare it with the one that"

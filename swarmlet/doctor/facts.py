@@ -6,11 +6,11 @@ from typing import NamedTuple
 
 from swarmlet.agent.connection.reach import ReachView
 from swarmlet.agent.place.mounts import Fleeting
-from swarmlet.config.capabilities import Lack
 from swarmlet.hardware.engine import EngineView
 from swarmlet.model.devices import Found
 from swarmlet.model.folders import FoundFolder, ListedFolder
 from swarmlet.model.profile import Enforcement
+from swarmlet.system.capabilities import Lack
 
 
 class Settings(NamedTuple):

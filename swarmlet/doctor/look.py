@@ -17,12 +17,9 @@ from swarmlet.agent.connection import reach
 from swarmlet.agent.place.lasting import how_fleeting
 from swarmlet.boot import account, systemd
 from swarmlet.clock import SystemClock
-from swarmlet.config import devices, interpreter, node_settings
-from swarmlet.config.capabilities import lack_of
+from swarmlet.config import devices, node_settings
 from swarmlet.config.folders import find_folder
-from swarmlet.config.holders import holder_of
 from swarmlet.config.node_settings import Config
-from swarmlet.config.places import in_its_place, nearest
 from swarmlet.config.resolve import Resolution
 from swarmlet.doctor import facts
 from swarmlet.errors import SwarmletError
@@ -32,12 +29,16 @@ from swarmlet.hardware.kind import judge
 from swarmlet.hardware.reader import Reader
 from swarmlet.hardware.readings import Sensors
 from swarmlet.identity.store import look_at
-from swarmlet.mesh.gossiping import NOT_GRANTED
+from swarmlet.mesh.gossip import NOT_GRANTED
 from swarmlet.model.address import parse_address
 from swarmlet.model.devices import names
 from swarmlet.model.folders import FoundFolder, ListedFolder
 from swarmlet.model.mounts import mount_of, parse_mounts
 from swarmlet.report.status import StatusView
+from swarmlet.system import interpreter
+from swarmlet.system.capabilities import lack_of
+from swarmlet.system.places import in_its_place, nearest
+from swarmlet.system.port_holders import holder_of
 
 _CAP_SYS_ADMIN = 1 << 21
 _CLOCK = SystemClock()

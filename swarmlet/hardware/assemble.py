@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from swarmlet.hardware import naming, parse_cpu, parse_devices, parse_sensors
+from swarmlet.hardware import default_name, parse_cpu, parse_devices, parse_sensors
 from swarmlet.hardware.facts import DeviceFiles, Host
 from swarmlet.hardware.gpus import described, without_engine
 from swarmlet.hardware.kind import DeviceKind, judge
@@ -28,8 +28,10 @@ def assemble(facts: DeviceFiles, host: Host, node_name: str | None, enforcement:
     kind = judge(facts.signs)
     hardware = judge_hardware(facts, host, kind)
     capabilities = judge_capabilities(facts, kind.name)
-    mark = naming.fingerprint(facts.marks)
-    name = node_name or naming.default_name(facts.hostname, kind.name, mark, container=facts.signs.container)
+    mark = default_name.fingerprint(facts.marks)
+    name = node_name or default_name.default_name(
+        facts.hostname, kind.name, mark, container=facts.signs.container
+    )
     return Profile(
         node_id=name,
         hardware=hardware,

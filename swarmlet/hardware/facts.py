@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from swarmlet.hardware.default_name import Marks
 from swarmlet.hardware.gpus import Found, Told
-from swarmlet.hardware.naming import Marks
 from swarmlet.hardware.parse_board import Signs
 from swarmlet.hardware.parse_cpu import CpuInfo
 from swarmlet.hardware.parse_devices import Interface, PciDevice

@@ -11,8 +11,8 @@ from swarmlet.hardware import (
     parse_sensors,
     thermal,
 )
+from swarmlet.hardware.default_name import Marks
 from swarmlet.hardware.facts import CpuFacts, DeviceFiles, MemoryFacts, ThermalFacts
-from swarmlet.hardware.naming import Marks
 from swarmlet.hardware.power import read_supplies
 from swarmlet.hardware.reader import Reader
 from swarmlet.model import container as containers

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
+from swarmlet.hardware.default_name import is_serial, strongest
 from swarmlet.hardware.facts import DeviceFiles
-from swarmlet.hardware.naming import is_serial, strongest
 from swarmlet.hardware.parse_devices import hardware_addresses
 from swarmlet.hardware.reader import Reader
 from swarmlet.model.digest import sha256_hex

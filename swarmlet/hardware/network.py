@@ -6,7 +6,7 @@ import struct
 from collections.abc import Callable
 from typing import Final
 
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.hardware.parse_devices import default_interface
 from swarmlet.hardware.reader import Reader
 
@@ -36,7 +36,7 @@ def require_addresses(interface: str) -> tuple[str, ...]:
         detail = (
             "has no address" if interface in existing else f"is not here; there are {', '.join(existing)}"
         )
-        raise error("SWL-404", interface=interface, detail=detail)
+        raise error(Code.INTERFACE_UNUSABLE, interface=interface, detail=detail)
     return own
 
 

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from swarmlet.config import devices, interpreter
+from swarmlet.config import devices
 from swarmlet.config.folders import lent_folders
 from swarmlet.hardware import engine, parse_devices
 from swarmlet.hardware.assemble import assemble
@@ -21,11 +21,12 @@ from swarmlet.hardware.gather import gather
 from swarmlet.hardware.gpus import Told
 from swarmlet.hardware.marks import read_marks
 from swarmlet.hardware.reader import Reader
-from swarmlet.link.barring import can_bar
+from swarmlet.link.metadata_block import can_bar
 from swarmlet.model.devices import Listed
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.folders import ListedFolder
 from swarmlet.model.profile import UNENFORCED, Enforcement, Profile, with_engine
+from swarmlet.system import interpreter
 
 
 def probe(  # noqa: PLR0913 - the settings that it needs

@@ -15,10 +15,10 @@ import msgspec
 
 from swarmlet._native import Identity, IdentityStore, KeyPair, NativeError
 from swarmlet.clock import Clock, ClusterTime
-from swarmlet.config import copied
-from swarmlet.config.keeping import unfit
-from swarmlet.errors import SwarmletError, error, from_native
+from swarmlet.errors import Code, SwarmletError, error, from_native
 from swarmlet.link.messages import Admitted, Renewed, Settings
+from swarmlet.system import restore_copy
+from swarmlet.system.permissions import unfit
 
 #: Grows when an older version would misread the data.
 VERSION = 1
@@ -142,13 +142,13 @@ def _bind(key: KeyPair, chain: tuple[bytes, ...], memory: Memory) -> Credentials
         raise from_native(*fault.args) from None
     expected = f"swarmlet://{memory.settings.cluster_id}/node/{memory.node_uid}"
     if expected not in identity.uris:
-        raise error("SWL-799", detail=f"the certificate is not for {expected}")
+        raise error(Code.INTERNAL, detail=f"the certificate is not for {expected}")
     return Credentials(identity, memory)
 
 
 def look_at(data_dir: str) -> Credentials | None:
     """Return the credentials for a command that only shows them; raises as :meth:`Vault.load`."""
-    from swarmlet.config.private import as_owner  # noqa: PLC0415 - an agent does not need it
+    from swarmlet.system.private import as_owner  # noqa: PLC0415 - an agent does not need it
 
     with as_owner(data_dir) as directory:
         return Vault(directory).load()
@@ -156,7 +156,7 @@ def look_at(data_dir: str) -> Credentials | None:
 
 def copied_uid(data_dir: str) -> str:
     """Return the uid of the node in ``data_dir`` if a restore has copied its identity; else an empty text."""
-    note = copied.read_copied(data_dir)
+    note = restore_copy.read_copied(data_dir)
     with contextlib.suppress(SwarmletError):
         if note and (credentials := look_at(data_dir)) and credentials.memory.node_uid == note.node_uid:
             return note.node_uid
@@ -167,12 +167,17 @@ def absence(data_dir: str) -> SwarmletError:
     """Return why no agent answers: ``SWL-307`` it never joined, else ``SWL-308``; raises as ``look_at``."""
     credentials = look_at(data_dir)
     if credentials is None:
-        return error("SWL-307", path=data_dir)
-    end = copied.displacement(data_dir, credentials.memory.node_uid)
+        return error(Code.NOT_JOINED, path=data_dir)
+    end = restore_copy.displacement(data_dir, credentials.memory.node_uid)
     if end is None and not Vault(data_dir).was_removed:
-        return error("SWL-308", path=data_dir)
+        return error(Code.AGENT_NOT_RUNNING, path=data_dir)
     because = f": it ended because {(end or error('SWL-207')).what}"
-    return error("SWL-308", path=data_dir, because=because, first="swarmlet leave,  then with a new token  ")
+    return error(
+        Code.AGENT_NOT_RUNNING,
+        path=data_dir,
+        because=because,
+        first="swarmlet leave,  then with a new token  ",
+    )
 
 
 class Vault:
@@ -199,9 +204,11 @@ class Vault:
         try:
             memory = _decoder.decode(identity.meta)
         except (msgspec.MsgspecError, UnicodeDecodeError) as fault:
-            raise error("SWL-300", detail=f"{self._path}: {fault}") from None
+            raise error(Code.IDENTITY_DAMAGED, detail=f"{self._path}: {fault}") from None
         if memory.version != VERSION:
-            raise error("SWL-300", detail=f"{self._path} was written by another version of swarmlet")
+            raise error(
+                Code.IDENTITY_DAMAGED, detail=f"{self._path} was written by another version of swarmlet"
+            )
         return Credentials(identity, memory)
 
     def save(self, credentials: Credentials) -> None:
@@ -210,7 +217,7 @@ class Vault:
         Raises:
             StateError: ``SWL-301`` or ``SWL-302``.
         """
-        from swarmlet.config import in_place  # noqa: PLC0415 - commands that only read start sooner
+        from swarmlet.system import in_place  # noqa: PLC0415 - commands that only read start sooner
 
         try:
             with self._lock:
@@ -272,7 +279,7 @@ class Vault:
             with contextlib.suppress(OSError):
                 Path(self._path, "removals").unlink()  # of the other nodes (mesh/removals.py)
             with contextlib.suppress(OSError):
-                Path(self._path).parent.joinpath(copied.FILE).unlink()
+                Path(self._path).parent.joinpath(restore_copy.FILE).unlink()
             self.note_removal(is_removed=False)
             shutil.rmtree(Path(self._path, "votes"), ignore_errors=True)  # agent/voting/log.py
         except NativeError as fault:
@@ -281,7 +288,7 @@ class Vault:
     def _failure(self, fault: NativeError) -> SwarmletError:
         failure = from_native(*fault.args, path=self._path)
         # A file system without permissions needs another advice than to set them.
-        return (unfit(self._path) or failure) if failure.code == "SWL-303" else failure
+        return (unfit(self._path) or failure) if failure.code == Code.IDENTITY_PERMISSIONS else failure
 
 
 def recall_time(memory: Memory, boot_id: str, clock: Clock, cluster_time: ClusterTime) -> None:

@@ -7,7 +7,7 @@ import math
 import msgspec
 
 from swarmlet.clock import spoken
-from swarmlet.errors import CATALOGUE
+from swarmlet.errors import CATALOGUE, Code
 from swarmlet.join import steps
 from swarmlet.join.events import Closed
 from swarmlet.link.endings import ending_of
@@ -33,7 +33,7 @@ class Failure(msgspec.Struct, frozen=True):
 #: may come from a crowd behind one router, and a later attempt succeeds.
 PATIENT = math.inf
 #: Failures that may end by themselves: the network, the name server or the coordinator may still start.
-PASSING = frozenset({"SWL-200", "SWL-204"})
+PASSING = frozenset({Code.UNREACHABLE, Code.NAME_UNRESOLVED})
 
 #: Rank and rounds of each end. A dead address gives no information, and must not cost a minute. An address
 #: that accepts connections without an answer may be a busy coordinator, whose kernel queues them.
@@ -103,7 +103,7 @@ def given_up(worst: Failure, where: str, timeout_s: float) -> tuple[str, dict[st
     """
     if worst.code not in PASSING:
         return worst.code, worst.fields
-    return "SWL-205", {"what_waited": f"joining ({where}: {worst.short})", "seconds": f"{timeout_s:g}"}
+    return Code.TIMED_OUT, {"what_waited": f"joining ({where}: {worst.short})", "seconds": f"{timeout_s:g}"}
 
 
 def refusal(refused: Refused, expires_s: int, name: str) -> tuple[str, dict[str, str]]:
@@ -121,12 +121,12 @@ def refusal(refused: Refused, expires_s: int, name: str) -> tuple[str, dict[str,
         fields.setdefault("seen", steps.plain(refused.seen, 64))
     if refused.retry_after_ms is not None:
         fields.setdefault("seconds", str(-(-refused.retry_after_ms // 1000)))
-    if refused.code == "SWL-104":
+    if refused.code == Code.TOKEN_EXPIRED:
         from swarmlet.tokens.durations import instant  # noqa: PLC0415 - only a refusal needs a calendar
 
         fields.setdefault("at", instant(expires_s))
         if refused.time_ms is not None:
             fields.setdefault("ago", spoken(refused.time_ms / 1000 - expires_s))
     if refused.code not in CATALOGUE:
-        return "SWL-115", {**fields, "theirs": steps.plain(refused.code, 20)}
+        return Code.REFUSED_UNKNOWN, {**fields, "theirs": steps.plain(refused.code, 20)}
     return refused.code, fields

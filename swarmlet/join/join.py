@@ -15,7 +15,7 @@ import msgspec
 
 from swarmlet._native import KeyPair, NativeError, Token
 from swarmlet.clock import Clock
-from swarmlet.errors import SwarmletError, error, from_native
+from swarmlet.errors import Code, SwarmletError, error, from_native
 from swarmlet.join import events as ev
 from swarmlet.join.machine import JoinMachine
 from swarmlet.join.plan import Plan
@@ -235,7 +235,7 @@ class _Joining:
 
     async def _save(self, admitted: Admitted) -> ev.Event:
         if self._key is None:  # the machine saves only after a request
-            return ev.LocalFailure("SWL-799", {"detail": "admitted without having asked"})
+            return ev.LocalFailure(Code.INTERNAL, {"detail": "admitted without having asked"})
         try:
             return ev.Saved(await self._world.save(self._key, admitted))
         except SwarmletError as failure:

@@ -28,7 +28,7 @@ import random
 from collections.abc import Callable
 from typing import Any
 
-from swarmlet.errors import CATALOGUE
+from swarmlet.errors import CATALOGUE, Code
 from swarmlet.join import events as ev
 from swarmlet.join import steps
 from swarmlet.join.failures import Failure, failure_of, given_up, refusal, unexpected
@@ -211,7 +211,7 @@ class JoinMachine:
     def _on_saved(self, event: ev.Saved, _now: float) -> list[ev.Action]:
         admitted = self._admitted
         if admitted is None:  # unreachable: SAVING always has it
-            return self._fail("SWL-799", {"detail": "saved what was never admitted"})
+            return self._fail(Code.INTERNAL, {"detail": "saved what was never admitted"})
         self.state = State.DONE
         actions: list[ev.Action] = [ev.SetTimer(None), ev.Hangup()]
         valid_s = (event.not_after_ms - admitted.time_ms) / 1000
@@ -333,7 +333,7 @@ class JoinMachine:
         """Fail with the most informative failure."""
         worst = self._worst
         if worst is None:
-            return self._fail("SWL-200", {"address": "the cluster", "detail": "no address is known"})
+            return self._fail(Code.UNREACHABLE, {"address": "the cluster", "detail": "no address is known"})
         if self._plan.timeout_s is not None and self._rounds.insists:
             return self._fail(*given_up(worst, self._target_of(worst), self._plan.timeout_s))
         return self._fail(worst.code, worst.fields)
@@ -342,4 +342,4 @@ class JoinMachine:
         self.state = State.FAILED
         is_final = decided or (self._rounds.asked and not self._plan.resumes)
         forget: list[ev.Action] = [ev.Forget()] if is_final else []
-        return [*forget, ev.SetTimer(None), ev.Fail(code if code in CATALOGUE else "SWL-799", fields)]
+        return [*forget, ev.SetTimer(None), ev.Fail(code if code in CATALOGUE else Code.INTERNAL, fields)]

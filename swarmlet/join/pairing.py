@@ -18,7 +18,7 @@ import msgspec
 
 from swarmlet._native import NativeError, Token, TokenSeed
 from swarmlet.clock import Clock
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.join import steps as st
 from swarmlet.join.events import Closed
 from swarmlet.join.failures import failure_of, refusal, unexpected
@@ -36,7 +36,16 @@ REPLY_S: Final = 10.0
 _AGAIN_S: Final = (0.5, 30.0)
 _LEFT_S: Final = 3600.0
 #: The codes with which a coordinator refuses a device that pairs.
-_REFUSALS: Final = frozenset({"SWL-110", "SWL-119", "SWL-120", "SWL-121", "SWL-122", "SWL-608"})
+_REFUSALS: Final = frozenset(
+    {
+        Code.JOIN_THROTTLED,
+        Code.PAIRING_OFF,
+        Code.PAIRING_DENIED,
+        Code.PAIRING_OVER,
+        Code.PAIRING_BUSY,
+        Code.REQUEST_REFUSED,
+    }
+)
 _HINT: Final = "set SWARM_NODE_NAME,  or update swarmlet"
 
 
@@ -177,7 +186,7 @@ class _Pairing:
                     self._steps.note(f"{self._failed(fault, proven=True).what}; still waiting")
                 is_reported = True
             if is_last:
-                raise error("SWL-121", shown=agreement.code)
+                raise error(Code.PAIRING_OVER, shown=agreement.code)
 
     async def _collect(self, agreement: _Agreement) -> m.PairApproved | m.PairPending:
         async with self._session() as session:
@@ -194,11 +203,13 @@ class _Pairing:
         try:
             token = self._seed.token(signed)
         except NativeError as fault:
-            raise error("SWL-124", address=self._asker.address, detail=str(fault.args[-1])) from None
+            raise error(
+                Code.PAIRING_FORGED, address=self._asker.address, detail=str(fault.args[-1])
+            ) from None
         claims = Claims.from_tuple(token.claims)
         if self._asker.key not in claims.ca_pins or claims.cluster_id.hex() != agreement.cluster_id:
             detail = "it is for another cluster than the one that was asked"
-            raise error("SWL-124", address=self._asker.address, detail=detail)
+            raise error(Code.PAIRING_FORGED, address=self._asker.address, detail=detail)
         return token
 
     # ---- connections
@@ -231,7 +242,7 @@ class _Pairing:
         """Return a refusal in this program's own words: the peer's identity is not confirmed yet."""
         if refused.code not in _REFUSALS:
             theirs = st.plain(refused.code, 20)
-            return error("SWL-115", theirs=theirs, cluster=cluster, address=self._asker.address)
+            return error(Code.REFUSED_UNKNOWN, theirs=theirs, cluster=cluster, address=self._asker.address)
         _, fields = refusal(refused, 0, self._asker.name)
         own = {"cluster": cluster, "address": self._asker.address, "shown": code}
         return error(refused.code, **{**fields, **own, "hint": _HINT})

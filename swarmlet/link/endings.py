@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
+from swarmlet.errors import Code
 from swarmlet.link.events import keys_in
 from swarmlet.link.messages import PROTOCOL_VERSION
 from swarmlet.model.text import printable
@@ -56,17 +57,17 @@ def ending_of(reason: str, detail: str, address: str, *, in_use: bool = False) -
     detail = printable(detail, _SHOWN)
     sentence = (_LOST if in_use else _UNREACHED).get(reason)
     if sentence is not None:
-        return Ending("SWL-200", {"address": address, "detail": sentence}, sentence)
+        return Ending(Code.UNREACHABLE, {"address": address, "detail": sentence}, sentence)
     distrusted = _distrusted(reason, detail, address)
     if distrusted is not None:
         return distrusted
     if reason == "protocol-version":
         fields = {"address": address, "theirs": detail, "ours": str(PROTOCOL_VERSION)}
-        return Ending("SWL-208", fields, f"it speaks protocol version {detail}")
+        return Ending(Code.PROTOCOL_VERSION, fields, f"it speaks protocol version {detail}")
     if reason == "name-unresolved":
         host = address.rpartition(":")[0] or address
-        return Ending("SWL-204", {"host": host, "detail": detail}, "the name has no address")
-    return Ending("SWL-201", {"address": address, "detail": detail or reason}, detail or reason)
+        return Ending(Code.NAME_UNRESOLVED, {"host": host, "detail": detail}, "the name has no address")
+    return Ending(Code.NOT_SWARMLET, {"address": address, "detail": detail or reason}, detail or reason)
 
 
 def _distrusted(reason: str, detail: str, address: str) -> Ending | None:
@@ -74,11 +75,13 @@ def _distrusted(reason: str, detail: str, address: str) -> Ending | None:
     if reason == "pin-mismatch":
         keys = {side: _short(text) for side, text in keys_in(detail).items()}
         fields = {"address": address, "found": "?", "expected": "?", **keys}
-        return Ending("SWL-202", fields, "its key is not the one in the token")
+        return Ending(Code.PIN_MISMATCH, fields, "its key is not the one in the token")
     if reason == "certificate-role":
-        return Ending("SWL-206", {"address": address}, "it is not a coordinator")
+        return Ending(Code.CERTIFICATE_ROLE, {"address": address}, "it is not a coordinator")
     if reason == "certificate-invalid":
-        return Ending("SWL-211", {"address": address, "detail": detail}, "its certificate is not valid")
+        return Ending(
+            Code.CERTIFICATE_INVALID, {"address": address, "detail": detail}, "its certificate is not valid"
+        )
     return None
 
 

@@ -12,7 +12,7 @@ import logging
 
 import msgspec
 
-from swarmlet.link import streaming
+from swarmlet.link import stream_messages
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Profile
@@ -31,7 +31,7 @@ MOST_ASSIGNMENTS = 4096
 
 
 #: Base of every control message.
-Message = streaming.Message
+Message = stream_messages.Message
 
 
 # ---- coordinator to node, before admission
@@ -220,8 +220,8 @@ class Hello(Message, frozen=True, tag="hello"):
 class Observed(Message, frozen=True, tag="observed"):
     """All observations that are not acknowledged; sent again until :class:`ObservedAck`.
 
-    ``ailments`` lists the device's ailments (``model/ailments.py``) whenever they change, ``devices`` the
-    devices that it lends to workloads, ``volumes`` its volumes, ``engine`` its container engine; one that
+    ``ailments`` lists the device's ailments (``model/node_conditions.py``) whenever they change, ``devices``
+    the devices that it lends to workloads, ``volumes`` its volumes, ``engine`` its container engine; one that
     is missing has not changed.
     """
 
@@ -387,14 +387,14 @@ AnyMessage = (
     | MeshBody
     | MeshMeasure
     | MeshMeasured
-    | streaming.LogsOpen
-    | streaming.StreamOpen
-    | streaming.StreamOpened
-    | streaming.StreamClose
-    | streaming.ContentWant
-    | streaming.ContentNone
-    | streaming.SecretWant
-    | streaming.SecretSent
+    | stream_messages.LogsOpen
+    | stream_messages.StreamOpen
+    | stream_messages.StreamOpened
+    | stream_messages.StreamClose
+    | stream_messages.ContentWant
+    | stream_messages.ContentNone
+    | stream_messages.SecretWant
+    | stream_messages.SecretSent
     | Problem
 )
 

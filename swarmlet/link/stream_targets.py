@@ -79,7 +79,7 @@ class VolumesTarget(StreamTarget, frozen=True, tag="volumes"):
 
 
 class ImageTarget(StreamTarget, frozen=True, tag="image"):
-    """The image of a specification, which the node fetches: the lines of ``model/fetching.py``, then the end.
+    """The image of a specification, for the node to fetch: lines of ``model/pull_progress.py``, then the end.
 
     Args:
         spec: Names the image, and the login for its registry.

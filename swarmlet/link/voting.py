@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from swarmlet.link.pieces import cut
-from swarmlet.link.streaming import Message
+from swarmlet.link.stream_messages import Message
 
 #: The most bytes of a message: an entry of the log has a secret of half a megabyte at most, and a hundred
 #: commands.

@@ -1,7 +1,7 @@
 """From the bytes of a file to its values, each with the line it stands on. Pure.
 
 YAML, JSON and TOML become one tree of texts, lists and maps. What a text means is for the field that it is
-the value of to say (``deploy_file.py``): ``NO``, ``1.10`` and ``0755`` stay what was written.
+the value of to say (``deploy/workloads.py``): ``NO``, ``1.10`` and ``0755`` stay what was written.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple, Self
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from swarmlet.config.written import UnclearError, text_of
+from swarmlet.config.text_decoding import UnclearError, text_of
 from swarmlet.manifests import pasted, sizes
 from swarmlet.manifests.budget import MOST_DEPTH, Budget, TooLargeError
 

@@ -12,7 +12,7 @@ import unicodedata
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from swarmlet.config.written import DASHES, DOUBLE_MARKS, INVISIBLE, SINGLE_MARKS, SPACES, marks_of
+from swarmlet.config.text_decoding import DASHES, DOUBLE_MARKS, INVISIBLE, SINGLE_MARKS, SPACES, marks_of
 
 _BULLETS: Final = f"{DASHES}\u2022"
 _BLANKS: Final = SPACES + INVISIBLE

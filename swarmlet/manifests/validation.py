@@ -11,7 +11,7 @@ import msgspec
 
 from swarmlet.errors import invalid_request
 from swarmlet.manifests.contradictions import FieldFault, contradictions
-from swarmlet.manifests.step_faults import step_faults, variable_faults
+from swarmlet.manifests.step_validation import step_faults, variable_faults
 from swarmlet.model.assignment_size import fits
 from swarmlet.model.classification import NODE_CLASSES, parse_class
 from swarmlet.model.constraints import parse_constraint

@@ -11,7 +11,7 @@ import logging
 from pathlib import Path
 from typing import Final
 
-from swarmlet.config.saving import save
+from swarmlet.system.private_files import save
 
 _log = logging.getLogger(__name__)
 

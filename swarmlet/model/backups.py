@@ -7,6 +7,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from swarmlet.errors import Code
 from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.requests import DeployRequest, Name
 from swarmlet.model.spec import Called, limits
@@ -24,7 +25,7 @@ COORDINATOR: Final = "the coordinator"
 #: The source of the trees of a restore or a move.
 VOLUMES: Final = "volumes"
 #: Errors after which a transfer goes on: a connection ended, or a node has not yet noticed that.
-INTERRUPTED: Final = frozenset({"SWL-518", "SWL-570", "SWL-572"})
+INTERRUPTED: Final = frozenset({Code.NODE_UNREACHABLE, Code.TRANSFER_INTERRUPTED, Code.COPY_UNDER_WAY})
 
 
 class BackupPlan(View, frozen=True, kw_only=True):

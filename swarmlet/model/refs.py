@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.names import few
 from swarmlet.model.text import printable
 
@@ -78,7 +78,7 @@ def resolve(reference: str, things: Iterable[Named], absent: str) -> str:
         raise error(absent, name=_shortened(reference))
     if len(matching) > 1:
         shown = [f"{thing.name} ({thing.identifier[:12]})" for thing in matching]
-        raise error("SWL-606", name=_shortened(reference), matches=few(shown, _SHOWN))
+        raise error(Code.AMBIGUOUS, name=_shortened(reference), matches=few(shown, _SHOWN))
     return matching[0].identifier
 
 

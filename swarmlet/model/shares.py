@@ -3,7 +3,7 @@
 A workload without ``--memory`` may use all free memory that is lent. So it counts as one of :data:`PARTS`
 only, and small programs run side by side without stated needs. The kernel limits their sum: by the cgroup
 that all processes share, and by the limits of containers, which are updated whenever one starts or ends.
-Where it cannot, the agent does (``workloads/memory_watch.py``).
+Where it cannot, the agent does (``workloads/usage/memory_watch.py``).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Every body that is sent on its own carries ``apiVersion``. Fields may be added under one version, never
 renamed or removed. Times are Unix milliseconds by the coordinator's clock, sizes are bytes, unknown is
-``null``. Bytes are base64 in JSON. These values hold no secrets and no rules; ``coordinator/api/present.py``
+``null``. Bytes are base64 in JSON. These values hold no secrets and no rules; ``coordinator/views/nodes.py``
 makes them from records and readings.
 
 A page of a listing names the next page in ``next``, ``null`` after the last; a whole listing has no such
@@ -207,8 +207,8 @@ class NodeView(View, frozen=True, kw_only=True):
     ``cpu_permille`` is of all cores together. ``heartbeat_age_ms`` is ``None`` when no heartbeat was received
     since this coordinator started. ``class_reason`` explains the node's class. ``next_step`` says what to do
     about a state that is not ready. ``ailments`` explains a health other than ok, with the words of
-    ``model/ailments.py``; nodes of ``c0fc4cf`` do not send it. ``behind`` is the version of the cluster's
-    agent, where the node has a lower one.
+    ``model/node_conditions.py``; nodes of ``c0fc4cf`` do not send it. ``behind`` is the version of the
+    cluster's agent, where the node has a lower one.
     """
 
     node_uid: str

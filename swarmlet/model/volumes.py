@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from swarmlet.errors import Code
 from swarmlet.model.names import is_node_name
 from swarmlet.model.spec import Mode, Volume
 from swarmlet.model.workload import WorkloadSpec
@@ -21,7 +22,7 @@ from swarmlet.model.workload import WorkloadSpec
 MOST: Final = 256
 _NAME: Final = r"[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?"
 #: The beginning of the reason of a replica that waits for a lost volume.
-LOST: Final = "SWL-589"
+LOST: Final = Code.VOLUME_LOST
 #: The key of a volume on its node: workload, replica and its own name.
 Key = tuple[str, int, str]
 

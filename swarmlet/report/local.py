@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 
 SOCKET_NAME = "agent.sock"
 LOCK_NAME = "agent.lock"
@@ -81,11 +81,11 @@ def refusals(data_dir: str, timeout_s: float) -> Iterator[None]:
     try:
         yield
     except PermissionError:
-        raise error("SWL-701", user=str(os.geteuid()), role="owner of the agent") from None
+        raise error(Code.FORBIDDEN, user=str(os.geteuid()), role="owner of the agent") from None
     except TimeoutError:
-        raise error("SWL-205", what_waited="the agent's answer", seconds=f"{timeout_s:.0f}") from None
+        raise error(Code.TIMED_OUT, what_waited="the agent's answer", seconds=f"{timeout_s:.0f}") from None
     except OSError:
-        raise error("SWL-308", path=data_dir) from None
+        raise error(Code.AGENT_NOT_RUNNING, path=data_dir) from None
 
 
 def _read_line(connection: socket.socket) -> bytes:
@@ -103,7 +103,7 @@ def unpack(line: bytes, data_dir: str) -> object:
     try:
         answer = msgspec.json.decode(line, type=Answer)
     except (msgspec.MsgspecError, UnicodeDecodeError):
-        raise error("SWL-308", path=data_dir) from None  # the agent ended during its response
+        raise error(Code.AGENT_NOT_RUNNING, path=data_dir) from None  # the agent ended during its response
     if answer.code:
         raise error(answer.code, **_without(answer.fields, "code", "self"))
     return msgspec.json.decode(answer.result)

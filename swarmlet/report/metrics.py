@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from swarmlet.model.ailments import Ailment
+from swarmlet.model.node_conditions import Ailment
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric

@@ -10,8 +10,8 @@ import errno
 import socket
 from typing import NamedTuple
 
-from swarmlet.config.holders import Use, holder_of, mark
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
+from swarmlet.system.port_holders import Use, holder_of, mark
 
 _BACKLOG = 64
 
@@ -56,7 +56,7 @@ def bind_loopback(port: int, key: str, *, insisted: bool) -> Bound:
         if fault.errno not in {errno.EADDRINUSE, errno.EACCES, errno.EPERM}:
             raise
         if insisted or fault.errno != errno.EADDRINUSE:
-            code = "SWL-304" if fault.errno == errno.EADDRINUSE else "SWL-305"
+            code = Code.PORT_IN_USE if fault.errno == errno.EADDRINUSE else Code.PORT_FORBIDDEN
             raise error(code, port=str(port), key=key, holder=holder_of(port, "127.0.0.1")) from None
         moved_from, first = port, _listen(socket.AF_INET, 0)
     chosen = int(first.getsockname()[1])

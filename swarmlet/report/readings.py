@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import NamedTuple
 
-from swarmlet.model.ailments import MEANINGS, Ailment
 from swarmlet.model.health import DISK_FULL_BYTES, Health, Reading, Sample, is_hot
+from swarmlet.model.node_conditions import MEANINGS, Ailment
 
 #: The disk counts as nearly full below this share of the file system, or below this many bytes.
 DISK_SHARE = 0.05

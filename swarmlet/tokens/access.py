@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from swarmlet.config.written import DASHES
+from swarmlet.config.text_decoding import DASHES
 
 TOKEN: Final = "swarm_api_"  # noqa: S105 - the prefix of each token
 INVITATION: Final = "swarm_user_"

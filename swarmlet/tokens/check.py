@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from swarmlet.clock import spoken
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.address import parse_address
 from swarmlet.model.classification import NODE_CLASSES, parse_class
 from swarmlet.tokens.durations import instant
@@ -53,19 +53,19 @@ def expired(expires_s: int, now_s: float, leeway_s: float = LEEWAY_S) -> JoinRef
     """
     if now_s <= expires_s + leeway_s:
         return None
-    return JoinRefusal("SWL-104", {"ago": spoken(now_s - expires_s), "at": instant(expires_s)})
+    return JoinRefusal(Code.TOKEN_EXPIRED, {"ago": spoken(now_s - expires_s), "at": instant(expires_s)})
 
 
 def revoked(jti: str, revoked_ms: int | None) -> JoinRefusal | None:
     """Refuse a revoked token (T9)."""
-    return None if revoked_ms is None else JoinRefusal("SWL-105", {"jti": jti})
+    return None if revoked_ms is None else JoinRefusal(Code.TOKEN_REVOKED, {"jti": jti})
 
 
 def used_up(jti: str, uses: int, max_uses: int) -> JoinRefusal | None:
     """Refuse a token that has admitted its most nodes (T5)."""
     if uses < max_uses:
         return None
-    return JoinRefusal("SWL-106", {"jti": jti, "uses": str(uses), "max_uses": str(max_uses)})
+    return JoinRefusal(Code.TOKEN_USED_UP, {"jti": jti, "uses": str(uses), "max_uses": str(max_uses)})
 
 
 def network_refusal(cidrs: Sequence[str], seen: str) -> JoinRefusal | None:
@@ -85,7 +85,7 @@ def network_refusal(cidrs: Sequence[str], seen: str) -> JoinRefusal | None:
     if ip is not None and any(_holds(cidr, ip) for cidr in cidrs):
         return None
     shown = seen if ip is None else str(ip)
-    return JoinRefusal("SWL-107", {"seen": shown, "cidrs": ", ".join(cidrs)})
+    return JoinRefusal(Code.TOKEN_NETWORK, {"seen": shown, "cidrs": ", ".join(cidrs)})
 
 
 def misnamed(pattern: str, name: str) -> JoinRefusal | None:
@@ -94,7 +94,7 @@ def misnamed(pattern: str, name: str) -> JoinRefusal | None:
 
     if not pattern or fnmatch.fnmatchcase(name, pattern.lower()):
         return None
-    return JoinRefusal("SWL-109", {"pattern": pattern, "name": name})
+    return JoinRefusal(Code.TOKEN_NAME, {"pattern": pattern, "name": name})
 
 
 def strict(pattern: str) -> str:

@@ -19,14 +19,14 @@ from typing import IO, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from swarmlet.config.saving import sync
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
+from swarmlet.system.private_files import sync
 from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.listing import ListingCheck, trees_of
 from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree
-from swarmlet.transfer.reading import Item
 from swarmlet.transfer.staging import Contents, Staging
 from swarmlet.transfer.tar import BLOCK, END, DamagedError, Member, member_bytes, members
+from swarmlet.transfer.tree_reader import Item
 
 #: The newest format that this version reads, and the one that it writes.
 FORMAT: Final = 2
@@ -112,7 +112,7 @@ def _members(manifest: Manifest, listing: Iterator[Tree | Entry], contents: Cont
             try:
                 yield from member_bytes(entry, f"{manifest.name}/{tree.name}".encode(), contents.of(entry))
             except ValueError as fault:
-                raise error("SWL-576", detail=str(fault)) from None
+                raise error(Code.TRANSFER_FAILED, detail=str(fault)) from None
 
 
 def _small_file(manifest: Manifest, name: str, data: bytes) -> Iterator[bytes]:
@@ -174,18 +174,18 @@ def check_archive(file: IO[bytes], path: str) -> Archive:
     start = os.pread(file.fileno(), 8, 0)
     if program := next((program for magic, program in _PACKED.items() if start.startswith(magic)), ""):
         detail = f"it was packed once more: unpack it with  {program} < {shlex.quote(path)} > backup.tar"
-        raise error("SWL-573", path=path, detail=detail)
+        raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail=detail)
     manifest, offset = _read_manifest(file.fileno(), path)
     try:
         offsets, last = _find_trees(members(file.fileno(), offset), manifest, path)
     except DamagedError:
-        raise error("SWL-573", path=path, detail="it is cut off or damaged") from None
+        raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it is cut off or damaged") from None
     expected = os.pread(file.fileno(), 64, last.content_offset)
     rest = os.pread(file.fileno(), len(END) + 1, last.content_offset + BLOCK)
     if _sha256(file, last.offset).encode() != expected or rest.strip(b"\0"):
-        raise error("SWL-573", path=path, detail="it was altered, or its disk is damaged")
+        raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it was altered, or its disk is damaged")
     if len(offsets) != len(manifest.trees):
-        raise error("SWL-573", path=path, detail="a volume that it names is not in it")
+        raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="a volume that it names is not in it")
     return Archive(file, manifest, offsets)
 
 
@@ -197,9 +197,11 @@ def _read_manifest(file: int, path: str) -> tuple[Manifest, int]:
             data = b"".join(first.content(file))
             found = msgspec.json.decode(data, type=_Format).format
             if found > FORMAT:
-                raise error("SWL-574", path=path, found=str(found), known=str(FORMAT))
+                raise error(Code.VOLUME_BACKUP_TOO_NEW, path=path, found=str(found), known=str(FORMAT))
             return msgspec.json.decode(data, type=Manifest), first.end
-    raise error("SWL-573", path=path, detail="it is no backup of volumes, or it was packed once more")
+    raise error(
+        Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it is no backup of volumes, or it was packed once more"
+    )
 
 
 def _find_trees(found: Iterator[Member], manifest: Manifest, path: str) -> tuple[dict[str, int], Member]:
@@ -214,7 +216,7 @@ def _find_trees(found: Iterator[Member], manifest: Manifest, path: str) -> tuple
             fault = check.fault_of(Tree(name))
         entry = _in_tree(member.entry, root)
         if fault := fault or check.fault_of(entry or replace(member.entry, path=b"/" + member.entry.path)):
-            raise error("SWL-573", path=path, detail=fault)
+            raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail=fault)
     return offsets, member
 
 

@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from swarmlet.errors import SwarmletError, error, retold
+from swarmlet.errors import Code, SwarmletError, error, retold
 from swarmlet.transfer.messages import LENGTH, MOST_BYTES, AnyMessage, Failed, Message, packed
 
 #: Seconds in which the other side may read a failure.
@@ -31,17 +31,19 @@ def read_message(read: Callable[[int], bytes]) -> AnyMessage | None:
         return None
     (length,) = LENGTH.unpack(head)
     if length > MOST_BYTES:
-        raise error("SWL-576", detail="it has more than a terabyte, or more than four million files")
+        raise error(
+            Code.TRANSFER_FAILED, detail="it has more than a terabyte, or more than four million files"
+        )
     data = read(length)
     try:
         return None if len(data) < length else _DECODER.decode(data)
     except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
-        raise error("SWL-576", detail=f"a message is damaged ({failure})") from failure
+        raise error(Code.TRANSFER_FAILED, detail=f"a message is damaged ({failure})") from failure
 
 
 def interrupted() -> SwarmletError:
     """Return the error of a transfer whose connection ended."""
-    return error("SWL-570")
+    return error(Code.TRANSFER_INTERRUPTED)
 
 
 class Channel:
@@ -100,7 +102,9 @@ class Channel:
         """
         message = self.receive()
         if not isinstance(message, kind):
-            raise error("SWL-576", detail=f"{type(message).__name__} came in the place of {kind.__name__}")
+            raise error(
+                Code.TRANSFER_FAILED, detail=f"{type(message).__name__} came in the place of {kind.__name__}"
+            )
         return message
 
     def fail(self, failure: SwarmletError) -> None:

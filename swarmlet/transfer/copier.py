@@ -16,12 +16,12 @@ from urllib.parse import quote
 
 import msgspec
 
-from swarmlet.config.engine_connection import EngineConnection, message_of
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.system.engine_connection import EngineConnection, message_of
 from swarmlet.transfer.copier_image import copier_image
 from swarmlet.transfer.copier_main import End, Raised, Read, Write, receive, received_items, send_items
 from swarmlet.transfer.messages import CHUNK, packed
-from swarmlet.transfer.reading import ChangedError, Item
+from swarmlet.transfer.tree_reader import ChangedError, Item
 
 #: Each mount lies below this, by its number.
 _MOUNTS: Final = "/swarmlet-volumes"
@@ -48,7 +48,7 @@ def mount_to_read(volume: dict[str, Any], *, podman: bool) -> Mount:
 class Copier:
     """A running copier. One thread uses it; another may :meth:`abort` it.
 
-    Its methods raise what ``reading.py`` and ``writing.py`` raise, and ``SWL-576`` if it ends.
+    Its methods raise what ``tree_reader.py`` and ``tree_writer.py`` raise, and ``SWL-576`` if it ends.
     """
 
     def __init__(self, connection: socket.socket, output: IO[bytes]) -> None:
@@ -128,7 +128,9 @@ class Copier:
 
     def _ended(self) -> SwarmletError:
         last = self._last_words.decode(errors="replace").strip().rpartition("\n")[2]
-        return error("SWL-576", detail=f"the container that copies them ended{last and ': '}{last[:200]}")
+        return error(
+            Code.TRANSFER_FAILED, detail=f"the container that copies them ended{last and ': '}{last[:200]}"
+        )
 
 
 @contextlib.contextmanager
@@ -160,7 +162,7 @@ def copier(engine: str, name: str, mounts: Sequence[Mount], *, writes: bool) -> 
         except (OSError, http.client.HTTPException) as failure:
             why = getattr(failure, "strerror", None) or str(failure)
             raise error(
-                "SWL-576", detail=f"the container that copies them does not start: {why}"
+                Code.TRANSFER_FAILED, detail=f"the container that copies them does not start: {why}"
             ) from failure
         running = Copier(connection, output)
         running.answer()

@@ -13,8 +13,8 @@ from typing import IO, Final
 import msgspec
 
 from swarmlet.transfer.messages import LENGTH, MOST_BYTES, Chunk, Entry, EntryKind, Message, packed
-from swarmlet.transfer.reading import ChangedError, Item, directory_items, file_items
-from swarmlet.transfer.writing import OwnerError, write_directory
+from swarmlet.transfer.tree_reader import ChangedError, Item, directory_items, file_items
+from swarmlet.transfer.tree_writer import OwnerError, write_directory
 
 
 class Read(Message, frozen=True, tag="read"):

@@ -62,7 +62,7 @@ class Tree(Message, frozen=True, tag="tree"):
     Attributes:
         name: Its path in a backup.
         in_engine: Whether it is a volume of a container engine.
-        held: Whether it belongs to a container that did not begin as root (``workloads/volumes.py``).
+        held: Whether it belongs to a container that did not begin as root (``resources/volumes.py``).
     """
 
     name: str

@@ -15,7 +15,7 @@ import time
 from collections.abc import Iterable, Iterator
 from typing import IO, Final
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.transfer.channel import read_message
 from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.messages import DIGEST, Entry, Have, Tree, digest_of, split
@@ -58,8 +58,10 @@ def staging(path: str) -> Iterator[Staging]:
 def unwritable(path: str, failure: OSError) -> SwarmletError:
     """Return the error for a failure to write below ``path``."""
     if failure.errno in {errno.ENOSPC, errno.EDQUOT}:
-        return error("SWL-571", path=path, detail="it became full")
-    return error("SWL-576", detail=f"{path} cannot be written: {(failure.strerror or str(failure)).lower()}")
+        return error(Code.NO_ROOM_FOR_COPY, path=path, detail="it became full")
+    return error(
+        Code.TRANSFER_FAILED, detail=f"{path} cannot be written: {(failure.strerror or str(failure)).lower()}"
+    )
 
 
 def _lock(folder: int, path: str) -> None:
@@ -69,7 +71,7 @@ def _lock(folder: int, path: str) -> None:
             return fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             if time.monotonic() >= until:
-                raise error("SWL-572", detail=f"another copy is being written to {path}") from None
+                raise error(Code.COPY_UNDER_WAY, detail=f"another copy is being written to {path}") from None
         except OSError:
             return None  # some network file systems have no locks
         time.sleep(_LOOK_S)
@@ -173,7 +175,7 @@ class Staging:
             try:
                 file = self.open(listing_name(source))
             except FileNotFoundError:
-                raise error("SWL-570") from None
+                raise error(Code.TRANSFER_INTERRUPTED) from None
             with file:
                 while isinstance(message := read_message(file.read), Tree | Entry):
                     yield message
@@ -190,7 +192,7 @@ class Staging:
                 total += data_size(entry)
                 for digest in split(entry.chunks):
                     if digest not in self._places:
-                        raise error("SWL-576", detail="a part of a file is missing")
+                        raise error(Code.TRANSFER_FAILED, detail="a part of a file is missing")
                     uses[self._places[digest] >> 32] += 1
         return Contents(self, self._places, uses, frees=self.free < 2 * total + _SEGMENT_BYTES)
 
@@ -227,7 +229,7 @@ class Contents:
                 break
             yield data
         if size != expected:
-            raise error("SWL-576", detail=f"{os.fsdecode(entry.path)} does not have its size")
+            raise error(Code.TRANSFER_FAILED, detail=f"{os.fsdecode(entry.path)} does not have its size")
 
     def _read(self, digest: bytes) -> bytes:
         segment, offset = divmod(self._places[digest], 1 << 32)
@@ -236,7 +238,10 @@ class Contents:
             data = os.pread(file.fileno(), min(_HEAD.unpack(head)[1], _SEGMENT_BYTES), offset + _HEAD.size)
         if digest_of(data) != digest:
             self._staged.delete(f"{segment}{_CHUNKS}")
-            raise error("SWL-576", detail=f"what was received is damaged on the disk, in {self._staged.path}")
+            raise error(
+                Code.TRANSFER_FAILED,
+                detail=f"what was received is damaged on the disk, in {self._staged.path}",
+            )
         self._uses[segment] -= 1
         self._free(segment)
         return data

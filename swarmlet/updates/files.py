@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from swarmlet import _native
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import releases
 from swarmlet.model.digest import Growing
 from swarmlet.model.releases import PROCESSORS, SIGNATURE_SUFFIX, Release
@@ -43,13 +43,17 @@ def describe(path: Path) -> ProgramFile:
             release = releases.parse(file.read(_MOST_DESCRIPTION))
         size = path.stat().st_size
     except OSError as fault:
-        raise error("SWL-320", path=str(path), detail=f"{fault.filename}: {fault.strerror}") from None
+        raise error(
+            Code.PROGRAM_DAMAGED, path=str(path), detail=f"{fault.filename}: {fault.strerror}"
+        ) from None
     except ValueError as fault:
-        raise error("SWL-320", path=str(path), detail=f"{beside.name} is damaged: {fault}") from None
+        raise error(
+            Code.PROGRAM_DAMAGED, path=str(path), detail=f"{beside.name} is damaged: {fault}"
+        ) from None
     if not is_signed(release):
-        raise error("SWL-320", path=str(path), detail=f"the signature in {beside.name} is wrong")
+        raise error(Code.PROGRAM_DAMAGED, path=str(path), detail=f"the signature in {beside.name} is wrong")
     if size != release.size:
-        raise error("SWL-320", path=str(path), detail=f"it has {size} of {release.size} bytes")
+        raise error(Code.PROGRAM_DAMAGED, path=str(path), detail=f"it has {size} of {release.size} bytes")
     return ProgramFile(path, release)
 
 
@@ -63,9 +67,11 @@ def check_content(program: ProgramFile) -> None:
         with program.path.open("rb") as file:
             digest = Growing().follow(file)
     except OSError as fault:
-        raise error("SWL-320", path=str(program.path), detail=fault.strerror or str(fault)) from None
+        raise error(
+            Code.PROGRAM_DAMAGED, path=str(program.path), detail=fault.strerror or str(fault)
+        ) from None
     if digest != program.release.sha256:
-        raise error("SWL-320", path=str(program.path), detail="it was altered after it was signed")
+        raise error(Code.PROGRAM_DAMAGED, path=str(program.path), detail="it was altered after it was signed")
 
 
 def agents_in(directory: Path | None) -> dict[str, ProgramFile]:

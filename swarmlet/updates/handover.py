@@ -15,10 +15,10 @@ from typing import NamedTuple, NoReturn
 from msgspec.structs import replace
 
 from swarmlet import __version__
-from swarmlet.config import installation
 from swarmlet.config.parse import without_tokens
 from swarmlet.errors import SwarmletError
 from swarmlet.model.releases import is_higher
+from swarmlet.system import installation
 from swarmlet.updates import state
 from swarmlet.updates.parent import RESTART, Parent
 from swarmlet.updates.state import State, Trial

@@ -8,7 +8,7 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from swarmlet.config import installation
+from swarmlet.system import installation
 
 
 class Wording(NamedTuple):

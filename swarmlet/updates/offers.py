@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.coordinator_updates import PROGRAM, ProgramStatus
 from swarmlet.model.releases import Release
 from swarmlet.updates import files, state
@@ -19,7 +19,9 @@ def chosen(releases: Sequence[Release], status: ProgramStatus) -> tuple[Release,
     processor = status.updates.processor
 
     def refusal(detail: str, hint: str = "give the command the whole archive of a release") -> SwarmletError:
-        return error("SWL-321", program=PROGRAM, version=releases[0].version, detail=detail, hint=hint)
+        return error(
+            Code.UPDATE_REFUSED, program=PROGRAM, version=releases[0].version, detail=detail, hint=hint
+        )
 
     if status.updates.refusal:
         raise refusal(

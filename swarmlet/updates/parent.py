@@ -12,7 +12,7 @@ import os
 from collections.abc import Callable
 from typing import Final
 
-from swarmlet.config import installation
+from swarmlet.system import installation
 
 CONNECTED: Final = b"c"
 RELEASED: Final = b"r"

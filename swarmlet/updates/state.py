@@ -11,7 +11,7 @@ from collections.abc import Collection
 import msgspec
 from msgspec.structs import replace
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.releases import Release, Version, is_higher
 from swarmlet.model.updates import FailedUpdate
 
@@ -68,4 +68,4 @@ def refusal(release: Release, own: tuple[str, str, str], keys: Collection[str]) 
         detail, hint = f"it runs {version}, and takes only higher versions", "offer a higher version"
     else:
         return None
-    return error("SWL-321", program=program, version=release.version, detail=detail, hint=hint)
+    return error(Code.UPDATE_REFUSED, program=program, version=release.version, detail=detail, hint=hint)

@@ -23,11 +23,11 @@ from pathlib import Path
 
 import msgspec
 
-from swarmlet.config import installation
-from swarmlet.config.saving import save, sync
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import places, releases
 from swarmlet.model.releases import SIGNATURE_SUFFIX, Release
+from swarmlet.system import installation
+from swarmlet.system.private_files import save, sync
 from swarmlet.updates import files, state
 from swarmlet.updates.files import ProgramFile
 from swarmlet.updates.state import State, Trial
@@ -104,7 +104,11 @@ class ProgramStore:
         program = files.describe(self.directory / version / self.program)
         release = program.release
         if release.key not in keys or (release.program, release.version) != (self.program, version):
-            raise error("SWL-320", path=str(program.path), detail="no trusted key signed it as this version")
+            raise error(
+                Code.PROGRAM_DAMAGED,
+                path=str(program.path),
+                detail="no trusted key signed it as this version",
+            )
         files.check_content(program)
         return program
 
@@ -190,7 +194,7 @@ class ProgramStore:
     def not_installed(self, version: str, fault: Exception) -> SwarmletError:
         """Return the error for a version that ``fault`` keeps from this directory."""
         detail = fault.strerror.lower() if isinstance(fault, OSError) and fault.strerror else str(fault)
-        return error("SWL-322", version=version, path=str(self.directory), detail=detail)
+        return error(Code.UPDATE_NOT_INSTALLED, version=version, path=str(self.directory), detail=detail)
 
     @contextlib.contextmanager
     def _all_or_nothing(self, version: str) -> Iterator[None]:

@@ -19,10 +19,10 @@ from pathlib import Path
 from types import FrameType
 from typing import Final, NamedTuple, NoReturn
 
-from swarmlet.config import installation
 from swarmlet.config.notify import Notifier
 from swarmlet.model.updates import SETTLE_S
 from swarmlet.signals import asking_to_end
+from swarmlet.system import installation
 from swarmlet.updates.parent import CONNECTED, RELEASED
 from swarmlet.updates.store import ending_of
 

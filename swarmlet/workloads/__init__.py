@@ -1,6 +1,6 @@
 """Runs the assignments of this node as processes or containers, and stores them in a journal.
 
-``machine.py``, ``reconcile.py`` and ``limits.py`` decide, ``supervisor.py`` carries out. The packages
-``containers`` and ``processes`` are the two ways to run a workload. ``persistence`` stores what outlives the
-agent.
+``lifecycle/machine.py``, ``lifecycle/reconcile.py`` and ``limits.py`` decide, ``supervisor.py`` carries out.
+The packages ``containers`` and ``processes`` are the two ways to run a workload. ``persistence`` stores what
+outlives the agent.
 """

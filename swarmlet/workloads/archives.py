@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import IO, Final, NamedTuple
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.spec import File
 
 #: Bytes that are copied at a time.
@@ -117,7 +117,7 @@ def _faults_as_refusals(file: File) -> Iterator[None]:
 
 def refused(file: File, detail: str) -> SwarmletError:
     """Return the error for a file that cannot be placed at its path."""
-    return error("SWL-523", path=file.path, detail=detail)
+    return error(Code.CONTENT_REFUSED, path=file.path, detail=detail)
 
 
 def _members(source: _Metered, file: File) -> Iterator[Member]:

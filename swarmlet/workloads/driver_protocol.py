@@ -7,23 +7,23 @@ from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
-from swarmlet.errors import SwarmletError
-from swarmlet.model.ailments import NODE_FAULTS
+from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.devices import Listed
 from swarmlet.model.folders import ListedFolder
 from swarmlet.model.gpus import Card
+from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.parts import Size
 from swarmlet.model.workload import Assignment, Resources
 from swarmlet.workloads.endings import Exit
 from swarmlet.workloads.limits import Limits
-from swarmlet.workloads.output import LogBuffer
+from swarmlet.workloads.logs.output import LogBuffer
 
 #: Failures that may pass by themselves: an engine that starts late, a full disk, a used port, no process, an
 #: unplugged device.
-PASSING: frozenset[str] = frozenset({*NODE_FAULTS, "SWL-304", "SWL-555"})
+PASSING: frozenset[str] = frozenset({*NODE_FAULTS, Code.PORT_IN_USE, Code.DEVICE_MISSING})
 
 #: Failures of :meth:`Driver.prepare` that are no fault of the workload: all that this node lends is in use.
-WAITING: frozenset[str] = frozenset({"SWL-506"})
+WAITING: frozenset[str] = frozenset({Code.OVER_LIMIT})
 
 
 class NotYetError(Exception):

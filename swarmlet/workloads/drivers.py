@@ -9,46 +9,46 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from swarmlet.clock import SystemClock
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.gpus import Card
 from swarmlet.model.workload import Kind
-from swarmlet.workloads.devices import DeviceProvider
 from swarmlet.workloads.driver_protocol import Driver, Run, Settings
-from swarmlet.workloads.folders import FolderProvider
-from swarmlet.workloads.gpus import Gpus
-from swarmlet.workloads.granting import ResourceProviders
 from swarmlet.workloads.guard import Guard
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.processes.driver import ProcessDriver
 from swarmlet.workloads.processes.engine_sockets import own_sockets
 from swarmlet.workloads.processes.readable import Readable
 from swarmlet.workloads.processes.workdirs import WorkDirs
-from swarmlet.workloads.secrets import Secrets
-from swarmlet.workloads.volumes import Volumes
+from swarmlet.workloads.resources.devices import DeviceProvider
+from swarmlet.workloads.resources.folders import FolderProvider
+from swarmlet.workloads.resources.gpus import Gpus
+from swarmlet.workloads.resources.grants import ResourceProviders
+from swarmlet.workloads.resources.secrets import Secrets
+from swarmlet.workloads.resources.volumes import Volumes
 
 if TYPE_CHECKING:
-    from swarmlet.workloads.containers.delivering import Deliveries
     from swarmlet.workloads.containers.engine import Engine
-    from swarmlet.workloads.containers.fetching import Fetcher
-    from swarmlet.workloads.containers.layers import Layers
-    from swarmlet.workloads.containers.volumes import EngineVolumes
-    from swarmlet.workloads.transfers import Transfers
+    from swarmlet.workloads.containers.images.delivery import Deliveries
+    from swarmlet.workloads.containers.images.prefetch import Fetcher
+    from swarmlet.workloads.containers.storage.layers import Layers
+    from swarmlet.workloads.containers.storage.volumes import EngineVolumes
+    from swarmlet.workloads.streams.transfers import Transfers
 
 Runs = Callable[[], Mapping[str, Run]]
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
 
 
 def _no_fetcher() -> Fetcher:
-    raise error("SWL-503", detail="this node runs no containers")
+    raise error(Code.ENGINE_MISSING, detail="this node runs no containers")
 
 
 def _no_transfers(_runs: Runs) -> Transfers:
-    raise error("SWL-576", detail="this node keeps no volumes")
+    raise error(Code.TRANSFER_FAILED, detail="this node keeps no volumes")
 
 
 def _unnamed(processes: ProcessDriver, work: WorkDirs) -> dict[str, int]:
     """Return the bytes on disk of the deleted files that each process holds open. Blocks."""
-    from swarmlet.workloads.memory_use import unnamed_bytes  # noqa: PLC0415 - only with a limit
+    from swarmlet.workloads.usage.memory_use import unnamed_bytes  # noqa: PLC0415 - only with a limit
 
     leaders = {job.assignment.assignment_id: pid for pid, job in processes.running.copy().items()}
     return unnamed_bytes(leaders, work.path("").stat().st_dev) if leaders else {}
@@ -100,7 +100,7 @@ class Drivers:
             return request(cards, (await engine().connect()).gpus, node.name)
 
         def engine_volumes() -> EngineVolumes:
-            from swarmlet.workloads.containers.volumes import EngineVolumes  # noqa: PLC0415 - as above
+            from swarmlet.workloads.containers.storage.volumes import EngineVolumes  # noqa: PLC0415 - as above
 
             return EngineVolumes(engine(), node, contents)
 
@@ -113,20 +113,20 @@ class Drivers:
 
         @cache
         def deliveries() -> Deliveries:
-            from swarmlet.workloads.containers.delivering import Deliveries  # noqa: PLC0415 - as above
+            from swarmlet.workloads.containers.images.delivery import Deliveries  # noqa: PLC0415 - as above
 
             return Deliveries(engine(), contents)
 
         def fetcher() -> Fetcher:
-            from swarmlet.workloads.containers.fetching import Fetcher  # noqa: PLC0415 - as above
+            from swarmlet.workloads.containers.images.prefetch import Fetcher  # noqa: PLC0415 - as above
 
             drivers[Kind.CONTAINER]  # closes the engine in the end
             return Fetcher(engine(), node, deliveries(), secrets.login)
 
         @cache
         def transfers(runs: Runs) -> Transfers:
-            from swarmlet.workloads.containers.volume_copies import VolumeCopies  # noqa: PLC0415 - rarely needed
-            from swarmlet.workloads.transfers import Transfers  # noqa: PLC0415 - as above
+            from swarmlet.workloads.containers.storage.volume_copies import VolumeCopies  # noqa: PLC0415 - rarely needed
+            from swarmlet.workloads.streams.transfers import Transfers  # noqa: PLC0415 - as above
 
             def copies() -> VolumeCopies:
                 drivers[Kind.CONTAINER]  # closes the engine in the end
@@ -136,7 +136,7 @@ class Drivers:
 
         def containers() -> Driver:
             from swarmlet.workloads.containers.driver import ContainerDriver  # noqa: PLC0415 - only for containers
-            from swarmlet.workloads.containers.filling import Filling  # noqa: PLC0415
+            from swarmlet.workloads.containers.images.derived_images import Filling  # noqa: PLC0415
 
             filling = Filling(engine(), node, contents)
             driver = ContainerDriver(engine(), node, spawn, clock, guard, deliveries(), filling, providers)

@@ -12,14 +12,14 @@ import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.model import parts
 from swarmlet.model.parts import Part, Parts
 from swarmlet.workloads.driver_protocol import ExecSession, Run
 from swarmlet.workloads.endings import shell_code
-from swarmlet.workloads.output import STDERR
+from swarmlet.workloads.logs.output import STDERR
 
 _READ_BYTES = 64 * 1024
 #: Seconds to wait for the end of a replica, which may be why a command in it was killed.
@@ -74,7 +74,7 @@ async def _serve(
             outcome = await exec_session.stream_output(send_output)
             if outcome.detail or (outcome.signal is not None and await is_over()):
                 detail = outcome.detail or "the replica that it ran in ended"
-                raise error("SWL-526", workload=name, detail=detail)
+                raise error(Code.EXEC_CUT_OFF, workload=name, detail=detail)
             code = shell_code(outcome)
             last = parts.packed_exit(code)
         except SwarmletError as failure:

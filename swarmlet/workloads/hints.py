@@ -9,8 +9,8 @@ import stat
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 
-from swarmlet.config.places import closed
 from swarmlet.model.text import printable
+from swarmlet.system.places import closed
 from swarmlet.workloads import programs
 
 #: Characters shown of a path.

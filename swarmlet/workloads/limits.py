@@ -5,8 +5,8 @@ The rules:
 - A workload that asks for more than the node lends can never run here: it fails with ``SWL-506``.
 - The sum of what running workloads may use stays within what the node lends; a workload that does not fit now
   waits.
-- A workload that names no limit may use all that the node lends, less the needs of others (``sharing.py``).
-  ``model/shares.py`` says how much it counts as.
+- A workload that names no limit may use all that the node lends, less the needs of others
+  (``containers/shared_limits.py``). ``model/shares.py`` says how much it counts as.
 
 This module measures nothing: used bytes are arguments.
 """
@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.shares import PARTS
 from swarmlet.model.spec import File, size_of
 from swarmlet.model.workload import Resources
@@ -53,10 +53,10 @@ def refusal(requested: Resources, limits: Limits) -> SwarmletError | None:
         and requested.memory_mb > limits.memory_mb
     ):
         wanted = f"the workload asks for {requested.memory_mb} MB"
-        return error("SWL-506", wanted=wanted, limit=f"{limits.memory_mb:g} MB", key=MEMORY_KEY)
+        return error(Code.OVER_LIMIT, wanted=wanted, limit=f"{limits.memory_mb:g} MB", key=MEMORY_KEY)
     if requested.cpu is not None and limits.cpu_cores is not None and requested.cpu > limits.cpu_cores:
         wanted = f"the workload asks for {_cores(requested.cpu)}"
-        return error("SWL-506", wanted=wanted, limit=_cores(limits.cpu_cores), key=CPU_KEY)
+        return error(Code.OVER_LIMIT, wanted=wanted, limit=_cores(limits.cpu_cores), key=CPU_KEY)
     return None
 
 
@@ -65,7 +65,7 @@ def files_refusal(files: Iterable[File], limits: Limits) -> SwarmletError | None
     if limits.storage_gb is None or (size := size_of(files)) <= limits.storage_gb * 1e9:
         return None
     limit = f"{limits.storage_gb * 1000:g} MB"
-    return error("SWL-506", wanted=f"its files take {size / 1e6:.1f} MB", limit=limit, key=STORAGE_KEY)
+    return error(Code.OVER_LIMIT, wanted=f"its files take {size / 1e6:.1f} MB", limit=limit, key=STORAGE_KEY)
 
 
 def effective(requested: Resources, limits: Limits) -> Resources:
@@ -161,7 +161,7 @@ def storage_refusal(used_bytes: int, limits: Limits) -> SwarmletError | None:
     if limits.storage_gb is None or used_bytes < limits.storage_gb * 1e9:
         return None
     return error(
-        "SWL-506",
+        Code.OVER_LIMIT,
         wanted=f"the files of all workloads take {used_bytes / 1e9:.3g} GB",
         limit=f"{limits.storage_gb:g} GB",
         key=STORAGE_KEY,

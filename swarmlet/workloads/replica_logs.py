@@ -8,16 +8,16 @@ from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mappi
 from pathlib import Path
 from typing import Any
 
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.lines import AGENT, NOBODY, Range
 from swarmlet.model.workload import Kind
-from swarmlet.workloads.line_reader import read_lines, read_text
-from swarmlet.workloads.output import KILLED, STDOUT, LogBuffer, LogBuffers, OutputPart
-from swarmlet.workloads.output_rate import Keeper
+from swarmlet.workloads.lifecycle.replica import Replica
+from swarmlet.workloads.lifecycle.schedule_runs import IDLE
+from swarmlet.workloads.logs.line_reader import read_lines, read_text
+from swarmlet.workloads.logs.output import KILLED, STDOUT, LogBuffer, LogBuffers, OutputPart
+from swarmlet.workloads.logs.output_rate import Keeper
 from swarmlet.workloads.persistence.kept_output import KeptOutput
-from swarmlet.workloads.persistence.surviving import Surviving
-from swarmlet.workloads.replica import Replica
-from swarmlet.workloads.schedule_runs import IDLE
+from swarmlet.workloads.persistence.shared_output import Surviving
 
 #: Bytes kept of the agent's own log.
 _AGENT_BYTES = 128 * 1024
@@ -109,7 +109,7 @@ class ReplicaLogs:
             goes_on = not ended_by_id.get(assignment_id, True)
             buffer = self.open(assignment_id) if goes_on else await self._from_disk(assignment_id)
         if buffer is None:
-            code = "SWL-513" if assignment_id in ended_by_id else "SWL-504"
+            code = Code.OUTPUT_GONE if assignment_id in ended_by_id else Code.WORKLOAD_NOT_FOUND
             raise error(code, name=assignment_id, workload=assignment_id, node=self._node)
         async for chunk in read_text(buffer, wanted):
             yield chunk
@@ -141,8 +141,8 @@ class ReplicaLogs:
             )
 
         if not buffers() and not any(_is_of(name, assignment_id) for assignment_id in ended()):
-            raise error("SWL-504", name=name, workload=name, node=self._node)
-        keeps = wanted.follow and name.endswith(".")  # only ``coordinator/collecting.py`` asks so
+            raise error(Code.WORKLOAD_NOT_FOUND, name=name, workload=name, node=self._node)
+        keeps = wanted.follow and name.endswith(".")  # only ``coordinator/log_collector.py`` asks so
         async for chunk in read_lines(buffers, self._buffers.changes, goes_on, wanted, keeps=keeps):
             yield chunk
 

@@ -15,7 +15,7 @@ from typing import Any
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import (
     DatagramsTarget,
@@ -31,20 +31,20 @@ from swarmlet.model.lines import beginning_of
 from swarmlet.model.spec import File, HealthCheck
 from swarmlet.model.steps import spec_of_step, steps_of
 from swarmlet.model.workload import Assignment, RestartPolicy, WorkloadSpec, ends_by_itself
-from swarmlet.workloads import events as ev
 from swarmlet.workloads.driver_protocol import PASSING, WAITING, Job, NotYetError, Run, Settings
 from swarmlet.workloads.drivers import Drivers
 from swarmlet.workloads.endings import Exit, describe
+from swarmlet.workloads.lifecycle import events as ev
+from swarmlet.workloads.lifecycle.replica import Key, Replica
+from swarmlet.workloads.lifecycle.restarts import restarts_after
 from swarmlet.workloads.limits import effective
-from swarmlet.workloads.replica import Key, Replica
 from swarmlet.workloads.replica_logs import ReplicaLogs
-from swarmlet.workloads.restarts import restarts_after
-from swarmlet.workloads.secrets import LOST
+from swarmlet.workloads.resources.secrets import LOST
 
 logger = logging.getLogger(__name__)
 
 #: This failure is no fault of the workload either: the workload begins once there is room.
-_DISK_FULL = "SWL-302"
+_DISK_FULL = Code.DISK_FULL
 
 #: Seconds between two reports about a file that is being received.
 COMING_S = 3.0
@@ -206,12 +206,12 @@ class Runner:
         )
         activity = next((candidate for candidate in candidates if candidate.run is not None), None)
         if activity is None or activity.run is None:
-            raise error("SWL-504", name=target.assignment_id, workload=target.assignment_id)
+            raise error(Code.WORKLOAD_NOT_FOUND, name=target.assignment_id, workload=target.assignment_id)
         if not isinstance(target, PortTarget | DatagramsTarget) and not self._allow_exec:
-            raise error("SWL-525", node=self._node.name, workload=activity.spec.name)
-        from swarmlet.workloads import joining  # noqa: PLC0415 - most agents are never asked
+            raise error(Code.EXEC_NOT_ALLOWED, node=self._node.name, workload=activity.spec.name)
+        from swarmlet.workloads.streams import stream_router  # noqa: PLC0415 - most agents are never asked
 
-        async with joining.joined(
+        async with stream_router.joined(
             activity.run, target, activity.spec, lambda: activity.is_ending
         ) as descriptors:
             yield descriptors
@@ -221,11 +221,11 @@ class Runner:
             return self._drivers.fetcher().serve(target)
         if isinstance(target, TransferTarget):
             return self._drivers.transfers(self._runs).serve(target)
-        from swarmlet.workloads import measuring  # noqa: PLC0415 - most agents are never asked
+        from swarmlet.workloads.usage import measurement  # noqa: PLC0415 - most agents are never asked
 
         if isinstance(target, VolumesTarget):
-            return measuring.volumes(self._drivers.volumes, target)
-        return measuring.send_usage(self._runs())
+            return measurement.volumes(self._drivers.volumes, target)
+        return measurement.send_usage(self._runs())
 
     def _runs(self) -> dict[str, Run]:
         """Return the running replicas by their assignments' ids."""
@@ -346,7 +346,7 @@ class Runner:
         is_watched = self._memory_watch is not None and not self._memory_watch.done()
         if is_watched or effective(started.spec.resources, self._limits).memory_mb is None:
             return
-        from swarmlet.workloads.memory_watch import Running, watch  # noqa: PLC0415 - only with a limit
+        from swarmlet.workloads.usage.memory_watch import Running, watch  # noqa: PLC0415 - only with a limit
 
         def running() -> Running:
             return {
@@ -369,7 +369,7 @@ class Runner:
         """Run the health check of a replica until the replica ends or is asked to end."""
         if check is None or activity.run is None:
             return
-        from swarmlet.workloads.checking import watch  # noqa: PLC0415 - only for replicas with a health check
+        from swarmlet.workloads.health.checker import watch  # noqa: PLC0415 - only for replicas with a health check
 
         note = activity.run.note
         activity.check = self._spawn(
@@ -394,7 +394,7 @@ class Runner:
         is_not_yet = isinstance(failure, NotYetError)
         failure = failure.why if isinstance(failure, NotYetError) else failure
         if isinstance(failure, OSError):  # the system refused something, which another node's may not
-            failure = error("SWL-508", node=self._node.name, detail=str(failure))
+            failure = error(Code.SPAWN_FAILED, node=self._node.name, detail=str(failure))
         code = failure.code if isinstance(failure, SwarmletError) else ""
         waits = is_not_yet or code in WAITING or code == _DISK_FULL
         failed = ev.Failed(attempt, _sentence(failure), passing=code in PASSING, waits=waits)
@@ -459,4 +459,4 @@ def _sentence(failure: Exception) -> str:
     if isinstance(failure, SwarmletError):
         return str(failure)
     logger.error("a workload could not be handled", exc_info=failure)
-    return str(error("SWL-799", detail=f"{type(failure).__name__}: {failure}"))
+    return str(error(Code.INTERNAL, detail=f"{type(failure).__name__}: {failure}"))

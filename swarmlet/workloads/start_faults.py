@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from swarmlet.model.ailments import NODE_FAULTS
+from swarmlet.errors import Code
+from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.workload import Kind
 
 #: Seconds for which a fault counts, unless a start succeeds; more than the longest pause between two tries.
 COUNTS_S = 600.0
 #: Faults that the readings of the disk report as long as they last.
-_MEASURED = ("SWL-302", "SWL-548")
+_MEASURED = (Code.DISK_FULL, Code.DISK_NOEXEC)
 #: The fault of a container engine that does not answer.
-NO_ENGINE = "SWL-503"
+NO_ENGINE = Code.ENGINE_MISSING
 
 
 class StartFaults:

@@ -16,32 +16,32 @@ from pathlib import Path
 from typing import Any
 
 from swarmlet.clock import Clock
-from swarmlet.config.capabilities import lack_of
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Desired
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import ContentTarget, WorkTarget
 from swarmlet.model.lines import Range
 from swarmlet.model.workload import Assignment, Kind, Observation, own_ports
-from swarmlet.workloads import events as ev
-from swarmlet.workloads import order
-from swarmlet.workloads import reconcile as rc
+from swarmlet.system.capabilities import lack_of
 from swarmlet.workloads.driver_protocol import Driver, Settings, is_safe_name
 from swarmlet.workloads.drivers import Drivers
-from swarmlet.workloads.held import Held
-from swarmlet.workloads.machine import IllegalTransitionError, new_replica, recover, step
+from swarmlet.workloads.lifecycle import events as ev
+from swarmlet.workloads.lifecycle import order
+from swarmlet.workloads.lifecycle import reconcile as rc
+from swarmlet.workloads.lifecycle.held import Held
+from swarmlet.workloads.lifecycle.machine import IllegalTransitionError, new_replica, recover, step
+from swarmlet.workloads.lifecycle.replica import OCCUPYING, Key, Now, Phase, Replica
 from swarmlet.workloads.persistence.committer import Committer
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.persistence.journal import Journal, JournalState
 from swarmlet.workloads.persistence.outbox import Outbox
 from swarmlet.workloads.persistence.room import Room
 from swarmlet.workloads.processes.workdirs import WorkDirs
-from swarmlet.workloads.replica import OCCUPYING, Key, Now, Phase, Replica
 from swarmlet.workloads.replica_logs import ReplicaLogs
 from swarmlet.workloads.runner import Runner
 from swarmlet.workloads.start_faults import NO_ENGINE, StartFaults
-from swarmlet.workloads.storage import StorageWatch, watch_volumes
 from swarmlet.workloads.tasks import Notifier, begun, lasting
+from swarmlet.workloads.usage.storage import StorageWatch, watch_volumes
 
 __all__ = ["Settings", "Supervisor"]
 

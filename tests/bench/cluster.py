@@ -9,9 +9,9 @@ from contextlib import contextmanager
 import msgspec
 
 from swarmlet._native import TokenSeed
-from swarmlet.cli.admin.client import Admin
+from swarmlet.client.transport import Transport
 from swarmlet.coordinator.host.limiter import ALTOGETHER, PER_SOURCE
-from swarmlet.coordinator.host.listening import Flood
+from swarmlet.coordinator.host.listeners import Flood
 from swarmlet.hardware.probe import probe
 from swarmlet.model import places
 from swarmlet.model.profile import Profile
@@ -30,9 +30,9 @@ LIMITS = (
 )
 
 
-def admin(world: World) -> Admin:
+def admin(world: World) -> Transport:
     """Return a client of the world's coordinator."""
-    return Admin(places.admin_socket(str(world.cluster_dir.resolve()), world.cluster_dir.stat().st_uid))
+    return Transport(places.admin_socket(str(world.cluster_dir.resolve()), world.cluster_dir.stat().st_uid))
 
 
 def view(world: World) -> ClusterView:

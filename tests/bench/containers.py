@@ -10,7 +10,7 @@ from pathlib import Path
 import docker
 from docker.types import ServiceMode
 
-from swarmlet.cli.admin.client import Admin, part
+from swarmlet.client.transport import Transport, part
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
@@ -76,7 +76,7 @@ def _measure(
     return [ours for ours, _ in times[1:]], [theirs for _, theirs in times[1:]]
 
 
-def _ours(admin: Admin, engine: docker.DockerClient, name: str, many: int) -> float:
+def _ours(admin: Transport, engine: docker.DockerClient, name: str, many: int) -> float:
     wishes = SubmitRequest(
         kind=Kind.CONTAINER, name=name, image=_IMAGE, command=_WORDS, replicas=many, stop_grace_s=0
     )

@@ -14,10 +14,10 @@ from pathlib import Path
 import uvloop
 
 from swarmlet.clock import SystemClock
-from swarmlet.coordinator.host.listening import ListenOptions
-from swarmlet.coordinator.members.members import Terms
+from swarmlet.coordinator.host.listeners import ListenOptions
+from swarmlet.coordinator.nodes.members import Terms
 from swarmlet.coordinator.service import CoordinatorConfig
-from swarmlet.coordinator.serving import serve
+from swarmlet.coordinator.startup import serve
 
 
 async def _run(directory: str, port: str, heartbeat_ms: str, lease_ms: str) -> None:

@@ -14,10 +14,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from swarmlet import _native
-from swarmlet.cli.admin.bringing import bring_open
+from swarmlet.client.uploads import bring_open
 from swarmlet.link import messages as m
 from swarmlet.link.engine import WINDOW
-from swarmlet.link.streaming import ContentNone, ContentWant, StreamClose, StreamOpen, StreamOpened
+from swarmlet.link.stream_messages import ContentNone, ContentWant, StreamClose, StreamOpen, StreamOpened
 from swarmlet.model.features import names
 from tests.bench import cluster
 from tests.bench.crowd import Crowd, Device

@@ -7,7 +7,7 @@ import statistics
 import time
 from collections.abc import Callable, Iterator
 
-from swarmlet.cli.admin.client import Admin, part
+from swarmlet.client.transport import Transport, part
 from swarmlet.model.requests import LabelsRequest
 from swarmlet.model.views import NodeList, NodeView, WorkloadView
 from swarmlet.model.workload import Kind
@@ -68,7 +68,7 @@ def _measure(bench: _Bench, waiting: int) -> Iterator[Figure]:
     yield bench.figure(f"labelling one of {nodes} nodes while {waiting} workloads fit nowhere", label)
 
 
-def _submit(admin: Admin, *constraints: str) -> None:
+def _submit(admin: Transport, *constraints: str) -> None:
     wishes = SubmitRequest(kind=Kind.PROCESS, command=("sleep", "600"), constraints=constraints)
     admin.change(WorkloadView, "POST", "/v1/workloads", wishes)
 

@@ -10,7 +10,7 @@ import venv
 from collections.abc import Iterator
 from pathlib import Path
 
-from swarmlet.cli.admin.client import Admin, part
+from swarmlet.client.transport import Transport, part
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
@@ -68,7 +68,7 @@ def _ours(plan: Plan, runs: int) -> list[float]:
         world.end()
 
 
-def _submit(admin: Admin, name: str) -> float:
+def _submit(admin: Transport, name: str) -> float:
     """Submit one workload; return the seconds until it was seen to run. It is stopped afterwards."""
     wishes = SubmitRequest(kind=Kind.PROCESS, name=name, command=("sleep", "600"), stop_grace_s=0)
     began = time.perf_counter()

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from swarmlet.cli.admin.client import part
+from swarmlet.client.transport import part
 from swarmlet.model.views import FINISHED, WorkloadView
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest

@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from swarmlet.cli import cluster, node
-from swarmlet.cli.admin import recipes
+from swarmlet.cli.output import recipes
 from swarmlet.cli.parser import parse
 from swarmlet.config import cluster_settings, node_settings
 

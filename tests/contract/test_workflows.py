@@ -17,7 +17,7 @@ import yaml
 
 import swarmlet
 from swarmlet._native import build_info
-from swarmlet.cli.admin import recipes
+from swarmlet.cli.output import recipes
 
 ROOT = Path(__file__).parents[2]
 WORKFLOWS = sorted((ROOT / ".github" / "workflows").glob("*.yml"))

@@ -11,8 +11,8 @@ from typing import Any
 
 from swarmlet import _native
 from swarmlet.clock import SystemClock
-from swarmlet.coordinator.members.image_requests import FetchedImage
-from swarmlet.coordinator.members.node_states import NodeStates
+from swarmlet.coordinator.nodes.image_requests import FetchedImage
+from swarmlet.coordinator.nodes.node_states import NodeStates
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.cluster_state import ClusterState

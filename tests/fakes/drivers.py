@@ -9,7 +9,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model.workload import Assignment
 from swarmlet.workloads.driver_protocol import ExecSession, Job, Measure
 from swarmlet.workloads.endings import Exit
-from swarmlet.workloads.output import STDOUT, LogBuffer
+from swarmlet.workloads.logs.output import STDOUT, LogBuffer
 
 
 class FakeRun:

@@ -11,7 +11,7 @@ from typing import Any
 from swarmlet.coordinator.store import commands as c
 from swarmlet.coordinator.store import schema
 from swarmlet.coordinator.store import work_commands as cw
-from swarmlet.coordinator.store.apply import apply
+from swarmlet.coordinator.store.apply.dispatch import apply
 from swarmlet.coordinator.store.connection import migrate, open_writer
 from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import SwarmletError

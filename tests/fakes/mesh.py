@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from swarmlet.coordinator.mesh.happenings import Happening, Happenings
+from swarmlet.coordinator.mesh.node_events import Happening, Happenings
 from swarmlet.errors import error
 from swarmlet.link.messages import MeshMeasured
 from swarmlet.model.mesh import MeshView

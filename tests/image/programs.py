@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from swarmlet import __version__
-from swarmlet.config import installation
+from swarmlet.system import installation
 from tests.fakes.releases import Signer
 from tests.image import rootfs
 

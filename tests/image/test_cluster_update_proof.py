@@ -15,8 +15,8 @@ from typing import TypeVar
 import pytest
 
 from swarmlet import __version__
-from swarmlet.cli.admin.admin_socket import socket_of
-from swarmlet.cli.admin.client import Admin
+from swarmlet.client.admin_socket import socket_of
+from swarmlet.client.transport import Transport
 from swarmlet.coordinator.store.schema import VERSION as FORM
 from swarmlet.errors import SwarmletError
 from swarmlet.model.requests import SecretRequest
@@ -45,7 +45,7 @@ MIGRATES = (
 MIGRATES_AND_CRASHES = f"{MIGRATES}; {FAULTS['crashes later']}"
 #: Ends once, after it has recorded a secret.
 MIGRATES_AND_CRASHES_AFTER_A_CHANGE = (
-    f"{MIGRATES}; import os, threading, swarmlet.coordinator.store.apply_secrets as a; put = a.set_secret;"
+    f"{MIGRATES}; import os, threading, swarmlet.coordinator.store.apply.secrets as a; put = a.set_secret;"
     " tried = not os.path.exists(os.environ['CRASHED']);"
     " a.set_secret = lambda *given: (put(*given), tried and"
     " (open(os.environ['CRASHED'], 'w'), threading.Timer(1, os.abort).start()))"
@@ -103,7 +103,7 @@ def format_of(directory: Path) -> int:
 def writing(world: World) -> Iterator[None]:
     """Set secrets during a block, and check after it that each one is there that was acknowledged."""
     acknowledged, stop = set(), threading.Event()
-    admin = Admin(socket_of(str(world.cluster_dir)))
+    admin = Transport(socket_of(str(world.cluster_dir)))
 
     def write() -> None:
         while not stop.wait(0.2):

@@ -58,9 +58,8 @@ def test_it_knows_the_time_zones_and_has_the_templates() -> None:
 
 
 def test_it_has_the_dashboard() -> None:
-    program = (
-        "from swarmlet.coordinator.api.page.files import files\nprint(len(files()['main.js'].packed) > 500)\n"
-    )
+    program = "from swarmlet.coordinator.dashboard.files import files\n"
+    program += "print(len(files()['main.js'].packed) > 500)\n"
     told = rootfs.docker("run", "--rm", "-i", "--entrypoint", "/usr/bin/python3", TAG, "-", stdin=program)
     assert told.stdout == "True\n", told.stderr
 

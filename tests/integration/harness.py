@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
-from swarmlet.workloads.persistence.surviving import Surviving
+from swarmlet.workloads.persistence.shared_output import Surviving
 from tests.fakes.waiting import DEADLINE_S, eventually
 from tests.integration.asking import ask
 from tests.integration.namespaces import Host

@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from swarmlet.cli.admin.up_record import Record
+from swarmlet.cli.server.up_record import Record
 from tests.integration.harness import Running, World, eventually, free_port
 from tests.integration.hostile import seen_off
 from tests.integration.namespaces import Host, Network

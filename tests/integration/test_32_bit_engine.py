@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.facts import Usage, demand_of, facts_of
-from swarmlet.coordinator.fitting.filters import refuse
-from swarmlet.coordinator.members.keeping import engine_command, greeted
+from swarmlet.coordinator.feasibility.facts import Usage, demand_of, facts_of
+from swarmlet.coordinator.feasibility.filters import refuse
+from swarmlet.coordinator.nodes.volume_records import engine_command, greeted
 from swarmlet.link.messages import Hello
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.features import names

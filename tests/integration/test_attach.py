@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from swarmlet.coordinator import collecting
+from swarmlet.coordinator import log_collector
 from tests.integration.harness import World, eventually
 from tests.integration.hostile import seen_off
 from tests.integration.interpreters import use_open_python
@@ -93,7 +93,7 @@ def test_kept_output_of_an_ended_task_is_not_kept_again_with_the_next(home: Worl
     home.stratoswarm_ok("run", *words, "--", "sh", "-c", task)
     home.stratoswarm_ok("nodes", "cordon", "pi-1")
     eventually(lambda: home.workload("twice")["succeeded"], "the first task ending")
-    time.sleep(3 * collecting.EVERY_S)  # lets the coordinator notice that it has all of that output
+    time.sleep(3 * log_collector.EVERY_S)  # lets the coordinator notice that it has all of that output
     home.stratoswarm_ok("nodes", "uncordon", "pi-1")
     eventually(lambda: home.workload("twice")["state"] == "succeeded", "the second task ending")
     assert home.stratoswarm_ok("logs", "twice").splitlines() == ["twice.0 | task 0", "twice.1 | task 1"]

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.config import in_place
 from swarmlet.coordinator.store.connection import open_writer
 from swarmlet.identity.store import Vault
+from swarmlet.system import in_place
 from swarmlet.workloads.persistence.journal import Journal, JournalState
 from swarmlet.workloads.persistence.reserve import Reserve
 from tests.unit.identity.test_store import member  # noqa: F401 - a fixture

@@ -17,8 +17,8 @@ import docker
 import pytest
 
 from tests.fakes.images import build_program, remove_image, shell_tar
-from tests.integration import own_engines as own
 from tests.fakes.waiting import MANY_CONTAINERS_S
+from tests.integration import own_engines as own
 from tests.integration.harness import TODAY, World, eventually, free_port
 from tests.integration.hostile import as_stranger
 

@@ -12,11 +12,11 @@ from pathlib import Path
 import docker
 import pytest
 
-from swarmlet.cli.admin import packing
+from swarmlet.client import folder_archive
 from swarmlet.model.spec import File, Volume
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.file_archive import archive_of
-from swarmlet.workloads.containers.filling import LABEL_FILES, Filling
+from swarmlet.workloads.containers.images.derived_images import LABEL_FILES, Filling
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.persistence.contents import Contents
 from tests.fakes.images import built_image
@@ -50,8 +50,8 @@ class Sent:
         return File(path, *self.keep(data))
 
     def folder(self, path: str, folder: Path) -> File:
-        found = packing.entries(folder)
-        return File(path, *self.keep(b"".join(packing.archive(folder, found))), unpack=True)
+        found = folder_archive.entries(folder)
+        return File(path, *self.keep(b"".join(folder_archive.archive(folder, found))), unpack=True)
 
 
 def test_a_container_reads_files_and_folders_that_were_brought(tmp_path: Path, uid: str) -> None:

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.cli.admin.client import Admin
+from swarmlet.client.transport import Transport
 from swarmlet.errors import Exit
-from swarmlet.model.bringing import SecretView
 from swarmlet.model.requests import MOST_SECRET, SecretRequest
+from swarmlet.model.uploads import SecretView
 from tests.integration.harness import eventually
 from tests.integration.three import Three
 from tests.integration.three import three as started
@@ -54,7 +54,7 @@ def test_one_that_was_removed_ends_and_its_machine_can_come_back(three: Three) -
 def test_one_that_was_away_for_long_gets_a_copy_of_the_database_and_newer_keys(three: Three) -> None:
     three.members["three"].process.send_signal(signal.SIGKILL)
     three.cluster_dir = three.places["one"]
-    admin = Admin(str(three.places["one"] / "admin.sock"))
+    admin = Transport(str(three.places["one"] / "admin.sock"))
     for _ in range(14 * 1024 * 1024 // MOST_SECRET):  # more than the log keeps
         wishes = SecretRequest(value=os.urandom(MOST_SECRET))
         admin.change(SecretView, "PUT", "/v1/secrets/large", wishes)

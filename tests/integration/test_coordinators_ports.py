@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.coordinator.api.group.forwarding import shares_ports
-from swarmlet.coordinator.publishing import PublishedPort, forwarded_ports
+from swarmlet.coordinator.peers.port_relay import shares_ports
+from swarmlet.coordinator.port_proxy import PublishedPort, forwarded_ports
 from swarmlet.model.spec import Port
 from tests.fakes.records import workload
 from tests.integration.harness import World, eventually, free_port

@@ -12,9 +12,9 @@ import msgspec
 import pytest
 
 from swarmlet.link.stream_targets import ImageTarget
-from swarmlet.model.fetching import Fetched, NotFetched, Report
+from swarmlet.model.pull_progress import Fetched, NotFetched, Report
 from swarmlet.model.workload import Kind, WorkloadSpec
-from swarmlet.workloads.containers.emulators import is_emulated
+from swarmlet.workloads.containers.images.emulators import is_emulated
 from tests.integration.registries import Registry
 from tests.integration.workload_node import WorkloadNode, workload_node
 

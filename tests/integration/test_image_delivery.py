@@ -17,14 +17,14 @@ import docker
 import docker.errors
 import pytest
 
-from swarmlet.cli.admin.bringing import Brought
-from swarmlet.cli.admin.image_export import Archive
 from swarmlet.cli.admin.images import _Engine
+from swarmlet.client.docker.image_export import Archive
+from swarmlet.client.uploads import Brought
 from swarmlet.model.spec import Pushed
 from swarmlet.model.workload import Kind, WorkloadSpec
-from swarmlet.workloads.containers import registry
-from swarmlet.workloads.containers.delivering import Deliveries
 from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.images import registry
+from swarmlet.workloads.containers.images.delivery import Deliveries
 from swarmlet.workloads.containers.request import image_of
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.persistence.contents import Contents

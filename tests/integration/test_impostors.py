@@ -25,7 +25,7 @@ from swarmlet import _native
 from swarmlet.hardware.probe import probe
 from swarmlet.identity.store import Credentials, Vault
 from swarmlet.link import messages as m
-from swarmlet.link import streaming
+from swarmlet.link import stream_messages
 from swarmlet.link.engine import Connection, ConnectionClosedError, Link
 from swarmlet.model.profile import Profile
 from swarmlet.model.workload import AssignmentState, Observation
@@ -272,7 +272,7 @@ def test_c3_a_stranger_may_ask_to_join_and_nothing_else(town: World, profile: Pr
         m.RenewRequest(csr),
         m.Leave(),
         m.Resync(0),
-        streaming.StreamClose(1),
+        stream_messages.StreamClose(1),
     ):
 
         async def work(link: Link, message: m.AnyMessage = message) -> list[Any]:
@@ -322,8 +322,8 @@ def test_a3_a_member_that_lies_changes_nothing_but_its_own_row(town: World, prof
         m.Desired(9, 0, full=True, assignments=()),
         m.ObservedAck(((before[0]["assignment_id"], 1, 9),)),
         m.Challenge(1, "00" * 16, "mine", 0, ""),
-        streaming.LogsOpen(1, before[0]["assignment_id"]),
-        streaming.StreamClose(9),
+        stream_messages.LogsOpen(1, before[0]["assignment_id"]),
+        stream_messages.StreamClose(9),
         hello,
     ]
 

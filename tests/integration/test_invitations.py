@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from swarmlet.cli.admin import recipes
+from swarmlet.cli.output import recipes
 from tests.integration.harness import World
 
 CREATE = ("cluster", "create-join-token")

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.coordinator.host.listening import Flood
+from swarmlet.coordinator.host.listeners import Flood
 from tests.fakes.strangers import dial, tls_client
 from tests.integration.harness import BIN, World, eventually, free_port
 from tests.integration.hostile import Hush

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.coordinator.collecting import place_of
-from swarmlet.coordinator.logbook import Logbook
+from swarmlet.coordinator.log_collector import place_of
+from swarmlet.coordinator.log_store import LogStore
 from tests.integration.harness import TODAY, World, eventually
 
 SAY = 'for n in 1 2 3; do echo "line $n of $SWARM_INDEX"; sleep 0.05; done; printf rest; exec sleep 600'
@@ -113,7 +113,7 @@ def test_exported_log_lines_of_an_agent_outlive_it_and_come_once(world: World) -
     world.wait_state("pi-3", "ready")
 
     def is_kept() -> bool:
-        node, logbook = world.node("pi-3"), Logbook(world.cluster_dir / "logs", 0)
+        node, logbook = world.node("pi-3"), LogStore(world.cluster_dir / "logs", 0)
         return node is not None and logbook.find(place_of(node["node_uid"])) is not None
 
     # Until then the node itself is asked, and that can tell nothing once it is gone.

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from swarmlet.coordinator.sealing.nodes import sealed_for
-from swarmlet.link.streaming import SecretSent
+from swarmlet.link.stream_messages import SecretSent
 from swarmlet.model.lines import Range
 from swarmlet.model.spec import Secret
 from swarmlet.model.workload import RestartPolicy
-from swarmlet.workloads import secrets
+from swarmlet.workloads.resources import secrets
 from tests.integration.workload_node import workload_node
 from tests.unit.workloads.samples import assignment
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import docker
 import pytest
 
-from swarmlet.workloads.containers.filling import LABEL_FILES
+from swarmlet.workloads.containers.images.derived_images import LABEL_FILES
 from tests.fakes.images import remove_image, shell_image
 from tests.integration.harness import World, eventually
 

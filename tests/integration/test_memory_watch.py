@@ -11,8 +11,8 @@ import pytest
 
 from swarmlet import _native
 from swarmlet.model.workload import Assignment, Resources
-from swarmlet.workloads import memory_use
 from swarmlet.workloads.limits import Limits
+from swarmlet.workloads.usage import memory_use
 from tests.integration.workload_node import workload_node
 from tests.unit.workloads.samples import assignment
 

@@ -13,7 +13,7 @@ from swarmlet.model.spec import Condition, HealthCheck, Together, Volume
 from swarmlet.model.workload import Assignment, Resources
 from swarmlet.model.workload import AssignmentState as State
 from swarmlet.workloads.containers.engine import Engine
-from swarmlet.workloads.containers.volumes import EngineVolumes
+from swarmlet.workloads.containers.storage.volumes import EngineVolumes
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.persistence.contents import Contents

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.cli.admin import pip
-from swarmlet.config import interpreter
+from swarmlet.client.deploy import pip
 from swarmlet.model.interpreter import Interpreter
+from swarmlet.system import interpreter
 from tests.integration.harness import World, eventually, free_port
 from tests.integration.interpreters import use_open_python
 from tests.integration.test_cut_files import cutting

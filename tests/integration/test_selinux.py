@@ -15,9 +15,9 @@ from swarmlet.model.workload import Resources
 from swarmlet.workloads.containers import request
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.features import read_facts
-from swarmlet.workloads.containers.image_places import unseen
+from swarmlet.workloads.containers.images.places import unseen
 from swarmlet.workloads.driver_protocol import Job, Node
-from swarmlet.workloads.granting import Grant, HostPath
+from swarmlet.workloads.resources.grants import Grant, HostPath
 from tests.integration import own_engines as own
 from tests.unit.workloads.samples import assignment
 

@@ -12,12 +12,12 @@ import pytest
 
 from swarmlet.model.spec import ContainerOptions, Step, Together, Volume
 from swarmlet.model.workload import AssignmentState as State
-from swarmlet.workloads.containers.scratch import LABEL_SCRATCH
+from swarmlet.workloads.containers.storage.scratch import LABEL_SCRATCH
 from tests.fakes.images import shell_image
+from tests.fakes.waiting import MANY_CONTAINERS_S
 from tests.integration import own_engines as own
 from tests.integration.harness import World, eventually
 from tests.integration.test_container_files import Sent
-from tests.fakes.waiting import MANY_CONTAINERS_S
 from tests.integration.workload_node import workload_node
 from tests.unit.workloads.samples import assignment
 

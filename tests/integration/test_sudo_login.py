@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.cli.admin.sudo_login import name_of
+from swarmlet.cli.server.sudo_login import name_of
 from tests.integration.harness import BIN, World
 from tests.integration.namespaces import Host, Network
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.cli.admin.up_record import ProcessRecord, Record
+from swarmlet.cli.server.up_record import ProcessRecord, Record
 from tests.integration.harness import World, eventually, free_port
 
 pytestmark = pytest.mark.timeout(120)

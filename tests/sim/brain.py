@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from swarmlet.coordinator.members.dispatcher import Dispatch, wanted
-from swarmlet.coordinator.members.node_states import NodeStates
-from swarmlet.coordinator.members.session import Certificate, Phase, advance, objection
+from swarmlet.coordinator.nodes.dispatcher import Dispatch, wanted
+from swarmlet.coordinator.nodes.node_states import NodeStates
+from swarmlet.coordinator.nodes.session import Certificate, Phase, advance, objection
 from swarmlet.coordinator.scheduling.planner import Plan, plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.store.apply import apply
+from swarmlet.coordinator.store.apply.dispatch import apply
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import AdmitNode, AnyCommand, InitCluster, MintToken
 from swarmlet.coordinator.store.connection import open_writer

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.coordinator.scheduling.rollout import go_back
+from swarmlet.coordinator.scheduling.updates.rollout import go_back
 from swarmlet.coordinator.store.commands import SetAvailability
 from swarmlet.coordinator.store.work_commands import Asked, Deploy, Steer, SteerWorkload
 from swarmlet.model.membership import Availability

@@ -7,7 +7,7 @@ import functools
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.coordinator.scheduling.update_window import begin, give_up, wait_of
+from swarmlet.coordinator.scheduling.updates.update_window import begin, give_up, wait_of
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.store.commands import SetAvailability
 from swarmlet.coordinator.store.work_commands import Asked, Deploy

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.errors import _ALIASES, CATALOGUE, Exit, SwarmletError, error, from_native
+from swarmlet.errors import _ALIASES, CATALOGUE, Code, Exit, SwarmletError, error, from_native
 
 ROOT = Path(__file__).parents[2]
 
@@ -32,10 +32,17 @@ def test_an_entry_can_be_raised_with_any_of_its_fields_missing(code: str) -> Non
     assert failure.as_dict()["exit_code"] == int(failure.exit_code)
 
 
-def test_slugs_are_unique_and_every_alias_leads_to_one() -> None:
-    slugs = [entry.slug for entry in CATALOGUE.values()]
-    assert len(slugs) == len(set(slugs))
-    assert set(_ALIASES.values()) <= set(slugs)
+def test_each_code_has_one_name_and_every_alias_leads_to_one() -> None:
+    names = {name: code for name, code in vars(Code).items() if name.isupper()}
+    assert list(names.values()) == list(CATALOGUE)
+    assert {alias.upper().replace("-", "_") for alias in _ALIASES.values()} <= names.keys()
+
+
+def test_the_source_names_errors_and_has_their_codes_in_the_catalogue_alone() -> None:
+    files = (
+        path for path in (ROOT / "swarmlet").rglob("*.py") if re.search(r'"SWL-\d{3}"', path.read_text())
+    )
+    assert [path.name for path in files] == ["errors.py"]
 
 
 def test_every_native_kind_has_an_entry() -> None:

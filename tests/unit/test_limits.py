@@ -17,12 +17,16 @@ from typing import Any, cast
 
 import pytest
 
-from swarmlet.cli.admin import deploy_reading, sending
-from swarmlet.config import written
-from swarmlet.coordinator.api import live, server, watches
-from swarmlet.coordinator.api.kube import bodies, patches
+from swarmlet.client import copy_in
+from swarmlet.client.deploy import reader
+from swarmlet.config import text_decoding
+from swarmlet.coordinator.api import live, server
+from swarmlet.coordinator.control import watches
+from swarmlet.coordinator.kube.protocol import patches
+from swarmlet.coordinator.kube.writes import bodies
 from swarmlet.errors import SwarmletError
-from swarmlet.manifests import body, budget, compose_files, document, shell_words
+from swarmlet.manifests import body, budget, document, shell_words
+from swarmlet.manifests.compose import assembly
 from swarmlet.manifests.kubernetes import references
 from swarmlet.model import tar_limits
 from swarmlet.model.people import Granted
@@ -32,7 +36,7 @@ from swarmlet.model.workload_requests import MOST_WORKLOADS
 from swarmlet.workloads import archives
 from swarmlet.workloads.processes import wheels
 from tests.fakes.large_inputs import LARGE, config_map
-from tests.unit.coordinator.api.kube.test_writing import kube_api, of_container, workload
+from tests.unit.coordinator.kube.writes.test_handlers import kube_api, of_container, workload
 
 #: The beginning of each row of the page, with the limit in the code.
 ROWS = {
@@ -45,9 +49,9 @@ ROWS = {
     "values of one service": budget.MOST_OF_WORKLOAD,
     "entries of its": budget.MOST_ENTRIES,
     "values that such an entry": budget.VALUES_OF_ENTRY,
-    "files that a Compose project": compose_files.MOST_FILES,
+    "files that a Compose project": assembly.MOST_FILES,
     "`extends` or `include`": budget.MOST_DEPTH,
-    "bytes of `.env`": written.MOST_BYTES,
+    "bytes of `.env`": text_decoding.MOST_BYTES,
     "words, gaps and quoted texts": shell_words.MOST_PIECES,
     "bytes of one text": budget.MOST_TEXT,
     "containers, volumes or mounts": references.MOST_PARTS,
@@ -103,8 +107,8 @@ def test_files_that_would_grow_large_are_refused_with_their_limit(tmp_path: Path
     options = dict.fromkeys(("namespace", "together", "spread", "adopt", "prune", "dry_run"))
     args, nobody = argparse.Namespace(file=[str(tmp_path)], without="", **options), cast("Any", NoCluster())
     with pytest.raises(SwarmletError) as refusal:
-        _ = deploy_reading.read_manifests(args, nobody, nobody, deploy_reading.read_file) or (
-            deploy_reading.read_request(args, nobody, nobody, nobody)
+        _ = reader.read_manifests(args, nobody, nobody, reader.read_file) or (
+            reader.read_request(args, nobody, nobody, nobody)
         )
     assert (refusal.value.code, refusal.value.fields["count"]) == ("SWL-405", "1")
     assert limit in refusal.value.what
@@ -196,10 +200,10 @@ def test_a_header_is_not_believed(start: bytes) -> None:
 @pytest.mark.parametrize("pack", [bytes, gzip.compress, bz2.compress, lzma.compress])
 def test_an_archive_on_standard_input_is_unpacked_as_far_as_it_is_read(pack: Any) -> None:
     whole = header(b"0", 3) + b"abc".ljust(512, b"\0") + bytes(1024)
-    archive, left_out = sending.open_archive(io.BytesIO(pack(whole))), list[str]()
+    archive, left_out = copy_in.open_archive(io.BytesIO(pack(whole))), list[str]()
     assert archive is not None
-    assert (b"".join(sending.repacked(archive, left_out))[512:515], left_out) == (b"abc", [])
-    assert sending.open_archive(io.BytesIO(pack(header(b"L", 7 << 30) + bytes(1 << 21)))) is None
+    assert (b"".join(copy_in.repacked(archive, left_out))[512:515], left_out) == (b"abc", [])
+    assert copy_in.open_archive(io.BytesIO(pack(header(b"L", 7 << 30) + bytes(1 << 21)))) is None
 
 
 def test_a_package_that_would_fill_the_disk_is_not_unpacked(tmp_path: Path, monkeypatch) -> None:

@@ -11,15 +11,14 @@ import pytest
 
 from swarmlet.agent.voting.log import VOTES, Log
 from swarmlet.clock import SystemClock
-from swarmlet.config.copied import displacement
-from swarmlet.coordinator.api.kube.records import opened
 from swarmlet.coordinator.authority import api_authority
 from swarmlet.coordinator.authority.api_authority import ApiAuthority
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.restores import read_restores
 from swarmlet.coordinator.backups.restore import restore_backup
-from swarmlet.coordinator.group.opening import open_group
+from swarmlet.coordinator.group.group_store import open_group
 from swarmlet.coordinator.host.ended import read_end
+from swarmlet.coordinator.kube.records import opened
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.store import node_updates, objects, queries
 from swarmlet.coordinator.store.replicated import Listener, Role
@@ -33,11 +32,12 @@ from swarmlet.model.node_updates import Stage
 from swarmlet.model.people import Granted, PrincipalKind, Proof
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Access
+from swarmlet.system.restore_copy import displacement
 from swarmlet.tokens.access import read_token
 from swarmlet.workloads.persistence.journal import Journal
 from swarmlet.workloads.persistence.sealed import Sealed
 from swarmlet.workloads.persistence.volume_notes import About, Notes
-from swarmlet.workloads.single_files import Note, read_note
+from swarmlet.workloads.resources.single_files import Note, read_note
 
 RELEASED = Path(__file__).parents[1] / "released"
 SAMPLE = RELEASED / "store-3.tar.gz"

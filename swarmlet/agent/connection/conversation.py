@@ -20,7 +20,7 @@ from swarmlet.agent.connection.node import Node
 from swarmlet.agent.connection.parts import salvage
 from swarmlet.agent.connection.session import Session
 from swarmlet.agent.connection.streams import Streams
-from swarmlet.errors import SwarmletError
+from swarmlet.errors import Code, SwarmletError
 from swarmlet.link.engine import Connection, ConnectionClosedError
 from swarmlet.link.events import Frame
 from swarmlet.link.messages import (
@@ -29,7 +29,7 @@ from swarmlet.link.messages import (
     decode,
     encode,
 )
-from swarmlet.link.streaming import LogsOpen, StreamClose, StreamOpen
+from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen
 from swarmlet.workloads.supervisor import Supervisor
 
 _log = logging.getLogger("swarmlet.agent.conversation")
@@ -232,7 +232,7 @@ class Conversation:
 
     async def _open_stream(self, request: LogsOpen | StreamOpen) -> None:
         if self._streams is not None and not self._streams.open(request):
-            refusal = StreamClose(request.stream, "SWL-608")
+            refusal = StreamClose(request.stream, Code.REQUEST_REFUSED)
             await self._send_frame(KIND_CONTROL, 0, encode(refusal))
 
     async def _send_frame(self, kind: int, stream: int, payload: bytes) -> None:

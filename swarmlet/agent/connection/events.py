@@ -8,7 +8,14 @@ import msgspec
 
 from swarmlet.link import shared_events
 from swarmlet.link.messages import AnyMessage, Desired, MeshAnswer, MeshWord, Renewed, Settings
-from swarmlet.link.streaming import ContentNone, ContentWant, LogsOpen, SecretSent, SecretWant, StreamOpen
+from swarmlet.link.stream_messages import (
+    ContentNone,
+    ContentWant,
+    LogsOpen,
+    SecretSent,
+    SecretWant,
+    StreamOpen,
+)
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.volumes import Kept

@@ -17,12 +17,12 @@ from swarmlet._native import NativeError
 from swarmlet.agent.connection import events as ev
 from swarmlet.agent.connection.conversation import REPLACED, Conversation
 from swarmlet.agent.connection.node import Node
-from swarmlet.agent.connection.outranked import call_former_coordinators, tell
 from swarmlet.agent.connection.reconnect import Backoff, Lookout, rotate
+from swarmlet.agent.connection.restore_fencing import call_former_coordinators, tell
 from swarmlet.agent.connection.session import OUTRANKED, Session
 from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.clock import Clock
-from swarmlet.errors import CATALOGUE, SwarmletError, error
+from swarmlet.errors import CATALOGUE, Code, SwarmletError, error
 from swarmlet.link.endings import ending_of
 from swarmlet.link.engine import Connection
 from swarmlet.link.messages import MeshWord
@@ -198,7 +198,7 @@ class Member:
                 end = ev.End(ev.Outcome.LOST, "name-unresolved", "the name server did not answer in time")
                 continue
             except SwarmletError as failure:
-                is_unresolved = failure.code == "SWL-204"
+                is_unresolved = failure.code == Code.NAME_UNRESOLVED
                 reason = "name-unresolved" if is_unresolved else failure.code
                 end = ev.End(
                     ev.Outcome.LOST, reason, failure.fields.get("detail", failure.what), failure.fields
@@ -292,17 +292,17 @@ class Member:
 
 
 #: Errors for outcomes that concern the node's membership.
-_UNWANTED_CODES = {ev.Outcome.SUPERSEDED: "SWL-210", ev.Outcome.REVOKED: "SWL-207"}
+_UNWANTED_CODES = {ev.Outcome.SUPERSEDED: Code.SUPERSEDED, ev.Outcome.REVOKED: Code.NODE_REVOKED}
 
 
 def trouble_of(end: ev.End, address: str) -> SwarmletError:
     """Return the end of a session as an error of the catalogue, for users."""
     if end.outcome is ev.Outcome.REFUSED:
-        return error("SWL-203", detail=end.detail or end.reason)
+        return error(Code.CERTIFICATE_REFUSED, detail=end.detail or end.reason)
     if end.outcome in _UNWANTED_CODES:
         return error(_UNWANTED_CODES[end.outcome], address=address)
     if end.reason == OUTRANKED:
-        return error("SWL-215", address=address)
+        return error(Code.COORDINATOR_OUTRANKED, address=address)
     if end.reason in CATALOGUE:  # a problem of this device; an interface may still appear, as with a modem
         return error(end.reason, **{**end.told, "detail": f"{end.detail}; it is waited for"})
     if end.reason == "refused":
@@ -312,7 +312,7 @@ def trouble_of(end: ev.End, address: str) -> SwarmletError:
 
 
 #: Refusals that the coordinator explains.
-_EXPLAINED = frozenset({"SWL-203", "SWL-213", "SWL-214"})
+_EXPLAINED = frozenset({Code.CERTIFICATE_REFUSED, Code.GRACE_OVER, Code.NODE_UNKNOWN})
 
 
 def _refusal(end: ev.End, address: str) -> SwarmletError:
@@ -323,4 +323,4 @@ def _refusal(end: ev.End, address: str) -> SwarmletError:
     code = fields.get("means", end.detail)
     if code in _EXPLAINED and fields.get("detail"):
         return error(code, detail=fields["detail"], name=fields.get("name", "NAME"))
-    return error("SWL-200", address=address, detail=f"it refused this node for now ({end.detail})")
+    return error(Code.UNREACHABLE, address=address, detail=f"it refused this node for now ({end.detail})")

@@ -25,13 +25,11 @@ from swarmlet.agent.connection.updater import Updater
 from swarmlet.agent.place.device import Device
 from swarmlet.agent.place.lasting import dies_with_container
 from swarmlet.config import devices
-from swarmlet.config.copied import note_copy_elsewhere, read_copied
 from swarmlet.config.folders import lent_folders
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.identity import store as cr
 from swarmlet.identity.rotation import renewal_is_due
 from swarmlet.identity.store import Credentials, Vault
-from swarmlet.link.barring import can_bar
 from swarmlet.link.engine import Connection, Link
 from swarmlet.link.messages import (
     PROTOCOL_VERSION,
@@ -41,14 +39,16 @@ from swarmlet.link.messages import (
     Renewed,
     Settings,
 )
+from swarmlet.link.metadata_block import can_bar
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import UpdateTarget
-from swarmlet.mesh.gossiping import Gossiping
+from swarmlet.mesh.gossip import Gossiping
 from swarmlet.model import features
 from swarmlet.model.devices import Lent
 from swarmlet.model.profile import Profile, with_engine
 from swarmlet.model.restores import Copied, Restore, copied_by
 from swarmlet.model.volumes import latest
+from swarmlet.system.restore_copy import note_copy_elsewhere, read_copied
 from swarmlet.workloads.supervisor import Supervisor
 
 _log = logging.getLogger("swarmlet.agent.node")
@@ -183,7 +183,7 @@ class Node:
 
     async def search(self) -> str | None:
         """Search for the cluster at its earlier addresses, and on the networks of this device."""
-        from swarmlet.agent.connection.searching import find  # noqa: PLC0415 - few agents ever need it
+        from swarmlet.agent.connection.search_ways import find  # noqa: PLC0415 - few agents ever need it
 
         self._found = await find(self._dialer.config, self.credentials.memory)
         return self._found
@@ -257,7 +257,9 @@ class Node:
     def serve_update(self, target: UpdateTarget) -> AbstractAsyncContextManager[StreamDescriptors]:
         """Get another version of this agent ready; see :meth:`Updater.serve`."""
         if self.updater is None:
-            raise error("SWL-518", node=self.credentials.memory.name, detail="it leaves the cluster")
+            raise error(
+                Code.NODE_UNREACHABLE, node=self.credentials.memory.name, detail="it leaves the cluster"
+            )
         return self.updater.serve(target)
 
     async def request_renewal(self) -> bytes:

@@ -14,7 +14,7 @@ from swarmlet import _native
 from swarmlet.clock import SystemClock
 from swarmlet.config.node_settings import Config
 from swarmlet.discovery.direct import Resolver, candidates
-from swarmlet.errors import SwarmletError, error, usage_error
+from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.identity.store import look_at
 from swarmlet.link.endings import ending_of
 from swarmlet.link.engine import Connection, ConnectionClosedError, Link
@@ -114,7 +114,9 @@ async def _try(link: Link, name: str, address: str, expected: Known) -> ReachVie
     except ConnectionClosedError as failure:
         return _refused(name, address, failure, (_CLOCK.boot() - started) * 1000, expected)
     except TimeoutError:
-        return ReachView(name, address, reached=False, problem="it did not answer in time", code="SWL-200")
+        return ReachView(
+            name, address, reached=False, problem="it did not answer in time", code=Code.UNREACHABLE
+        )
 
 
 async def _with_challenge(connection: Connection, view: ReachView) -> ReachView:
@@ -137,7 +139,7 @@ def _refused(
 ) -> ReachView:
     ending = ending_of(failure.closed.reason, failure.closed.detail, name)
     problem = error(ending.code, **ending.fields).what
-    if ending.code != "SWL-202":
+    if ending.code != Code.PIN_MISMATCH:
         return ReachView(name, address, reached=False, problem=problem, code=ending.code)
     key = keys_in(failure.closed.detail).get("found")
     if not expected.pins:

@@ -18,7 +18,7 @@ import msgspec
 from swarmlet._native import Token
 from swarmlet.agent.options import Search
 from swarmlet.config.node_settings import Config
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.names import few
 from swarmlet.model.text import printable
 
@@ -91,7 +91,9 @@ def search_apart(config: Config, token: Token | None, how: Search) -> Told:
     try:
         return msgspec.msgpack.decode(output, type=Told)
     except (msgspec.MsgspecError, UnicodeDecodeError):
-        raise error("SWL-799", detail=output.decode(errors="replace")[:300] or "the search ended") from None
+        raise error(
+            Code.INTERNAL, detail=output.decode(errors="replace")[:300] or "the search ended"
+        ) from None
 
 
 def _search_and_end(writer: int, search: Callable[[], Told]) -> None:
@@ -114,12 +116,12 @@ def _search_and_end(writer: int, search: Callable[[], Told]) -> None:
 
 
 def _search(config: Config, token: Token | None, how: Search) -> Told:
-    from swarmlet.agent.connection import reach, searching  # noqa: PLC0415 - never in the agent's own process
-    from swarmlet.discovery.sighting import DIRECT  # noqa: PLC0415 - as above
+    from swarmlet.agent.connection import reach, search_ways  # noqa: PLC0415 - never in the agent's own process
+    from swarmlet.discovery.sightings import DIRECT  # noqa: PLC0415 - as above
 
     expected = reach.cluster_facts(config, token)
     how = how._replace(until_trusted=bool(expected.pins))
-    view = asyncio.run(searching.search(config, expected, how))
+    view = asyncio.run(search_ways.search(config, expected, how))
     proven = next((sighting for sighting in view.found if sighting.trusted), None)
     return Told(
         proven=proven.tried if proven else "",

@@ -31,6 +31,7 @@ import msgspec
 from swarmlet.agent.connection import events as ev
 from swarmlet.agent.connection.batches import batches
 from swarmlet.agent.connection.parts import Pieces
+from swarmlet.errors import Code
 from swarmlet.link.messages import (
     Challenge,
     Desired,
@@ -50,7 +51,7 @@ from swarmlet.link.messages import (
     common_version,
 )
 from swarmlet.link.shared_events import IllegalEventError
-from swarmlet.link.streaming import (
+from swarmlet.link.stream_messages import (
     ContentNone,
     ContentWant,
     LogsOpen,
@@ -72,7 +73,7 @@ REPLY_S = 15.0
 OUTRANKED = "outranked"
 
 #: Code of a problem that sending the message again would not solve.
-_NOT_UNDERSTOOD = "SWL-608"
+_NOT_UNDERSTOOD = Code.REQUEST_REFUSED
 
 
 class State(enum.Enum):
@@ -230,7 +231,7 @@ class Session:
             return []
         taker = self._takers.get(type(message))
         if taker is None:
-            return [ev.Send(Problem("SWL-608", type(message).__name__))]
+            return [ev.Send(Problem(Code.REQUEST_REFUSED, type(message).__name__))]
         self._unread.update((_key(observation), observation) for observation in event.unread)
         return taker(message) + ([ev.Flush()] if event.unread else [])
 
@@ -268,7 +269,10 @@ class Session:
     def _take_welcome(self, message: object) -> list[ev.Action]:
         if isinstance(message, Refused):
             return self._take_refused(message)
-        if isinstance(message, Problem) and message.code in {"SWL-721", "SWL-730"}:  # it has just handed over
+        if isinstance(message, Problem) and message.code in {
+            Code.NOT_THE_LEADER,
+            Code.LEADER_CHANGED,
+        }:  # it has just handed over
             return self._end(ev.Outcome.LOST, "shutdown", "", hangup=True)
         if not isinstance(message, Welcome):
             return self._broken(f"it sent {type(message).__name__} before its welcome")
@@ -421,7 +425,7 @@ class Session:
         if self.state in {State.READY, State.LEAVING}:
             return [
                 ev.Note(f"a message was not understood: {event.detail}"),
-                ev.Send(Problem("SWL-608", "unknown")),
+                ev.Send(Problem(Code.REQUEST_REFUSED, "unknown")),
             ]
         return self._broken(event.detail)
 
@@ -449,7 +453,7 @@ class Session:
         return outcome
 
     def _take_refused(self, refused: Refused) -> list[ev.Action]:
-        if refused.code == "SWL-207":
+        if refused.code == Code.NODE_REVOKED:
             return self._end(ev.Outcome.REVOKED, "revoked", "", hangup=True)
         if self.state is State.READY:
             subject = "the renewal" if self._renewing else "this node's certificate"

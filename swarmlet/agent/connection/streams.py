@@ -18,14 +18,14 @@ from typing import Protocol
 
 from swarmlet._native import KIND_CONTROL, KIND_DATA
 from swarmlet.agent.connection.node import Node
-from swarmlet.errors import SwarmletError
+from swarmlet.errors import Code, SwarmletError
 from swarmlet.link.engine import WINDOW, ConnectionClosedError
 from swarmlet.link.events import Carried
+from swarmlet.link.fixed_text import memory_source
 from swarmlet.link.messages import encode
-from swarmlet.link.saying import memory_source
 from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen, StreamOpened
 from swarmlet.link.stream_targets import AnyTarget, MetricsTarget, UpdateTarget
-from swarmlet.link.streaming import LogsOpen, StreamClose, StreamOpen, StreamOpened
 from swarmlet.model.lines import Range
 from swarmlet.workloads.supervisor import Supervisor
 
@@ -120,7 +120,7 @@ class Streams:
         except Exception as fault:
             # A fault in one stream must not end the agent and its workloads.
             logger.exception("a stream failed", extra={"stream": number})
-            closing = StreamClose(number, "SWL-799", {"detail": type(fault).__name__})
+            closing = StreamClose(number, Code.INTERNAL, {"detail": type(fault).__name__})
         with contextlib.suppress(ConnectionClosedError, TimeoutError):
             await self._send(KIND_CONTROL, number, encode(closing))  # after all that was sent on it
 

@@ -15,9 +15,8 @@ from collections.abc import AsyncIterator, Callable, Collection
 from typing import TYPE_CHECKING, TypeVar
 
 from swarmlet import __version__
-from swarmlet.config import installation
 from swarmlet.config.node_settings import Config
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.identity.store import Memory
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_descriptors import StreamDescriptors
@@ -25,6 +24,7 @@ from swarmlet.link.stream_targets import UpdateTarget
 from swarmlet.model import places
 from swarmlet.model.releases import Release
 from swarmlet.model.updates import UpdateStatus
+from swarmlet.system import installation
 from swarmlet.updates.obstacles import AGENT, obstacle
 from swarmlet.updates.parent import Parent
 from swarmlet.workloads.persistence.contents import Contents
@@ -118,10 +118,12 @@ class Updater:
         detail = self._obstacle() or ("" if files.is_signed(release) else "its signature is wrong")
         if detail:
             hint = "stratoswarm nodes update --dry-run  says which nodes take it"
-            raise error("SWL-321", program=PROGRAM, version=release.version, detail=detail, hint=hint)
+            raise error(
+                Code.UPDATE_REFUSED, program=PROGRAM, version=release.version, detail=detail, hint=hint
+            )
         trial = store_in(self._config.data_dir).load().trial
         if other := trial or next((other for other in self._requested if other != release), None):
-            raise error("SWL-323", version=other.version)
+            raise error(Code.UPDATE_UNDER_WAY, version=other.version)
         own = PROGRAM, __version__, installation.processor()
         if refusal := state.refusal(release, own, self._keys):
             raise refusal

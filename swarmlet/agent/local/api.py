@@ -15,7 +15,7 @@ from swarmlet.clock import Clock
 from swarmlet.config.node_settings import Config
 from swarmlet.hardware.readings import written
 from swarmlet.link.engine import Link
-from swarmlet.mesh.gossiping import Gossiping
+from swarmlet.mesh.gossip import Gossiping
 from swarmlet.model.health import Health, Sample
 from swarmlet.report.health import HealthBoard, HealthView
 from swarmlet.report.metrics import Exposition, Snapshot

@@ -1,7 +1,7 @@
 """Controls a running agent over a unix socket: one JSON line in, one JSON line out (L3).
 
 Only this user and root may send commands, by the kernel's information about the caller, and no workload
-(``config/caller.py``). ``lifecycle.py`` carries out commands. This module has the socket, its limits and the
+(``system/caller.py``). ``lifecycle.py`` carries out commands. This module has the socket, its limits and the
 client for an event loop (``report/local.py`` has the messages, and a client without an event loop).
 """
 
@@ -16,9 +16,9 @@ from collections.abc import Awaitable, Callable
 
 import msgspec
 
-from swarmlet.config.caller import judge
-from swarmlet.errors import SwarmletError
+from swarmlet.errors import Code, SwarmletError
 from swarmlet.report.local import MOST_ANSWER, SOCKET_NAME, Answer, Command, address, refusals, unpack
+from swarmlet.system.caller import judge
 
 __all__ = ["Command", "ControlServer", "Handler", "bind", "send_command"]
 
@@ -113,20 +113,20 @@ class ControlServer:
             extra = {"uid": peer.uid, "pid": peer.pid, "confined": peer.confined}
             _log.warning("a caller of the control socket was refused", extra=extra)
             user = f"{peer.uid} in a sandbox" if peer.confined else str(peer.uid)
-            return Answer(code="SWL-701", fields={"user": user, "role": "owner of the agent"})
+            return Answer(code=Code.FORBIDDEN, fields={"user": user, "role": "owner of the agent"})
         async with asyncio.timeout(REQUEST_S):
             line = await _read_line(caller, MOST_REQUEST)
         try:
             command = msgspec.json.decode(line, type=Command)
         except (msgspec.MsgspecError, UnicodeDecodeError) as fault:
-            return Answer(code="SWL-400", fields={"detail": str(fault), "hint": "swarmlet --help"})
+            return Answer(code=Code.USAGE, fields={"detail": str(fault), "hint": "swarmlet --help"})
         try:
             return Answer(result=msgspec.Raw(msgspec.json.encode(await self._handler(command))))
         except SwarmletError as failure:
             return Answer(code=failure.code, fields=failure.fields)
         except Exception as fault:  # noqa: BLE001 - it is logged, and must not end the agent with its workloads
             _log.exception("a command over the control socket failed", extra={"do": command.do[:40]})
-            return Answer(code="SWL-799", fields={"detail": type(fault).__name__})
+            return Answer(code=Code.INTERNAL, fields={"detail": type(fault).__name__})
 
 
 async def _read_line(connection: socket.socket, limit: int) -> bytes:

@@ -18,9 +18,9 @@ from swarmlet.clock import Clock
 from swarmlet.config.notify import Notifier
 from swarmlet.hardware.readings import Sensors
 from swarmlet.link.engine import Link
-from swarmlet.model.ailments import Ailment
 from swarmlet.model.devices import Lent
 from swarmlet.model.health import Health, Sample
+from swarmlet.model.node_conditions import Ailment
 from swarmlet.report.health import HealthBoard
 from swarmlet.report.readings import Verdict, judge, to_reading
 from swarmlet.workloads.supervisor import Supervisor

@@ -6,12 +6,12 @@ import asyncio
 import os
 from collections.abc import Callable, Collection, Mapping
 
-from swarmlet.config.holders import holder_of
 from swarmlet.config.node_settings import Config
 from swarmlet.model import places
 from swarmlet.report.http import LocalServer
 from swarmlet.report.ports import Bound, bind_loopback
 from swarmlet.report.requests import Route
+from swarmlet.system.port_holders import holder_of
 from swarmlet.workloads.visitors import is_workload
 
 _API, _METRICS = "SWARM_API_PORT", "SWARM_METRICS_PORT"

@@ -13,9 +13,9 @@ import os
 from typing import NamedTuple
 
 from swarmlet.agent.place.lasting import refusal
-from swarmlet.config import directories
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.report.local import LOCK_NAME
+from swarmlet.system import directories
 
 #: Number of attempts to lock a file that other agents remove meanwhile.
 _AGAIN = 16
@@ -85,13 +85,13 @@ def _take(path: str, program: str) -> tuple[int, str | None]:
             pid = _read_pid(fd)
             os.close(fd)
             if fault.errno in {errno.EWOULDBLOCK, errno.EACCES}:
-                raise error("SWL-306", program=program, path=path, pid=pid) from None
+                raise error(Code.ALREADY_RUNNING, program=program, path=path, pid=pid) from None
             raise directories.failure(path, fault, refusal) from None
         if _is_same_file(name, fd):
             _sign(fd)
             return fd, name if is_new else None
         os.close(fd)  # another agent removed the file before this process locked it
-    raise error("SWL-306", program=program, path=path, pid="?")
+    raise error(Code.ALREADY_RUNNING, program=program, path=path, pid="?")
 
 
 def _sign(fd: int) -> None:

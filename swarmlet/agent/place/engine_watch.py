@@ -17,12 +17,12 @@ from typing import NamedTuple
 
 from swarmlet.agent.place.lasting import contained
 from swarmlet.agent.threads import detached
-from swarmlet.config.becoming import engine_socket
-from swarmlet.config.capabilities import own_unit
-from swarmlet.config.privilege import Socket, lacking, lacking_in_unit
+from swarmlet.config.drop_privileges import engine_socket
 from swarmlet.hardware import engine
 from swarmlet.hardware.engine import EngineView, Lack
 from swarmlet.model.engines import PODMAN_SOCKET, UPDATE_ENGINE, EngineReport, untested
+from swarmlet.system.capabilities import own_unit
+from swarmlet.system.privilege import Socket, lacking, lacking_in_unit
 
 _log = logging.getLogger("swarmlet.agent.engine")
 

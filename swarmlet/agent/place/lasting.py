@@ -6,12 +6,12 @@ import errno
 import os
 
 from swarmlet.agent.place.mounts import Fleeting, fleeting
-from swarmlet.config.directories import why_refused
-from swarmlet.config.keeping import mountinfo
 from swarmlet.config.load import in_container
 from swarmlet.hardware.gather import is_container
 from swarmlet.hardware.reader import Reader
 from swarmlet.model.container import MANAGER
+from swarmlet.system.directories import why_refused
+from swarmlet.system.permissions import mountinfo
 
 #: Managers of containers that are whole systems and last, as in Proxmox.
 _OF_SYSTEMS = frozenset({"lxc", "lxc-libvirt", "openvz", "systemd-nspawn"})

@@ -14,10 +14,10 @@ import stat
 from collections.abc import Iterable
 
 from swarmlet.agent.place.lasting import refusal
-from swarmlet.config import privilege
-from swarmlet.config.keeping import unfit
-from swarmlet.config.privilege import User, unusable_directory
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
+from swarmlet.system import privilege
+from swarmlet.system.permissions import unfit
+from swarmlet.system.privilege import User, unusable_directory
 
 _DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
@@ -32,7 +32,7 @@ def own(path: str, user: User) -> None:
     """
     unusable = unusable_directory(path)
     if unusable:
-        raise error("SWL-301", path=path, detail=unusable)
+        raise error(Code.DATA_DIR_UNWRITABLE, path=path, detail=unusable)
     try:
         os.makedirs(path, mode=0o700, exist_ok=True)  # noqa: PTH103 - pathlib costs milliseconds at every start
         directory = os.open(path, _DIRECTORY)
@@ -40,10 +40,10 @@ def own(path: str, user: User) -> None:
         detail = refusal(path, fault)
         if fault.errno in {errno.ELOOP, errno.ENOTDIR} and os.path.islink(path):  # noqa: PTH114
             detail = "it is a link; name the directory it leads to"
-        raise error("SWL-301", path=path, detail=detail) from None
+        raise error(Code.DATA_DIR_UNWRITABLE, path=path, detail=detail) from None
     try:
         if _is_of_system(directory):
-            raise error("SWL-301", path=path, detail=privilege.OF_SYSTEM)
+            raise error(Code.DATA_DIR_UNWRITABLE, path=path, detail=privilege.OF_SYSTEM)
         _give_tree(directory, user)
     except OSError as fault:
         if fault.errno != errno.EROFS:
@@ -51,7 +51,7 @@ def own(path: str, user: User) -> None:
             if refused is not None:
                 raise refused from None
             detail = f"{path} cannot be given to it: {(fault.strerror or str(fault)).lower()}"
-            raise error("SWL-312", user=str(user), detail=detail) from None
+            raise error(Code.USER_UNCHANGEABLE, user=str(user), detail=detail) from None
     finally:
         os.close(directory)
 

@@ -1,6 +1,6 @@
 """First steps of an agent: started as root, it changes the owner of its directory and gives up root (T11).
 
-These steps run before the event loop, any thread and any socket. ``config/privilege.py`` decides which user
+These steps run before the event loop, any thread and any socket. ``system/privilege.py`` decides which user
 to become, ``mounts.py`` whether the directory lasts.
 """
 
@@ -12,15 +12,16 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from swarmlet.agent.place.lasting import how_fleeting
 from swarmlet.agent.place.ownership import own
-from swarmlet.config import capabilities, devices
-from swarmlet.config.becoming import become, engine_socket
+from swarmlet.config import devices
+from swarmlet.config.drop_privileges import become, engine_socket
 from swarmlet.config.folders import find_folder
 from swarmlet.config.node_settings import Config
-from swarmlet.config.privilege import Credentials, agent_credentials, user_of
 from swarmlet.errors import SwarmletError
 from swarmlet.hardware.engine import paths
 from swarmlet.identity.store import Vault
 from swarmlet.model.devices import Listed, names
+from swarmlet.system import capabilities
+from swarmlet.system.privilege import Credentials, agent_credentials, user_of
 
 _log = logging.getLogger("swarmlet.agent.startup")
 

@@ -14,8 +14,8 @@ from typing import Final
 import msgspec
 
 from swarmlet._native import NativeError, Quorum
-from swarmlet.config.saving import save
 from swarmlet.link.voting import Begin
+from swarmlet.system.private_files import save
 
 #: The vote's directory in a node's data directory: beside the identity, so that both are removed together.
 VOTES: Final = "identity/votes"

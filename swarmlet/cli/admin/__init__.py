@@ -1,1 +1,1 @@
-"""The commands of ``stratoswarm``: the cluster, for its administrator."""
+"""The commands of ``stratoswarm`` that ask a coordinator."""

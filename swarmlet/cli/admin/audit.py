@@ -7,12 +7,12 @@ from typing import Final
 
 import msgspec
 
-from swarmlet.cli.admin import tables
-from swarmlet.cli.admin.client import Admin
-from swarmlet.cli.admin.listing import without_next
+from swarmlet.cli.output import tables
+from swarmlet.cli.output.listing import without_next
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
+from swarmlet.client.transport import Transport
 from swarmlet.errors import Exit
 from swarmlet.model.text import plain_json
 from swarmlet.model.views import AuditList
@@ -41,7 +41,7 @@ def add_audit(parser: Parser) -> None:
     parser.set_defaults(run=audit)
 
 
-def audit(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def audit(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Show the newest audit lines and whether the whole chain is as it was written."""
     query = {"all": "true" if args.all else "false"}
     newest = str(_USUAL if args.limit is None else args.limit)
@@ -65,7 +65,7 @@ def audit(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def _export(most: int | None, admin: Admin, render: Renderer, **query: str) -> None:
+def _export(most: int | None, admin: Transport, render: Renderer, **query: str) -> None:
     """Print each line as JSON, the newest first, page by page: a log may have millions."""
     printed = 0
     while True:

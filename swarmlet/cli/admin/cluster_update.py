@@ -18,15 +18,14 @@ from msgspec.structs import replace
 
 from swarmlet import __version__
 from swarmlet.cli.admin import node_update
-from swarmlet.cli.admin.bringing import bring_open
-from swarmlet.cli.admin.client import ELECTING, Admin, part, riding
 from swarmlet.cli.admin.members import let_lead
-from swarmlet.cli.admin.polling import wait_until
-from swarmlet.cli.admin.release_files import release_in
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
-from swarmlet.config import installation
-from swarmlet.errors import Exit, SwarmletError, error, usage_error
+from swarmlet.client.polling import wait_until
+from swarmlet.client.release_files import release_in
+from swarmlet.client.transport import ELECTING, Transport, part, riding
+from swarmlet.client.uploads import bring_open
+from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model.coordinator_updates import PreparedView, ProgramList, ProgramRequest, lacking, obstacle
 from swarmlet.model.coordinators import OF_NODES, Part
 from swarmlet.model.membership import NodeState
@@ -34,6 +33,7 @@ from swarmlet.model.node_updates import NodeUpdateRequest, NodeUpdateView, Updat
 from swarmlet.model.releases import PROCESSORS, is_higher
 from swarmlet.model.updates import SETTLE_S
 from swarmlet.model.views import ClusterView
+from swarmlet.system import installation
 from swarmlet.updates.files import ProgramFile
 from swarmlet.updates.offers import chosen
 
@@ -65,7 +65,7 @@ def add_update(parser: Parser) -> None:
     parser.set_defaults(run=update)
 
 
-def update(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def update(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Give the coordinators a release, the leader last, and then the nodes."""
     nodes = node_update.request_of(args)
     with release_in(_place(args)) as files:
@@ -111,11 +111,11 @@ def _place(args: argparse.Namespace) -> Path:
     return Path(installation.launcher() or "").parent
 
 
-def _programs(admin: Admin) -> ProgramList:
+def _programs(admin: Transport) -> ProgramList:
     return admin.get(ProgramList, f"{_PATH}/programs")
 
 
-def _look(admin: Admin) -> ProgramList:
+def _look(admin: Transport) -> ProgramList:
     """Return the coordinators, once each that is connected has told its version, or has had the time to."""
     until = time.monotonic() + _SILENT_S
     while True:
@@ -126,7 +126,7 @@ def _look(admin: Admin) -> ProgramList:
         time.sleep(0.2)
 
 
-def _ready_nodes(admin: Admin) -> int:
+def _ready_nodes(admin: Transport) -> int:
     return admin.get(ClusterView, "/v1/cluster").nodes.get(NodeState.READY, 0)
 
 
@@ -150,21 +150,21 @@ def _check(now: ProgramList, names: Sequence[str], request: ProgramRequest) -> N
         with _named(name):
             chosen(request.releases, now.programs[name])
     if answering and not _leads_others(now, answering[0]) and (detail := obstacle(now, answering[0])):
-        raise error("SWL-745", name=answering[0], detail=detail)
+        raise error(Code.COORDINATOR_NEEDED, name=answering[0], detail=detail)
 
 
-def _check_nodes(admin: Admin, request: NodeUpdateRequest, *, is_first: bool) -> bool:
+def _check_nodes(admin: Transport, request: NodeUpdateRequest, *, is_first: bool) -> bool:
     """Return whether there are nodes to update; raise now what would refuse their update later."""
     try:
         admin.change(NodeUpdateView, "POST", node_update.PATH, replace(request, dry_run=True))
     except SwarmletError as failure:
-        if failure.code == "SWL-744" and not request.where:
+        if failure.code == Code.NO_NODE_MEANT and not request.where:
             return False
-        if failure.code != "SWL-743":  # the agents come with the release
+        if failure.code != Code.NO_AGENTS:  # the agents come with the release
             raise
     before = admin.get(NodeUpdateView, node_update.PATH)
     if not is_first and before.state in {UpdateState.RUNNING, UpdateState.WAITING}:
-        raise error("SWL-740", version=before.version)
+        raise error(Code.NODE_UPDATE_UNDER_WAY, version=before.version)
     return True
 
 
@@ -182,9 +182,9 @@ def _named(name: str) -> Iterator[None]:
     try:
         yield
     except SwarmletError as failure:
-        if failure.code == "SWL-321":
+        if failure.code == Code.UPDATE_REFUSED:
             raise error(failure.code, **{**failure.fields, "program": f"the coordinator {name}"}) from None
-        if failure.code == "SWL-322":
+        if failure.code == Code.UPDATE_NOT_INSTALLED:
             raise error(
                 failure.code, **{**failure.fields, "path": f"{failure.fields['path']} of {name}"}
             ) from None
@@ -192,7 +192,7 @@ def _named(name: str) -> Iterator[None]:
 
 
 def _prepare(
-    admin: Admin, now: ProgramList, names: Sequence[str], files: Sequence[ProgramFile], render: Renderer
+    admin: Transport, now: ProgramList, names: Sequence[str], files: Sequence[ProgramFile], render: Renderer
 ) -> None:
     """Upload the release, and let each coordinator that answers store and unpack it."""
     request = ProgramRequest(tuple(file.release for file in files))
@@ -210,7 +210,7 @@ def _prepare(
             _ask(admin, name, request)
 
 
-def _ask(admin: Admin, name: str, request: ProgramRequest) -> None:
+def _ask(admin: Transport, name: str, request: ProgramRequest) -> None:
     """Repeat a request until a coordinator has done it; a busy one may be silent for a while."""
     heard_s = time.monotonic()
     with _named(name):
@@ -220,7 +220,7 @@ def _ask(admin: Admin, name: str, request: ProgramRequest) -> None:
                     return
                 heard_s = time.monotonic()
             except SwarmletError as failure:
-                if failure.code != "SWL-726" or time.monotonic() - heard_s > _SILENT_S:
+                if failure.code != Code.OTHER_COORDINATOR_AWAY or time.monotonic() - heard_s > _SILENT_S:
                     raise
                 time.sleep(1)
 
@@ -233,7 +233,7 @@ def _leads_others(now: ProgramList, name: str) -> bool:
     return len(parts) > 1 and parts.get(name) is Part.LEADS
 
 
-def _update_all(admin: Admin, request: ProgramRequest, render: Renderer) -> None:
+def _update_all(admin: Transport, request: ProgramRequest, render: Renderer) -> None:
     """Update the coordinators that lack the release; the leader may change meanwhile.
 
     Raises:
@@ -243,11 +243,11 @@ def _update_all(admin: Admin, request: ProgramRequest, render: Renderer) -> None
     while names := lacking(now := look(), request.releases[0].version):
         name = next((name for name in names if name in now.programs), None)
         if name is None:
-            raise error("SWL-745", name=names[0], detail="it does not answer")
+            raise error(Code.COORDINATOR_NEEDED, name=names[0], detail="it does not answer")
         _update(admin, now, name, request, render)
 
 
-def _update(admin: Admin, now: ProgramList, name: str, request: ProgramRequest, render: Renderer) -> None:
+def _update(admin: Transport, now: ProgramList, name: str, request: ProgramRequest, render: Renderer) -> None:
     """Let a coordinator try the release, and return once it is kept.
 
     Raises:
@@ -266,18 +266,23 @@ def _update(admin: Admin, now: ProgramList, name: str, request: ProgramRequest, 
         lambda now: _is_kept(now, name, version, attempt),
         timeout_s=limit_s,
         late=lambda _: error(
-            "SWL-746", name=name, version=version, detail=f"it is not back after {limit_s:g} s"
+            Code.COORDINATOR_UPDATE_FAILED,
+            name=name,
+            version=version,
+            detail=f"it is not back after {limit_s:g} s",
         ),
     )
     render.out(name)
     render.say(f"{name}: updated")
 
 
-def _give_up_lead(admin: Admin, now: ProgramList, name: str, version: str, render: Renderer) -> None:
+def _give_up_lead(admin: Transport, now: ProgramList, name: str, version: str, render: Renderer) -> None:
     """Let an updated coordinator lead, and see that it goes on: as a follower it did not show that it can."""
     if others := [other for other in lacking(now, version) if other != name]:
         raise error(
-            "SWL-745", name=name, detail=f"it leads, and {', '.join(others)} did not get {version} yet"
+            Code.COORDINATOR_NEEDED,
+            name=name,
+            detail=f"it leads, and {', '.join(others)} did not get {version} yet",
         )
     leader = let_lead(admin)
     render.say(f"{leader} decides now")
@@ -288,7 +293,9 @@ def _give_up_lead(admin: Admin, now: ProgramList, name: str, version: str, rende
             raise
         has_stopped = True  # and no other one has taken its place
     if has_stopped:
-        raise error("SWL-745", name=name, detail=f"{leader} did not go on deciding with {version}")
+        raise error(
+            Code.COORDINATOR_NEEDED, name=name, detail=f"{leader} did not go on deciding with {version}"
+        )
 
 
 def _is_kept(now: ProgramList, name: str, version: str, attempt: str) -> bool:
@@ -298,8 +305,8 @@ def _is_kept(now: ProgramList, name: str, version: str, attempt: str) -> bool:
     failed = status.updates.failed
     if failed is not None and failed.attempt == attempt:
         if status.version == version:
-            raise error("SWL-747", name=name, version=version, detail=failed.reason)
+            raise error(Code.COORDINATOR_CANNOT_GO_BACK, name=name, version=version, detail=failed.reason)
         detail = f"it went back to {status.version}: {failed.reason}"
-        raise error("SWL-746", name=name, version=version, detail=detail)
+        raise error(Code.COORDINATOR_UPDATE_FAILED, name=name, version=version, detail=detail)
     behind = next((member.behind for member in now.group.items if member.name == name), None)
     return status.version == version and behind is not None and behind <= _NEAR

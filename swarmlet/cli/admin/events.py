@@ -8,12 +8,12 @@ from collections.abc import Sequence
 
 import msgspec
 
-from swarmlet.cli.admin import legends, tables
-from swarmlet.cli.admin.client import Admin, riding
-from swarmlet.cli.admin.listing import without_next
+from swarmlet.cli.output import legends, tables
+from swarmlet.cli.output.listing import without_next
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer, to_yaml
 from swarmlet.cli.words import whole
+from swarmlet.client.transport import Transport, riding
 from swarmlet.errors import Exit
 from swarmlet.model.requests import EventRequest
 from swarmlet.model.text import plain_json
@@ -43,7 +43,7 @@ def add_events(parser: Parser) -> None:
     parser.set_defaults(run=events)
 
 
-def events(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def events(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Show what happened to nodes since the coordinator started, by lease and by gossip; oldest first."""
     if args.send is not None:
         admin.change(EventList, "POST", "/v1/events", EventRequest(text=args.send))
@@ -64,7 +64,7 @@ def events(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def _after(admin: Admin, output: str, render: Renderer, last: int) -> EventList | None:
+def _after(admin: Transport, output: str, render: Renderer, last: int) -> EventList | None:
     """Print the events after number ``last``, and return them if there are any."""
     # With a limit the answer has the first events after ``last``; further ones come with the next answer.
     query = {"after": str(last), "limit": str(_MOST)}

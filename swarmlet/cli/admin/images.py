@@ -9,23 +9,23 @@ from collections.abc import Sequence
 from typing import IO
 from urllib.parse import quote
 
-from swarmlet.cli.admin.bringing import Brought, bring_open
-from swarmlet.cli.admin.client import Admin, part
-from swarmlet.cli.admin.for_each import with_each
-from swarmlet.cli.admin.image_export import Archive, UnusableError, join
-from swarmlet.cli.admin.local_engine import started_socket
+from swarmlet.cli.output.for_each import with_each
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age
+from swarmlet.client.docker.image_export import Archive, UnusableError, join
+from swarmlet.client.docker.local_engine import started_socket
+from swarmlet.client.transport import Transport, part
+from swarmlet.client.uploads import Brought, bring_open
 from swarmlet.clock import SystemClock
-from swarmlet.config.engine_connection import EngineConnection, message_of
-from swarmlet.errors import Exit, SwarmletError, error, usage_error
-from swarmlet.model.bringing import ImageList, ImageView
+from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model.names import few
 from swarmlet.model.oci import Part, is_image_name, short_name
 from swarmlet.model.requests import ImageRequest
 from swarmlet.model.sizes import amount
+from swarmlet.model.uploads import ImageList, ImageView
 from swarmlet.model.views import WorkloadList
+from swarmlet.system.engine_connection import EngineConnection, message_of
 
 #: Seconds between two parts of an image; an engine with a slow disk collects a layer before it sends it.
 _PATIENCE_S = 600.0
@@ -57,7 +57,7 @@ def add_rm(parser: Parser) -> None:
     parser.set_defaults(run=remove)
 
 
-def push(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def push(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Upload an image of this machine's engine to the cluster."""
     name = short_name(args.image)
     if not is_image_name(name):
@@ -82,7 +82,9 @@ def push(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def upload(admin: Admin, render: Renderer, socket_path: str, images: Sequence[str], name: str) -> ImageView:
+def upload(
+    admin: Transport, render: Renderer, socket_path: str, images: Sequence[str], name: str
+) -> ImageView:
     """Upload images of an engine as one image of the cluster, each for other platforms.
 
     Raises:
@@ -117,7 +119,7 @@ def upload(admin: Admin, render: Renderer, socket_path: str, images: Sequence[st
     return view
 
 
-def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """List the images that were pushed."""
     images = admin.get(ImageList, "/v1/images")
     now_ms = SystemClock().wall_ms()
@@ -140,7 +142,7 @@ def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def remove(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def remove(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Remove images from the cluster that no workload needs."""
 
     def remove_one(name: str) -> None:
@@ -177,7 +179,7 @@ class _Engine:
                 detail = (failure.strerror or str(failure)).lower()
                 raise self.failed(detail, "start Docker or Podman, or name its  --engine SOCKET") from failure
             if answer.status == http.client.NOT_FOUND:
-                raise error("SWL-535", path=self.path, image=self._image)
+                raise error(Code.NO_LOCAL_IMAGE, path=self.path, image=self._image)
             if answer.status != http.client.OK:
                 raise self.failed(message_of(answer.read(4096)))
             if view == "json":
@@ -191,4 +193,4 @@ class _Engine:
     def failed(self, detail: str, hint: str = "") -> SwarmletError:
         """Return the error of an image that cannot be read."""
         hint = hint or "push it again: that goes on where this ended"
-        return error("SWL-538", image=self._image, path=self.path, detail=detail, hint=hint)
+        return error(Code.EXPORT_FAILED, image=self._image, path=self.path, detail=detail, hint=hint)

@@ -10,11 +10,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
 
-from swarmlet.cli.admin import context_files, users
-from swarmlet.cli.admin.client import Admin
+from swarmlet.cli.admin import users
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer, from_yaml, to_yaml
 from swarmlet.cli.words import instant
+from swarmlet.client import context_files
+from swarmlet.client.transport import Transport
 from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.model.people import Granted, MeView, PrincipalKind, UserList
 from swarmlet.model.places import KUBERNETES
@@ -43,7 +44,7 @@ def add_kubeconfig(parser: Parser) -> None:
     parser.set_defaults(run=kubeconfig)
 
 
-def kubeconfig(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def kubeconfig(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Write or print an entry for kubectl, and make it the current one."""
     lasts_s = length_of_time(args.expires)
     cluster = admin.get(ClusterView, "/v1/cluster")
@@ -89,7 +90,7 @@ def merged(config: dict[str, Any], name: str, server: dict[str, str], token: str
     return {"apiVersion": "v1", "kind": "Config", **config, **sections, "current-context": name}
 
 
-def _token(args: argparse.Namespace, admin: Admin, lasts_s: int) -> tuple[str, str]:
+def _token(args: argparse.Namespace, admin: Transport, lasts_s: int) -> tuple[str, str]:
     """Return a token and a sentence about it; only administrators can create one."""
     name, role, enters = args.user, args.role, args.exec
     is_usual = not (role or enters or args.on)

@@ -9,12 +9,12 @@ import time
 from typing import Final
 from urllib.parse import urlencode
 
-from swarmlet.cli.admin.client import ELECTING, Admin, part
-from swarmlet.cli.admin.confirm import agree
 from swarmlet.cli.admin.users import new_invitation
+from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.errors import Exit, SwarmletError, error, usage_error
+from swarmlet.client.transport import ELECTING, Transport, part
+from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model.coordinators import (
     OF_NODES,
     CoordinatorList,
@@ -77,7 +77,7 @@ def add_members(parser: Parser) -> None:
     parser.set_defaults(run=members)
 
 
-def members(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def members(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """List or change the coordinators."""
     least, most, names = _NAMES[args.action]
     if not least <= len(args.names) <= most:
@@ -95,7 +95,7 @@ def members(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return actions[args.action](args, admin, render)
 
 
-def _ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def _ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     coordinators = admin.get(CoordinatorList, _PATH)
     headers = ["NAME", "PART", "ANSWERS", "BEHIND", "ADDRESS", "NODES REACH IT AT", "VERSION"]
     render.emit(
@@ -123,7 +123,7 @@ def _ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def _let_vote(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def _let_vote(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     (name,) = args.names
     coordinators = admin.change(CoordinatorList, "POST", f"{_PATH}/votes", VoteRequest(node=name))
     render.out(name)
@@ -135,7 +135,7 @@ def _let_vote(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def _add(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def _add(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     if not admin.change(CoordinatorList, "POST", f"{_PATH}/group").together:
         render.say(
             "the coordinator starts anew, to keep its log together with others; nodes are back in seconds"
@@ -155,7 +155,7 @@ def _add(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def _await_group(admin: Admin) -> None:
+def _await_group(admin: Transport) -> None:
     until = time.monotonic() + _PATIENCE_S
     while time.monotonic() < until:
         time.sleep(0.2)
@@ -163,18 +163,18 @@ def _await_group(admin: Admin) -> None:
             if admin.get(CoordinatorList, _PATH).together:
                 return
         except SwarmletError as failure:
-            if failure.code not in {"SWL-700", *ELECTING}:
+            if failure.code not in {Code.COORDINATOR_NOT_RUNNING, *ELECTING}:
                 raise
-    raise error("SWL-205", what_waited="the coordinator to start anew", seconds=f"{_PATIENCE_S:g}")
+    raise error(Code.TIMED_OUT, what_waited="the coordinator to start anew", seconds=f"{_PATIENCE_S:g}")
 
 
-def _remove(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def _remove(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     (name,) = args.names
     _agree(args, name, admin, render)
     return _removed(admin.change(CoordinatorList, "DELETE", f"{_PATH}/{part(name)}"), name, render)
 
 
-def _replace(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def _replace(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     old, new = args.names
     _agree(args, old, admin, render)
     if _leader(admin) == old:
@@ -183,7 +183,7 @@ def _replace(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return _removed(remaining, old, render)
 
 
-def _agree(args: argparse.Namespace, name: str, admin: Admin, render: Renderer) -> None:
+def _agree(args: argparse.Namespace, name: str, admin: Transport, render: Renderer) -> None:
     """Ask before a coordinator is removed; a node that only votes has no data that it could read."""
     if args.yes or _only_votes(name, admin):
         return
@@ -192,7 +192,7 @@ def _agree(args: argparse.Namespace, name: str, admin: Admin, render: Renderer) 
     agree(warning, f"{warning}; remove it", command, admin, render)
 
 
-def _only_votes(name: str, admin: Admin) -> bool:
+def _only_votes(name: str, admin: Transport) -> bool:
     parts = (member.part for member in admin.get(CoordinatorList, _PATH).items if member.name == name)
     return next(parts, None) in OF_NODES
 
@@ -203,12 +203,12 @@ def _removed(remaining: CoordinatorList, name: str, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def _hand_over(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def _hand_over(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     render.out(let_lead(admin, *args.names))
     return Exit.DONE
 
 
-def let_lead(admin: Admin, name: str | None = None) -> str:
+def let_lead(admin: Transport, name: str | None = None) -> str:
     """Make another coordinator the leader, and return its name."""
     previous = _leader(admin)
     if name == previous:
@@ -223,12 +223,16 @@ def let_lead(admin: Admin, name: str | None = None) -> str:
         if leader not in {previous, ""} or (name and leader and has_left):
             break
     else:
-        raise error("SWL-205", what_waited="another coordinator to decide", seconds=f"{_PATIENCE_S:g}")
+        raise error(Code.TIMED_OUT, what_waited="another coordinator to decide", seconds=f"{_PATIENCE_S:g}")
     if name and leader != name:
-        raise error("SWL-739", name=name, why=f"it did not get ready, and {leader} decides; its log says why")
+        raise error(
+            Code.COORDINATOR_UNFIT,
+            name=name,
+            why=f"it did not get ready, and {leader} decides; its log says why",
+        )
     return leader
 
 
-def _leader(admin: Admin) -> str:
+def _leader(admin: Transport) -> str:
     coordinators = admin.get(CoordinatorList, _PATH).items
     return next((member.name for member in coordinators if member.part is Part.LEADS), "")

@@ -6,12 +6,12 @@ import argparse
 from collections import defaultdict
 from typing import Final
 
-from swarmlet.cli.admin.client import Admin
-from swarmlet.cli.admin.polling import wait_until
-from swarmlet.cli.admin.tables import Table
+from swarmlet.cli.output.tables import Table
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.errors import Exit, error, usage_error
+from swarmlet.client.polling import wait_until
+from swarmlet.client.transport import Transport
+from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.names import few
 from swarmlet.model.node_updates import (
     DOWNLOADS,
@@ -91,7 +91,7 @@ def request_of(args: argparse.Namespace, nodes: tuple[str, ...] = ()) -> NodeUpd
     )
 
 
-def update(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def update(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Give nodes the cluster's agent by waves; the coordinator goes on when this command ends."""
     request = request_of(args, tuple(args.node))
     action = next((flag for flag in ("status", "stop", "retry") if getattr(args, flag)), None)
@@ -116,7 +116,7 @@ def update(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return conclude(view, render)
 
 
-def follow(view: NodeUpdateView, admin: Admin, render: Renderer, *, wait: bool) -> NodeUpdateView:
+def follow(view: NodeUpdateView, admin: Transport, render: Renderer, *, wait: bool) -> NodeUpdateView:
     """Say what the nodes do until the update ends or waits for its window; return it then."""
     for note in view.notes:
         render.warn(note)
@@ -135,7 +135,7 @@ def follow(view: NodeUpdateView, admin: Admin, render: Renderer, *, wait: bool) 
         lambda: admin.get(NodeUpdateView, PATH),
         has_ended,
         timeout_s=None,
-        late=lambda now: error("SWL-740", version=now.version),
+        late=lambda now: error(Code.NODE_UPDATE_UNDER_WAY, version=now.version),
         say=render.say,
     )
 
@@ -154,7 +154,7 @@ def conclude(view: NodeUpdateView, render: Renderer) -> Exit:
         render.warn(f"{few(names, _NAMED)} cannot be updated: {reason}")
     if view.state is UpdateState.HALTED:
         updated = str(view.counts[Progress.UPDATED])
-        raise error("SWL-741", version=view.version, detail=view.reason, updated=updated)
+        raise error(Code.NODE_UPDATE_HALTED, version=view.version, detail=view.reason, updated=updated)
     render.say(summary(view))
     return Exit.DONE
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import argparse
 
-from swarmlet.cli.admin import listing, tables
-from swarmlet.cli.admin.client import Admin, part
-from swarmlet.cli.admin.for_each import with_each
+from swarmlet.cli.output import listing, tables
+from swarmlet.cli.output.for_each import with_each
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age, gigabytes, instant, percent_of
+from swarmlet.client.transport import Transport, part
 from swarmlet.errors import Exit, usage_error
 from swarmlet.model.brief import NodeRow, Page
 from swarmlet.model.gpus import spoken
@@ -56,7 +56,7 @@ def add_ls(parser: Parser) -> None:
     parser.set_defaults(run=ls)
 
 
-def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """List nodes."""
     query = {"all": "true"} if args.all else {}
     if args.where:
@@ -76,13 +76,13 @@ def add_inspect(parser: Parser) -> None:
     parser.set_defaults(run=inspect)
 
 
-def inspect(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def inspect(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Show one node: its state, since when and why, its hardware, and what the cluster may run there."""
     node = admin.get(NodeView, f"/v1/nodes/{part(args.node)}")
     if args.output in ("table", "wide"):
         for label, value in _facts(node):
             render.out(f"{label + ':':<14}{value}")
-        from swarmlet.cli.admin import legends  # noqa: PLC0415 - most listings need none
+        from swarmlet.cli.output import legends  # noqa: PLC0415 - most listings need none
 
         legends.explain(render, tables.words_in(node.state, node.reason))
     else:
@@ -185,7 +185,7 @@ def add_rtt(parser: Parser) -> None:
     parser.set_defaults(run=rtt)
 
 
-def rtt(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def rtt(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Show how one node sees another: its state by gossip and the round trip between them."""
     view = admin.get(RoundTripView, f"/v1/nodes/{part(args.node)}/rtt/{part(args.other)}")
     trip = "-" if view.rtt_ms is None else f"{view.rtt_ms:.2f} ms"
@@ -215,12 +215,12 @@ def _add_leave_volumes(parser: Parser) -> None:
     )
 
 
-def rm(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def rm(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Remove nodes: their certificates are refused from now on and their work ends."""
     return with_each(args.node, lambda name: _remove(name, args, admin, render), render)
 
 
-def _remove(name: str, args: argparse.Namespace, admin: Admin, render: Renderer) -> None:
+def _remove(name: str, args: argparse.Namespace, admin: Transport, render: Renderer) -> None:
     flags = {"block": args.block, "leave-volumes": args.leave_volumes}
     query = "&".join(f"{flag}=true" for flag, is_set in flags.items() if is_set)
     node = admin.change(NodeView, "DELETE", f"/v1/nodes/{part(name)}" + (f"?{query}" if query else ""))
@@ -242,7 +242,7 @@ def add_allow(parser: Parser) -> None:
     parser.set_defaults(run=allow)
 
 
-def allow(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def allow(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Allow the hardware of a removed node to join again, with a new token."""
     node = admin.change(NodeView, "POST", f"/v1/nodes/{part(args.node)}/allow")
     render.out(node.name)
@@ -263,7 +263,7 @@ def add_readmit(parser: Parser) -> None:
     parser.set_defaults(run=readmit)
 
 
-def readmit(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def readmit(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Allow a device that was away for too long to renew its certificate, or allow its node more."""
     allow = tuple(word.strip() for word in args.allow.split(",") if word.strip())
     node = admin.change(NodeView, "POST", f"/v1/nodes/{part(args.node)}/readmit", ReadmitRequest(allow=allow))
@@ -288,7 +288,7 @@ def add_rename(parser: Parser) -> None:
     parser.set_defaults(run=rename)
 
 
-def rename(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def rename(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Give a node another name."""
     # By its id: a request that is sent again must find the node, which has its new name by then.
     node_uid = admin.get(NodeView, f"/v1/nodes/{part(args.node)}").node_uid
@@ -312,7 +312,7 @@ def add_label(parser: Parser) -> None:
     parser.set_defaults(run=label)
 
 
-def label(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def label(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Set and remove labels."""
     changes = parse_labels(args.labels)
     node = admin.change(
@@ -351,7 +351,7 @@ def add_availability(parser: Parser, wanted: str) -> None:
         _add_leave_volumes(parser)
 
 
-def set_availability(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def set_availability(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Set whether nodes accept new work."""
 
     def set_one(name: str) -> None:
@@ -373,15 +373,15 @@ def set_availability(args: argparse.Namespace, admin: Admin, render: Renderer) -
     return code
 
 
-def _move_volumes(node: str, admin: Admin, render: Renderer) -> None:
+def _move_volumes(node: str, admin: Transport, render: Renderer) -> None:
     """Move the work that has volumes on a node to other nodes, with its data."""
-    from swarmlet.cli.admin import transfers  # noqa: PLC0415 - other commands on nodes need none of it
+    from swarmlet.client import transfers  # noqa: PLC0415 - other commands on nodes need none of it
 
     if job := transfers.begin_move(admin, node):
         render.say(transfers.follow(admin, render, job).stage)
 
 
-def _unfinished_work(admin: Admin, node: NodeView) -> list[str]:
+def _unfinished_work(admin: Transport, node: NodeView) -> list[str]:
     """Return the names of workloads that a drained node still finishes."""
     workloads = (
         workload
@@ -399,7 +399,7 @@ def _runs_on(node: NodeView, assignment: AssignmentView) -> bool:
     return assignment.node_uid == node.node_uid and assignment.state is AssignmentState.RUNNING
 
 
-def _takes_work(admin: Admin) -> bool:
+def _takes_work(admin: Transport) -> bool:
     """Return whether any node accepts new work."""
     nodes = admin.get(NodeList, "/v1/nodes").items
     return any(node.state is NodeState.READY and node.availability is Availability.ACTIVE for node in nodes)

@@ -6,11 +6,11 @@ import argparse
 import sys
 from collections.abc import Sequence
 
-from swarmlet.cli.admin.client import Admin, part
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age
-from swarmlet.errors import Exit, error, usage_error
+from swarmlet.client.transport import Transport, part
+from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.pairing import read_code
 from swarmlet.model.refs import Named, matches, resolve
 from swarmlet.model.requests import ApproveRequest, PairingRequest
@@ -30,7 +30,7 @@ def add_discovery(parser: Parser) -> None:
     parser.set_defaults(run=discovery)
 
 
-def discovery(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def discovery(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Allow or refuse requests of devices without a join token; tokens work either way."""
     request = PairingRequest(on=args.state == "on")
     cluster = admin.change(ClusterView, "POST", "/v1/cluster/pairing", request)
@@ -54,7 +54,7 @@ def add_pending(parser: Parser) -> None:
     parser.set_defaults(run=pending)
 
 
-def pending(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def pending(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """List the devices that wait to be approved, with the code that each of them shows."""
     pairings = admin.get(PairingList, "/v1/pairings")
     render.emit(
@@ -113,7 +113,7 @@ def add_approve(parser: Parser) -> None:
     parser.set_defaults(run=approve)
 
 
-def approve(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def approve(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Approve the device that shows this code: the cluster sends it a token of its own, for one use."""
     which = args.which
     waiting = _named_by_id(admin, which)
@@ -122,7 +122,7 @@ def approve(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         if not args.yes:
             _compare(waiting, render)
     elif read_code(which) is None:
-        raise error("SWL-618", name=printable(which, 40))
+        raise error(Code.PAIRING_NOT_FOUND, name=printable(which, 40))
     allow = tuple(word.strip() for word in args.allow.split(",") if word.strip())
     device = admin.change(
         PairingView, "POST", f"/v1/pairings/{part(which)}/approve", ApproveRequest(allow=allow)
@@ -138,7 +138,7 @@ def approve(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def _named_by_id(admin: Admin, reference: str) -> PairingView | None:
+def _named_by_id(admin: Transport, reference: str) -> PairingView | None:
     """Return the waiting device with this id, or whose id begins so, if there is one.
 
     Six hexadecimal digits may also be a code. Where no device shows that code and an id begins so, the digits
@@ -152,7 +152,7 @@ def _named_by_id(admin: Admin, reference: str) -> PairingView | None:
     code, ids = read_code(reference), [Named(pairing_id, pairing_id) for pairing_id in waiting]
     if code is not None and any(pairing.code == code for pairing in waiting.values()):
         return None
-    return waiting[resolve(reference, ids, "SWL-618")] if matches(reference, ids) else None
+    return waiting[resolve(reference, ids, Code.PAIRING_NOT_FOUND)] if matches(reference, ids) else None
 
 
 def _compare(pairing: PairingView, render: Renderer) -> None:
@@ -176,7 +176,7 @@ def add_deny(parser: Parser) -> None:
     parser.set_defaults(run=deny)
 
 
-def deny(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def deny(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Refuse a waiting device; the device gets the refusal, and may ask again with another code."""
     waiting = _named_by_id(admin, args.which)
     which = part(waiting.pairing_id if waiting is not None else args.which)

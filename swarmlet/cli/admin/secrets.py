@@ -5,17 +5,17 @@ from __future__ import annotations
 import argparse
 import sys
 
-from swarmlet.cli.admin.client import Admin, part
-from swarmlet.cli.admin.for_each import with_each
-from swarmlet.cli.admin.inputs import open_input
+from swarmlet.cli.output.for_each import with_each
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age
+from swarmlet.client.inputs import open_input
+from swarmlet.client.transport import Transport, part
 from swarmlet.clock import SystemClock
-from swarmlet.errors import Exit, SwarmletError, error, usage_error
-from swarmlet.model.bringing import KeyView, SecretList, SecretView
+from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model.requests import MOST_SECRET, SecretRequest
 from swarmlet.model.spec import REGISTRY
+from swarmlet.model.uploads import KeyView, SecretList, SecretView
 
 
 def add_set(parser: Parser) -> None:
@@ -52,7 +52,7 @@ def add_rotate(parser: Parser) -> None:
     parser.set_defaults(run=rotate)
 
 
-def rotate(_args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def rotate(_args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Make the cluster encrypt with a new key, and print which values a holder of the old key can read."""
     exposed = admin.change(KeyView, "POST", "/v1/cluster/key")
     render.out("the cluster encrypts secrets and environment values with a new key from now on")
@@ -67,7 +67,7 @@ def rotate(_args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def set_secret(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def set_secret(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Store a value under a name, and update the workloads that use it."""
     if args.argument not in ([], ["-"]):  # not repeated: a terminal may be recorded
         detail = "the value of a secret is no argument: other users can read those, and your shell keeps them"
@@ -126,7 +126,7 @@ def _unfit(detail: str) -> SwarmletError:
     return usage_error(detail, "stratoswarm secret set NAME --file FILE")
 
 
-def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """List secrets without their values."""
     secrets = admin.get(SecretList, "/v1/secrets")
     now_ms = SystemClock().wall_ms()
@@ -146,12 +146,12 @@ def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def remove(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def remove(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Remove secrets that no workload needs."""
     known = {secret.name for secret in admin.get(SecretList, "/v1/secrets").items}
     for name in args.name:
         if name not in known:  # before any of them is removed
-            raise error("SWL-540", name=name)
+            raise error(Code.SECRET_UNKNOWN, name=name)
 
     def remove_one(name: str) -> None:
         secret = admin.change(SecretView, "DELETE", f"/v1/secrets/{part(name)}")

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.config.packaged import files_below
-from swarmlet.errors import Exit, error, usage_error
+from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.views import View
+from swarmlet.system.packaged import files_below
 
 _FILE = "deploy.yaml"
 
@@ -97,7 +97,7 @@ def use(args: argparse.Namespace, render: Renderer) -> Exit:
             target.write_bytes(file.read_bytes())
     except OSError as failure:
         detail = (failure.strerror or str(failure)).lower()
-        raise error("SWL-301", path=str(folder), detail=detail) from failure
+        raise error(Code.DATA_DIR_UNWRITABLE, path=str(folder), detail=detail) from failure
     render.out(str(folder))
     render.say(f"next: read {folder / 'README.md'}, change {folder / _FILE}, then")
     render.say(f"  stratoswarm deploy {shlex.quote(str(folder / _FILE))}")

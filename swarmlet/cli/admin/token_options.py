@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from swarmlet.cli.admin.inputs import piped_text
+from swarmlet.client.inputs import piped_text
 from swarmlet.errors import usage_error
 from swarmlet.model.address import parse_address
 from swarmlet.model.coordinators import API_PORT

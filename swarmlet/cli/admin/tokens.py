@@ -10,16 +10,16 @@ from typing import Any
 from msgspec import UNSET
 
 from swarmlet._native import TokenSeed
-from swarmlet.cli.admin import listing, one_line, recipes, tables
-from swarmlet.cli.admin.client import Admin, part
+from swarmlet.cli.output import join_command, listing, recipes, tables
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import instant, whole
-from swarmlet.config.pip_commands import missing_package
-from swarmlet.errors import Exit, error, usage_error
+from swarmlet.client.transport import Transport, part
+from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.brief import Page, TokenRow
 from swarmlet.model.requests import MintRequest, RevokeRequest
 from swarmlet.model.views import MintedView, TokenList, TokenView
+from swarmlet.system.pip_commands import missing_package
 from swarmlet.tokens.durations import length_of_time
 
 _NO_AGENTS = (
@@ -100,18 +100,18 @@ def add_create(parser: Parser) -> None:
     )
     parser.add_argument("--force", action="store_true", help="allow --expires of more than 7 days")
     parser.add_argument("--qr", action="store_true", help="also print the token as a QR code on stderr")
-    add_output(parser, ("table", "json", *one_line.LINES, *recipes.RECIPES))
+    add_output(parser, ("table", "json", *join_command.LINES, *recipes.RECIPES))
     parser.set_defaults(run=create)
 
 
-def mint(admin: Admin, request: Callable[..., MintRequest]) -> tuple[MintedView, str]:
+def mint(admin: Transport, request: Callable[..., MintRequest]) -> tuple[MintedView, str]:
     """Mint a token. ``request`` builds the request from the public key; the private key stays here."""
     seed = TokenSeed.generate()
     minted = admin.change(MintedView, "POST", "/v1/tokens", request(public_key=seed.public_key))
     return minted, seed.assemble(minted.signed)
 
 
-def create(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def create(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Mint a token and show it."""
     request = partial(
         MintRequest,
@@ -131,10 +131,10 @@ def create(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         import json  # noqa: PLC0415 - only for -o json
 
         render.lines(json.dumps(_as_json(minted, token), indent=2))
-    elif args.output in one_line.LINES:
+    elif args.output in join_command.LINES:
         if minted.installer is None:
             admin.change(TokenView, "POST", f"/v1/tokens/{minted.jti}/revoke", RevokeRequest())
-            raise error("SWL-737")
+            raise error(Code.NO_LINE)
         render.lines(lines(minted, token)[args.output])
         render.say(_revocable(minted))
     elif args.output in recipes.RECIPES:
@@ -169,9 +169,9 @@ def _show(minted: MintedView, token: str, render: Renderer) -> None:
         render.say("on the device run one of these:")
     else:
         render.say(f"on a device with Linux ({', '.join(minted.installer.processors)}) paste this line:")
-        render.say(f"  {one_line.curl(minted.installer, token)}")
+        render.say(f"  {join_command.curl(minted.installer, token)}")
         render.say("where it has no curl:")
-        render.say(f"  {one_line.wget(minted.installer, token)}")
+        render.say(f"  {join_command.wget(minted.installer, token)}")
         render.say("where it has swarmlet or Docker, one of these works too:")
     render.say(f"  swarmlet join --token {token}")
     socket = "docker" in minted.allow
@@ -193,7 +193,9 @@ def lines(minted: MintedView, token: str) -> dict[str, str]:
     """Return the lines for a device that has nothing, by program; none if the cluster has no agents."""
     installer = minted.installer
     return (
-        {} if installer is None else {name: line(installer, token) for name, line in one_line.LINES.items()}
+        {}
+        if installer is None
+        else {name: line(installer, token) for name, line in join_command.LINES.items()}
     )
 
 
@@ -262,7 +264,7 @@ def add_ls(parser: Parser) -> None:
     parser.set_defaults(run=ls)
 
 
-def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """List tokens."""
     if args.output == "wide":
         listing.show(_WIDE, args, admin, render)
@@ -279,7 +281,7 @@ def add_inspect(parser: Parser) -> None:
     parser.set_defaults(run=inspect)
 
 
-def inspect(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def inspect(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Show one token: its limits, its uses and the nodes that joined with it."""
     token = admin.get(TokenView, f"/v1/tokens/{part(args.id)}")
     render.emit(
@@ -299,7 +301,7 @@ def add_revoke(parser: Parser) -> None:
     parser.set_defaults(run=revoke)
 
 
-def revoke(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def revoke(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Refuse further uses of a token."""
     token = admin.change(
         TokenView, "POST", f"/v1/tokens/{part(args.id)}/revoke", RevokeRequest(cascade=args.cascade)

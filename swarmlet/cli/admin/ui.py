@@ -20,19 +20,20 @@ from typing import Final
 
 import msgspec
 
-from swarmlet.cli.admin import recipes, tokens
-from swarmlet.cli.admin.client import Admin
+from swarmlet.cli.admin import tokens
 from swarmlet.cli.admin.tokens import drawing
 from swarmlet.cli.admin.users import ROLES, known_or_new, new_invitation
+from swarmlet.cli.output import recipes
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
+from swarmlet.client.transport import Transport
 from swarmlet.clock import SystemClock
-from swarmlet.config.holders import holder_of
-from swarmlet.errors import Exit, error, invalid_request, usage_error
+from swarmlet.errors import Code, Exit, error, invalid_request, usage_error
 from swarmlet.model.people import PrincipalKind
 from swarmlet.model.requests import MintRequest
 from swarmlet.model.views import ClusterView
+from swarmlet.system.port_holders import holder_of
 from swarmlet.tokens.durations import length_of_time
 
 _HERE = "127.0.0.1"
@@ -54,7 +55,7 @@ def add_ui(parser: Parser) -> None:
     parser.set_defaults(run=ui)
 
 
-def ui(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def ui(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Serve the dashboard until interrupted, or print the address of the coordinator's."""
     if args.link:
         return link(args, admin, render)
@@ -80,14 +81,16 @@ def _listener(port: int) -> socket.socket:
         if isinstance(failure, PermissionError):
             detail = f"--port {port}: only root may use ports below 1024"
             raise usage_error(detail, "--port 8080") from None
-        raise error("SWL-304", port=str(port), holder=holder_of(port, "127.0.0.1"), key="--port N") from None
+        raise error(
+            Code.PORT_IN_USE, port=str(port), holder=holder_of(port, "127.0.0.1"), key="--port N"
+        ) from None
     return listener
 
 
-async def _serve(listener: socket.socket, admin: Admin, render: Renderer, *, is_opened: bool) -> None:
+async def _serve(listener: socket.socket, admin: Transport, render: Renderer, *, is_opened: bool) -> None:
     """Serve the page and print its address, and a new one whenever the user presses Enter."""
-    from swarmlet.coordinator.api.page.relay import Behind, Relay  # noqa: PLC0415 - loads the HTTP server
-    from swarmlet.coordinator.api.page.sessions import Sessions  # noqa: PLC0415
+    from swarmlet.coordinator.dashboard.relay import Behind, Relay  # noqa: PLC0415 - loads the HTTP server
+    from swarmlet.coordinator.dashboard.sessions import Sessions  # noqa: PLC0415
 
     port = listener.getsockname()[1]
     sessions = Sessions(SystemClock())
@@ -135,11 +138,11 @@ def _has_screen() -> bool:
 LIFE: Final = "90d"
 
 
-def link(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def link(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Print an address that works once, also as a QR code. The browser exchanges its code for a token."""
     lasts_s = length_of_time(args.expires or LIFE)
     if not admin.get(ClusterView, "/v1/cluster").api:
-        raise error("SWL-709")
+        raise error(Code.API_OFF)
     role = args.role if args.name else args.role or "viewer"
     user = known_or_new(admin, PrincipalKind.ROBOT, args.name or f"screen-{role}", role)
     invitation, code = new_invitation(admin, user.name, lasts_s)
@@ -176,7 +179,7 @@ class Invitation(msgspec.Struct):
     forms: dict[str, str]
 
 
-def invite(admin: Admin, body: bytes) -> bytes:
+def invite(admin: Transport, body: bytes) -> bytes:
     """Return an invitation as JSON.
 
     Raises:

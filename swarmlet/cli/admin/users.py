@@ -6,13 +6,13 @@ import argparse
 import os
 import shlex
 
-from swarmlet.cli.admin.client import Admin, part
-from swarmlet.cli.admin.confirm import agree
+from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age, instant
+from swarmlet.client.transport import Transport, part
 from swarmlet.clock import SystemClock
-from swarmlet.errors import Exit, error, usage_error
+from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.people import (
     CredentialRequest,
     CredentialView,
@@ -129,7 +129,7 @@ def _add_yes(parser: Parser) -> None:
     )
 
 
-def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """List people and robots with their tokens."""
     users = admin.get(UserList, "/v1/users")
     now_ms = SystemClock().wall_ms()
@@ -170,7 +170,7 @@ def _used(credential: CredentialView, now_ms: int) -> str:
     return "-" if credential.used_ms is None else f"{age(max(0, now_ms - credential.used_ms))} ago"
 
 
-def invite(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def invite(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Make an invitation for a person, who logs in with it."""
     lasts_s = length_of_time(args.expires)
     user = known_or_new(admin, PrincipalKind.PERSON, args.name, args.role, enters=args.exec, scope=args.on)
@@ -181,14 +181,14 @@ def invite(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def new_invitation(admin: Admin, name: str, lasts_s: int) -> tuple[CredentialView, bytes]:
+def new_invitation(admin: Transport, name: str, lasts_s: int) -> tuple[CredentialView, bytes]:
     """Create an invitation for a user; return it with its code, which the cluster does not store."""
     code = os.urandom(16)
     request = CredentialRequest(digest=digest_of(code), proof=Proof.INVITATION, lasts_s=lasts_s)
     return admin.change(CredentialView, "POST", f"/v1/users/{part(name)}/credentials", request), code
 
 
-def new_token(admin: Admin, name: str, lasts_s: int) -> tuple[CredentialView, str]:
+def new_token(admin: Transport, name: str, lasts_s: int) -> tuple[CredentialView, str]:
     """Create a token for a user; return it with its text, which the cluster does not store."""
     secret = os.urandom(32)
     request = CredentialRequest(digest=digest_of(secret), lasts_s=lasts_s)
@@ -196,7 +196,7 @@ def new_token(admin: Admin, name: str, lasts_s: int) -> tuple[CredentialView, st
     return credential, token_text(secret)
 
 
-def token(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def token(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Create a token for a program and show it, this once."""
     lasts_s = length_of_time(args.expires)
     user = known_or_new(admin, PrincipalKind.ROBOT, args.name, args.role, enters=args.exec, scope=args.on)
@@ -214,7 +214,7 @@ def token(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
 
 
 def known_or_new(  # noqa: PLR0913 - as the options are
-    admin: Admin,
+    admin: Transport,
     kind: PrincipalKind,
     name: str,
     role: str | None,
@@ -241,11 +241,11 @@ def known_or_new(  # noqa: PLR0913 - as the options are
         or (enters and not known.exec)
         or scope not in {None, known.scope}
     ):
-        raise error("SWL-708", name=known.name, role=known.role.value)
+        raise error(Code.USER_EXISTS, name=known.name, role=known.role.value)
     return known
 
 
-def grant(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def grant(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Give somebody another role."""
     if args.role != Granted.ADMIN:
         _confirm_last_admin(args, admin, render)
@@ -257,7 +257,7 @@ def grant(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def remove(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def remove(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Remove somebody, with all their tokens."""
     _confirm_last_admin(args, admin, render)
     admin.change(UserList, "DELETE", f"/v1/users/{part(args.name)}")
@@ -265,7 +265,7 @@ def remove(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def _confirm_last_admin(args: argparse.Namespace, admin: Admin, render: Renderer) -> None:
+def _confirm_last_admin(args: argparse.Namespace, admin: Transport, render: Renderer) -> None:
     """Ask for consent before nobody can administer the cluster from another machine."""
     admins = [user.name for user in admin.get(UserList, "/v1/users").items if user.role is Granted.ADMIN]
     if admins == [args.name] and not args.yes:
@@ -274,7 +274,7 @@ def _confirm_last_admin(args: argparse.Namespace, admin: Admin, render: Renderer
         agree(warning, f"{warning}; go on", "stratoswarm users invite NAME --role admin", admin, render)
 
 
-def revoke(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def revoke(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Revoke one token; its open connections end."""
     admin.change(UserList, "DELETE", f"/v1/credentials/{part(args.id)}")
     render.out(f"{args.id} revoked")

@@ -8,18 +8,18 @@ import shlex
 from functools import partial
 from pathlib import Path
 
-from swarmlet.cli.admin.client import Admin, part
-from swarmlet.cli.admin.transfers import Progress, converse, follow
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
+from swarmlet.client.transfers import Progress, converse, follow
+from swarmlet.client.transport import Transport, part
 from swarmlet.errors import Exit, usage_error
 from swarmlet.model.backups import BackedUpRequest, BackupPlan, BackupRequest, ExportRequest, TransferList
 from swarmlet.model.names import few
 from swarmlet.model.sizes import amount
 from swarmlet.transfer import archive
 from swarmlet.transfer.channel import Channel
-from swarmlet.transfer.receiving import receive
+from swarmlet.transfer.receiver import receive
 from swarmlet.transfer.staging import Staging, staging, unwritable
 
 _COMPRESSED = frozenset({".gz", ".tgz", ".bz2", ".xz", ".zst", ".zip"})
@@ -48,7 +48,7 @@ def add_backup(parser: Parser) -> None:
     parser.set_defaults(run=backup)
 
 
-def backup(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def backup(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Back up an application, which is paused for a moment."""
     _refuse_contradictions(args)
     route = f"/v1/backups/{part(args.app)}"

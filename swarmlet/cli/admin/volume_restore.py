@@ -15,16 +15,16 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.cli.admin import transfers
-from swarmlet.cli.admin.awaiting import is_over
-from swarmlet.cli.admin.bringing import Local, bring
-from swarmlet.cli.admin.client import Admin, part
-from swarmlet.cli.admin.deploy import follow_changes
 from swarmlet.cli.admin.volume_backup import receive_into
+from swarmlet.cli.admin.workloads.deploy import follow_changes
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import instant
-from swarmlet.errors import Exit, SwarmletError, error, usage_error
+from swarmlet.client import transfers
+from swarmlet.client.transport import Transport, part
+from swarmlet.client.uploads import Local, bring
+from swarmlet.client.wait import is_over
+from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model.backups import (
     APPLICATION,
     CONTENT,
@@ -35,16 +35,16 @@ from swarmlet.model.backups import (
     RestorePlan,
     RestoreRequest,
 )
-from swarmlet.model.bringing import ImageList, ImageView
 from swarmlet.model.names import few, is_node_name, to_node_name
 from swarmlet.model.oci import short_name
-from swarmlet.model.redeploying import as_copy, differences_of_copy, image_of_copy, unpublished
+from swarmlet.model.redeploy_request import as_copy, differences_of_copy, image_of_copy, unpublished
 from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.sizes import amount
 from swarmlet.model.spec import File
+from swarmlet.model.uploads import ImageList, ImageView
 from swarmlet.model.views import WorkloadList
 from swarmlet.transfer.archive import Archive, check_archive
-from swarmlet.transfer.fetching import write_backup
+from swarmlet.transfer.backup_fetch import write_backup
 from swarmlet.transfer.messages import Tree
 from swarmlet.transfer.staging import staging
 
@@ -85,7 +85,7 @@ def add_restore(parser: Parser) -> None:
     parser.set_defaults(run=restore)
 
 
-def restore(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def restore(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Check a backup, send its volumes to nodes, and deploy its application as it was."""
     if args.name is not None and not is_node_name(args.name):
         hint = f"--as {to_node_name(args.name) or 'shop-copy'}"
@@ -96,7 +96,7 @@ def restore(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         manifest = backup.manifest
         trees = [tree.name for tree in manifest.trees if tree.name != APPLICATION]
         if odd := next((tree for tree in trees if tree.count("/") != _TREE_DEPTH), None):
-            raise error("SWL-573", path=file, detail=f"{odd[:200]!r} is no name of a volume")
+            raise error(Code.VOLUME_BACKUP_DAMAGED, path=file, detail=f"{odd[:200]!r} is no name of a volume")
         chosen = _chosen(trees, args.only, manifest.name)
         deployment = _read(backup, DEPLOYMENT, DeployRequest, file)
         images = _read(backup, IMAGES, dict[str, str], file)
@@ -159,7 +159,7 @@ def _opened(path: str) -> Iterator[tuple[str, Archive]]:
 
 
 @contextlib.contextmanager
-def _fetched(args: argparse.Namespace, admin: Admin, render: Renderer) -> Iterator[tuple[str, Archive]]:
+def _fetched(args: argparse.Namespace, admin: Transport, render: Renderer) -> Iterator[tuple[str, Archive]]:
     """Yield a backup of a lent folder with its name; it is a temporary file of this machine meanwhile."""
     if "/" in args.folder:
         hint = "the name is that in  SWARM_FOLDERS=NAME=/PATH  of the node"
@@ -173,7 +173,7 @@ def _fetched(args: argparse.Namespace, admin: Admin, render: Renderer) -> Iterat
                 transfers.converse(admin, render, path, request, partial(receive_into, staged, progress))
                 name = write_backup(staged, file)
         except SwarmletError as failure:
-            if failure.code == "SWL-571":
+            if failure.code == Code.NO_ROOM_FOR_COPY:
                 failure.fields["path"] = f"{tempfile.gettempdir()} (TMPDIR)"
             raise
         file.seek(0)
@@ -225,7 +225,7 @@ def _advice(args: argparse.Namespace, file: str, trees: Sequence[str], fields: M
     return f"{command}{only}  restores only what is missing;  {_OVER_DATA}"
 
 
-def _refuse_other_application(admin: Admin, request: RestoreRequest) -> None:
+def _refuse_other_application(admin: Transport, request: RestoreRequest) -> None:
     """Refuse a copy that would become part of an application, or replace its workloads unasked."""
     deployment = request.deployment
     own = {workload.name for workload in deployment.workloads}
@@ -256,7 +256,7 @@ def _tree_of(tree: str, workload: str) -> str:
 
 
 def _images_to_name(
-    admin: Admin, render: Renderer, images: Mapping[str, str], *, keeps_present: bool
+    admin: Transport, render: Renderer, images: Mapping[str, str], *, keeps_present: bool
 ) -> dict[str, str]:
     """Return the pushed images of a backup that get their names; warn of each name that means another now."""
     present = (
@@ -286,11 +286,13 @@ def _read(backup: Archive, path: str, kind: type[_Value], file: str) -> _Value:
     try:
         return msgspec.json.decode(b"".join(_content(backup, path)), type=kind)
     except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
-        raise error("SWL-573", path=file, detail=f"its {path} cannot be read ({failure})") from None
+        raise error(
+            Code.VOLUME_BACKUP_DAMAGED, path=file, detail=f"its {path} cannot be read ({failure})"
+        ) from None
 
 
 def _planned(
-    admin: Admin,
+    admin: Transport,
     render: Renderer,
     request: RestoreRequest,
     advice: Callable[[Mapping[str, str]], str],
@@ -301,7 +303,7 @@ def _planned(
     try:
         return request, transfers.plan_restore(admin, request, advice)
     except SwarmletError as refusal:
-        if refusal.code != "SWL-530" or not is_copy:
+        if refusal.code != Code.PORT_PUBLISHED or not is_copy:
             raise
         render.warn(f"{refusal.what}, so the copy opens no port;  stratoswarm port-forward  reaches it")
     request = replace(request, deployment=unpublished(request.deployment))
@@ -316,7 +318,7 @@ def _say_place(render: Renderer, source: transfers.Source, plan: RestorePlan) ->
         render.warn(f"{workload}/{name} is left out: this cluster has no node {place.removeprefix('on-')}")
 
 
-def _bring_content(admin: Admin, backup: Archive) -> None:
+def _bring_content(admin: Transport, backup: Archive) -> None:
     """Upload the files and the parts of pushed images that the coordinator lacks."""
     entries = [item.entry for item in backup.items(APPLICATION)]
     for entry in entries:

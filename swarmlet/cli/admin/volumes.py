@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import argparse
 
-from swarmlet.cli.admin.client import Admin, part
-from swarmlet.cli.admin.confirm import agree
+from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age, whole
+from swarmlet.client.transport import Transport, part
 from swarmlet.clock import SystemClock
-from swarmlet.errors import Exit, error
+from swarmlet.errors import Code, Exit, error
 from swarmlet.model.names import to_node_name
 from swarmlet.model.sizes import amount
 from swarmlet.model.volume_list import VolumeList, VolumeView
@@ -37,7 +37,7 @@ def add_rm(parser: Parser) -> None:
     parser.set_defaults(run=remove)
 
 
-def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """List volumes."""
     volumes = admin.get(VolumeList, "/v1/volumes")
     now_ms = SystemClock().wall_ms()
@@ -70,18 +70,20 @@ def ls(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
         render.say(f"{node} was not asked ({why}): its volumes are shown as it last told of them")
     for name in sorted({_full_name(volume) for volume in volumes.items if volume.lost}):
         render.warn(f"{name} is not where it was")
-        render.advise("next: ", error("SWL-589", volume=name).next)
+        render.advise("next: ", error(Code.VOLUME_LOST, volume=name).next)
     if not volumes.items and args.output in ("table", "wide"):
         render.say("no node keeps a volume; next: stratoswarm run --name db --volume data:/data IMAGE")
     return Exit.DONE
 
 
-def remove(args: argparse.Namespace, admin: Admin, render: Renderer) -> Exit:
+def remove(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     """Remove volumes, once the user has agreed."""
     volumes = _selected(args, admin.get(VolumeList, "/v1/volumes").items)
     for volume in volumes:
         if volume.used_by is not None:
-            raise error("SWL-592", name=volume.name, workload=volume.workload, replica=str(volume.replica))
+            raise error(
+                Code.VOLUME_IN_USE, name=volume.name, workload=volume.workload, replica=str(volume.replica)
+            )
     if not args.yes:
         summary = ", ".join(
             f"{_full_name(volume)}, replica {volume.replica}, on {volume.node} ({amount(volume.size)})"
@@ -121,8 +123,8 @@ def _selected(args: argparse.Namespace, items: tuple[VolumeView, ...]) -> list[V
         and args.node in {None, volume.node, volume.node_uid}
     ]
     if not selected:
-        raise error("SWL-591", name=args.volume)
+        raise error(Code.VOLUME_NOT_FOUND, name=args.volume)
     names = sorted({_full_name(volume) for volume in selected})
     if len(names) > 1:
-        raise error("SWL-606", name=args.volume, matches=", ".join(names))
+        raise error(Code.AMBIGUOUS, name=args.volume, matches=", ".join(names))
     return [volume for volume in selected if volume.lost] or selected

@@ -234,13 +234,13 @@ def add_leave(parser: Parser) -> None:
 
 def leave(args: argparse.Namespace, render: Renderer) -> Exit:
     """Leave the cluster for good: notify it, end all work, remove the identity."""
-    from swarmlet.boot import present  # noqa: PLC0415 - for this alone
+    from swarmlet.boot import installed  # noqa: PLC0415 - for this alone
     from swarmlet.cli.device.uninstall import has_left, uninstall  # noqa: PLC0415 - as above
 
     config = load_node_settings(args).config
     manager = service_of("swarmlet", config.data_dir)
     if manager is not None:
-        present.take_back(config.data_dir)
+        installed.take_back(config.data_dir)
     if not (args.uninstall and has_left(config.data_dir, manager)):
         _leave(config, render, force=args.force)
     if args.uninstall:

@@ -16,25 +16,25 @@ from typing import TYPE_CHECKING, Final, NoReturn
 
 import msgspec
 
-from swarmlet.boot import present, program
+from swarmlet.boot import installed, program
 from swarmlet.boot.changes import Changes
+from swarmlet.boot.installed import Found
 from swarmlet.boot.manager import Manager
-from swarmlet.boot.present import Found
 from swarmlet.boot.service import AGENT, CLUSTER, Needs
 from swarmlet.cli import at_boot
 from swarmlet.cli.at_boot import Given, Installation
 from swarmlet.cli.main import guarded
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import home
-from swarmlet.config.becoming import engine_socket
-from swarmlet.config.installation import command, is_one_file
+from swarmlet.config.drop_privileges import engine_socket
 from swarmlet.config.load import NODE, Loaded, load
 from swarmlet.config.node_settings import Config
-from swarmlet.errors import Exit, SwarmletError, error, usage_error
+from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.hardware.engine import paths
 from swarmlet.report.local import Command, send_command
 from swarmlet.report.ports import bind_loopback
 from swarmlet.report.status import StatusView
+from swarmlet.system.installation import command, is_one_file
 from swarmlet.tokens.claims import Claims
 
 if TYPE_CHECKING:
@@ -60,11 +60,11 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
     if found.uid != os.geteuid():
         return at_boot.as_owner(NODE, found, typed, render)
     directory = args.data_dir = found.directory
-    is_member = present.has_data(AGENT, directory)
+    is_member = installed.has_data(AGENT, directory)
     with Changes() as changes:
         changes.after_undo(lambda: _drop_unpacked(directory))
         installation = Installation(NODE, directory, changes, render)
-        running = None if installation.was_running else present.holder(AGENT, directory)
+        running = None if installation.was_running else installed.holder(AGENT, directory)
         earlier = Given({}) if running is None else _settings_of(running, directory)
         given = _stored(installation.manager, is_member=is_member).then(earlier).then(typed)
         loaded = load(NODE, {"data_dir": directory}, given.config_file, given.variables)
@@ -73,7 +73,7 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
         allowed = None
         if not is_member or (args.reset_identity and not running and not installation.was_running):
             _check_ports(loaded)
-            present.take_back(directory)
+            installed.take_back(directory)
             code, allowed = _in_own_process(join)
             if code:
                 changes.undo()
@@ -86,7 +86,7 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
         if running:
             render.say(f"the service takes over from the agent that runs here (process {running})")
             changes.after_undo(lambda: at_boot.run_again(NODE, directory, earlier, render))
-            at_boot.stop_process(running, lambda: present.holder(AGENT, directory) == running)
+            at_boot.stop_process(running, lambda: installed.holder(AGENT, directory) == running)
         if code := installation.start(lambda: _is_up(directory), _START_S):
             return code
     _announce(_status(directory), render, is_member=is_member)
@@ -98,24 +98,26 @@ def _drop_unpacked(directory: str) -> None:
     """Have the unpacked copy of a one-file ``swarmlet`` removed at the end, unless something may need it."""
     if not is_one_file() or len(command(AGENT)) > 1 or program.has_agent(home()):
         return
-    nodes = [node for node in present.find(AGENT) if not present.cluster_of(node.directory)]
-    if not (nodes or present.has_data(AGENT, directory) or present.holder(AGENT, directory)):
+    nodes = [node for node in installed.find(AGENT) if not installed.cluster_of(node.directory)]
+    if not (nodes or installed.has_data(AGENT, directory) or installed.holder(AGENT, directory)):
         atexit.register(program.remove_own_copy)  # until then modules are loaded from it
 
 
 def _node(args: argparse.Namespace) -> Found:
     """Return the node that the command means, unless ``stratoswarm up`` or a container runs one."""
     found = at_boot.what_is_there(NODE, args)
-    if cluster := present.cluster_of(found.directory):
+    if cluster := installed.cluster_of(found.directory):
         raise at_boot.second(CLUSTER, [found._replace(directory=cluster)], _OF_CLUSTER)
-    if present.has_data(AGENT, found.directory) or args.data_dir or "SWARM_DATA_DIR" in os.environ:
+    if installed.has_data(AGENT, found.directory) or args.data_dir or "SWARM_DATA_DIR" in os.environ:
         return found
-    clusters = [one for one in present.find(CLUSTER) if present.has_data(AGENT, f"{one.directory}/node")]
+    clusters = [one for one in installed.find(CLUSTER) if installed.has_data(AGENT, f"{one.directory}/node")]
     if clusters:
         raise at_boot.second(CLUSTER, clusters, _OF_CLUSTER)
-    if present.has_data(AGENT, _OF_CONTAINER):
+    if installed.has_data(AGENT, _OF_CONTAINER):
         hint = "keep that one, which Docker starts at boot; or first  docker exec swarmlet swarmlet leave"
-        raise error("SWL-332", thing="node", where=f"in a container with {_OF_CONTAINER}", hint=hint)
+        raise error(
+            Code.SECOND_BESIDE_IT, thing="node", where=f"in a container with {_OF_CONTAINER}", hint=hint
+        )
     return found
 
 

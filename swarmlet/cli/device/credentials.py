@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 
 from swarmlet.config.node_settings import Config
-from swarmlet.config.privilege import agent_credentials, callers_user, user_of
+from swarmlet.system.privilege import agent_credentials, callers_user, user_of
 
 
 def settle(config: Config) -> None:
@@ -24,8 +24,8 @@ def settle(config: Config) -> None:
     wanted = user_of(config.run_as)
     if wanted is None or os.geteuid() != 0:
         return
-    from swarmlet.config.becoming import agents_user, become, engine_socket  # noqa: PLC0415 - rarely needed
     from swarmlet.config.devices import groups  # noqa: PLC0415 - as above
+    from swarmlet.config.drop_privileges import agents_user, become, engine_socket  # noqa: PLC0415 - rarely needed
     from swarmlet.hardware.engine import paths  # noqa: PLC0415 - as above
 
     user = callers_user(wanted, agents_user(config.data_dir))

@@ -46,7 +46,7 @@ def add_discover(parser: Parser) -> None:
 
 def discover(args: argparse.Namespace, render: Renderer) -> Exit:
     """Show which clusters answer here, by which way, and why the other ways are silent; join nothing."""
-    from swarmlet.agent.connection import reach, searching  # noqa: PLC0415 - the agent is loaded by its own commands
+    from swarmlet.agent.connection import reach, search_ways  # noqa: PLC0415 - the agent is loaded by its own commands
     from swarmlet.agent.options import Search  # noqa: PLC0415 - as above
     from swarmlet.cli.device.token_input import take_token  # noqa: PLC0415 - as above
 
@@ -55,7 +55,7 @@ def discover(args: argparse.Namespace, render: Renderer) -> Exit:
     settle(config)
     expected = reach.cluster_facts(config, token)
     options = Search(args.timeout, _domains(args))
-    view = complete(searching.search(config, expected, options))
+    view = complete(search_ways.search(config, expected, options))
     render.emit(
         view,
         args.output,

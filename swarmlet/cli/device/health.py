@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from swarmlet import __version__
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.health import Health
 from swarmlet.report.health import CheckView, HealthView
 from swarmlet.report.local import Command, is_starting, send_command
@@ -27,12 +27,12 @@ def examine(data_dir: str) -> HealthView:
     try:
         return msgspec.convert(send_command(data_dir, Command("health"), TIMEOUT_S), HealthView)
     except SwarmletError as failure:
-        if failure.code != "SWL-308":
+        if failure.code != Code.AGENT_NOT_RUNNING:
             raise
         if is_starting(data_dir):
             return _starting()
         if not _has_identity(data_dir):
-            raise error("SWL-307", path=data_dir) from None
+            raise error(Code.NOT_JOINED, path=data_dir) from None
         raise
 
 

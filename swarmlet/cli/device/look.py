@@ -12,10 +12,10 @@ from swarmlet.cli.settings import add_settings, load_node_settings, node_to_show
 from swarmlet.cli.words import instant
 from swarmlet.config import node_settings
 from swarmlet.config.load import NODE, examine
-from swarmlet.config.private import as_owner
 from swarmlet.config.show import rows, taken_flags
-from swarmlet.errors import Exit, error
+from swarmlet.errors import Code, Exit, error
 from swarmlet.model.views import API_VERSION, View
+from swarmlet.system.private import as_owner
 
 _PROFILE_SETTINGS = frozenset({"node_name", "data_dir"})
 
@@ -123,7 +123,7 @@ def token_inspect(args: argparse.Namespace, render: Renderer) -> Exit:
     path = args.token_file or ("-" if args.token in {None, "-"} else None)
     token = take_token(None if path else args.token, path, render)
     if token is None:
-        raise error("SWL-112")
+        raise error(Code.TOKEN_MISSING)
     claims = Claims.from_tuple(token.claims)
     facts = TokenFacts(
         jti=claims.jti.hex(),
@@ -184,7 +184,7 @@ def identity_show(args: argparse.Namespace, render: Renderer) -> Exit:
     except NativeError as failure:
         raise from_native(*failure.args, path=f"{directory}/identity") from None
     if identity is None:
-        raise error("SWL-307", path=directory)
+        raise error(Code.NOT_JOINED, path=directory)
     if args.output == "pem":
         for der in identity.chain:
             render.lines(_pem(der))

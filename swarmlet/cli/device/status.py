@@ -16,7 +16,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.cli.settings import add_settings, node_to_show
 from swarmlet.cli.words import age, instant
 from swarmlet.config import node_settings
-from swarmlet.errors import Exit, SwarmletError
+from swarmlet.errors import Code, Exit, SwarmletError
 from swarmlet.report.local import Command, send_command
 from swarmlet.report.status import GossipView, StatusView
 
@@ -74,7 +74,7 @@ def _ask(data_dir: str) -> StatusView:
     try:
         return msgspec.convert(send_command(data_dir, Command("status"), TIMEOUT_S), StatusView)
     except SwarmletError as failure:
-        if failure.code == "SWL-308":
+        if failure.code == Code.AGENT_NOT_RUNNING:
             from swarmlet.identity.store import absence  # noqa: PLC0415 - only when no agent answers
 
             raise absence(data_dir) from None

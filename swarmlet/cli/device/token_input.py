@@ -14,9 +14,9 @@ import stat
 
 from swarmlet._native import NativeError, Token
 from swarmlet.cli.render import Renderer
+from swarmlet.config.text_decoding import UnclearError, text_of, trimmed
 from swarmlet.config.token_file import open_token_file
-from swarmlet.config.written import UnclearError, text_of, trimmed
-from swarmlet.errors import error, from_native
+from swarmlet.errors import Code, error, from_native
 
 #: No token is this short, so the content of a shorter file may be read.
 _SHORT_BYTES = 64
@@ -36,7 +36,7 @@ def take_token(text: str | None, path: str | None, render: Renderer) -> Token | 
     """
     try:
         if text is not None and not text.strip():
-            raise error("SWL-118", source="--token")
+            raise error(Code.TOKEN_EMPTY, source="--token")
         if text is not None and text != "-":
             render.warn(
                 "other users of this machine can read a token on the command line; safer: --token-file FILE"
@@ -51,7 +51,7 @@ def take_token(text: str | None, path: str | None, render: Renderer) -> Token | 
         try:
             if _is_blank(file.fd):
                 raise error(
-                    "SWL-118", source="standard input" if source == "-" else f"the token file {source}"
+                    Code.TOKEN_EMPTY, source="standard input" if source == "-" else f"the token file {source}"
                 )
             return Token.read_fd(file.fd)
         finally:

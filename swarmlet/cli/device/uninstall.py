@@ -6,15 +6,16 @@ import os
 import shlex
 from pathlib import Path
 
-from swarmlet.boot import present, program, units
+from swarmlet.boot import installed, program, units
 from swarmlet.boot.changes import Changes, remove, remove_if_empty
 from swarmlet.boot.manager import Manager
 from swarmlet.boot.service import AGENT, CLUSTER
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import home, sudo
-from swarmlet.config import installation, service_settings
-from swarmlet.config.pip_commands import uninstall_command
+from swarmlet.config import service_settings
 from swarmlet.model.names import few
+from swarmlet.system import installation
+from swarmlet.system.pip_commands import uninstall_command
 from swarmlet.workloads.persistence.volume_notes import Notes
 
 #: The names, without endings, that an agent uses in its data directory. People may keep more there.
@@ -39,7 +40,7 @@ _NAMED = 5
 
 def has_left(directory: str, manager: Manager | None) -> bool:
     """Return whether there is no node to leave: none in ``directory``, and none that the user may mean."""
-    return not present.has_data(AGENT, directory) and (manager is not None or not _other_nodes())
+    return not installed.has_data(AGENT, directory) and (manager is not None or not _other_nodes())
 
 
 def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None:
@@ -53,7 +54,7 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
     Raises:
         SwarmletError: ``SWL-335``, ``SWL-337``.
     """
-    removed, clusters = [], [_of_cluster(cluster) for cluster in present.find(CLUSTER)]
+    removed, clusters = [], [_of_cluster(cluster) for cluster in installed.find(CLUSTER)]
     if manager is not None:
         manager.stop()
         manager.uninstall()
@@ -73,7 +74,7 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
         render.say(line)
 
 
-def _of_cluster(cluster: present.Found) -> str:
+def _of_cluster(cluster: installed.Found) -> str:
     """Return the line that says how to uninstall a cluster of this machine."""
     command = f"{sudo(cluster.uid)}stratoswarm down --uninstall --data-dir {shlex.quote(cluster.directory)}"
     owner = "" if cluster.uid in {0, os.geteuid()} else " as its owner"
@@ -83,9 +84,9 @@ def _of_cluster(cluster: present.Found) -> str:
     )
 
 
-def _other_nodes() -> list[present.Found]:
+def _other_nodes() -> list[installed.Found]:
     """Return the nodes of this machine that ``swarmlet`` runs; ``stratoswarm`` runs that of a cluster."""
-    return [node for node in present.find(AGENT) if not present.cluster_of(node.directory)]
+    return [node for node in installed.find(AGENT) if not installed.cluster_of(node.directory)]
 
 
 def _remove_settings() -> list[str]:
@@ -99,7 +100,7 @@ def _remove_settings() -> list[str]:
 def _remove_data(directory: Path, render: Renderer) -> list[str]:
     """Remove the agent's files, and their directory unless something stays in it."""
     real = directory.resolve()
-    is_agents = present.lock_of(AGENT, str(real)).exists() and not present.is_cluster(str(real))
+    is_agents = installed.lock_of(AGENT, str(real)).exists() and not installed.is_cluster(str(real))
     if not is_agents:
         return []
     volumes = _volumes_with_data(real)

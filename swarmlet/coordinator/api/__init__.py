@@ -1,6 +1,1 @@
-"""The admin API: HTTP and JSON over a unix socket."""
-
-from swarmlet.link.tls import without_authorities as _without_authorities
-
-with _without_authorities():
-    import aiohttp as _aiohttp  # noqa: F401
+"""The admin API: the table of routes, their handlers, and the two ports that serve them."""

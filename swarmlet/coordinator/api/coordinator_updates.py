@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from functools import partial
 
-from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.api.coordinators import coordinators
+from swarmlet.coordinator.control.call import Call
 from swarmlet.coordinator.store.update_commands import FORM, UpdateCoordinator
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.coordinator_updates import PreparedView, ProgramList, ProgramRequest, obstacle
 from swarmlet.model.coordinators import OF_NODES
 from swarmlet.model.node_updates import Progress
@@ -29,7 +29,7 @@ async def update(call: Call) -> PreparedView:
     request: ProgramRequest = call.body
     members, group = (await coordinators(call)).items, services.group
     if all(member.name != name or member.part in OF_NODES for member in members):
-        raise error("SWL-723", name=name)
+        raise error(Code.NO_SUCH_COORDINATOR, name=name)
     async with services.program.asking:
         if request.attempt:
             await _allow_restart(call, await programs(call))
@@ -46,15 +46,15 @@ async def _allow_restart(call: Call, now: ProgramList) -> None:
     """Record that a coordinator restarts for a version, unless that has to wait or it refuses."""
     services, name = call.services, call.params["name"]
     if name not in now.programs:
-        raise error("SWL-726", name=name, detail="it does not tell its version")
+        raise error(Code.OTHER_COORDINATOR_AWAY, name=name, detail="it does not tell its version")
     if now.programs[name].updates.on_trial:
         return  # it knows a repeated request, and refuses another one
     release, _ = chosen(call.body.releases, now.programs[name])
     nodes = await services.node_updates.view()
     if nodes.counts.get(Progress.RESTARTING):  # their trials need a coordinator, and one of them may vote
-        raise error("SWL-740", version=nodes.version)
+        raise error(Code.NODE_UPDATE_UNDER_WAY, version=nodes.version)
     if detail := obstacle(now, name):
-        raise error("SWL-745", name=name, detail=detail)
+        raise error(Code.COORDINATOR_NEEDED, name=name, detail=detail)
     if services.group is not None:
         await services.group.prepare(FORM, ())
     await services.state_writer.apply(

@@ -9,10 +9,10 @@ from collections.abc import AsyncGenerator
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from swarmlet.coordinator.api.call import Call
 from swarmlet.coordinator.backups.backup import BackupOptions, stream_backup
+from swarmlet.coordinator.control.call import Call
 from swarmlet.coordinator.group.own import machine_name
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.coordinators import (
     CoordinatorList,
     CoordinatorView,
@@ -24,7 +24,7 @@ from swarmlet.model.coordinators import (
 )
 
 if TYPE_CHECKING:
-    from swarmlet.coordinator.api.group.group import Group
+    from swarmlet.coordinator.peers.group import Group
 
 _PIECE: Final = 256 * 1024
 
@@ -76,7 +76,7 @@ async def copy(call: Call) -> AsyncGenerator[bytes, None]:
 
 async def let_vote(call: Call) -> CoordinatorList:
     """``POST /v1/coordinators/votes``: let a node vote without being a coordinator."""
-    from swarmlet.coordinator.api.group.voting_nodes import chosen  # noqa: PLC0415 - most coordinators are alone
+    from swarmlet.coordinator.peers.voting_nodes import chosen  # noqa: PLC0415 - most coordinators are alone
 
     request: VoteRequest = call.body
     group, cluster = _group(call), call.services.cluster
@@ -106,7 +106,7 @@ async def lead(call: Call) -> CoordinatorList:
 
 def _group(call: Call) -> Group:
     if call.services.group is None:
-        raise error("SWL-725")
+        raise error(Code.NO_OTHER_COORDINATORS)
     return call.services.group
 
 

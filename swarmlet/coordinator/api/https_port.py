@@ -19,27 +19,27 @@ from typing import TYPE_CHECKING, Final
 
 from aiohttp import web
 
-from swarmlet.config.holders import Use, holder_of, mark
-from swarmlet.coordinator.api.accepting import Accepted
-from swarmlet.coordinator.api.call import Services
-from swarmlet.coordinator.api.certificates import Papers
-from swarmlet.coordinator.api.gate import Gate, Visitor
-from swarmlet.coordinator.api.node_streams import wait_closed
-from swarmlet.coordinator.api.page.files import HEADERS, add_files
 from swarmlet.coordinator.api.routes import BEFORE
 from swarmlet.coordinator.api.server import SHUTDOWN_S, application
-from swarmlet.coordinator.api.sockets import Connection, attended
+from swarmlet.coordinator.control.call import Services
+from swarmlet.coordinator.control.node_streams import wait_closed
+from swarmlet.coordinator.dashboard.files import HEADERS, add_files
 from swarmlet.coordinator.host.limiter import source_of
-from swarmlet.coordinator.host.listening import Flood
+from swarmlet.coordinator.host.listeners import Flood
 from swarmlet.coordinator.host.tasks import cancel_all
-from swarmlet.errors import error
-from swarmlet.link.dialling import notice_silence
+from swarmlet.coordinator.http.auth import Authenticator, Visitor
+from swarmlet.coordinator.http.certificates import ServerCertificate
+from swarmlet.coordinator.http.sockets import Connection, attended
+from swarmlet.coordinator.http.visitors import Accepted
+from swarmlet.errors import Code, error
+from swarmlet.link.dialer import notice_silence
 from swarmlet.link.tls import COORDINATORS, NODES, TlsError, Tunnel, asks_for
 from swarmlet.model.address import Address
 from swarmlet.model.coordinators import OTHERS
+from swarmlet.system.port_holders import Use, holder_of, mark
 
 if TYPE_CHECKING:
-    from swarmlet.coordinator.api.group.group import Group
+    from swarmlet.coordinator.peers.group import Group
 
 _PIECE: Final = 64 * 1024
 #: The first byte of a TLS record that belongs to a handshake.
@@ -58,7 +58,7 @@ _dropped: Final = logging.getLogger(f"{__name__}.unheard")
 _dropped.disabled = True
 
 
-class Outside:
+class HttpsServer:
     """The port for other machines. Its application may change while the port is open.
 
     Args:
@@ -66,7 +66,7 @@ class Outside:
         flood: Limits of connections without a valid token.
     """
 
-    def __init__(self, papers: Papers, flood: Flood) -> None:
+    def __init__(self, papers: ServerCertificate, flood: Flood) -> None:
         self.papers = papers
         #: The certificate for other coordinators; other clients may get the owner's own one.
         self.known_by = papers
@@ -226,7 +226,9 @@ async def _outward(tunnel: Tunnel, remote: Connection, local: Connection) -> Non
 
 
 @contextlib.asynccontextmanager
-async def served_outside(services: Services, gate: Gate, outside: Outside) -> AsyncIterator[None]:
+async def served_outside(
+    services: Services, gate: Authenticator, outside: HttpsServer
+) -> AsyncIterator[None]:
     """Serve all routes to other machines for the length of an ``async with`` block."""
     app = application(services, gate, BEFORE, [gate.watch])
     if services.group is not None:
@@ -242,7 +244,7 @@ async def served_outside(services: Services, gate: Gate, outside: Outside) -> As
             services.stopping.set()
 
 
-async def _start_session(gate: Gate, request: web.Request) -> web.Response:
+async def _start_session(gate: Authenticator, request: web.Request) -> web.Response:
     """``POST /session``: let the page use the token from its address."""
     token = (await request.read())[:_LONGEST_TOKEN].decode("utf-8", "replace")
     gate.admit(request, token)
@@ -277,6 +279,8 @@ def bind(address: Address) -> socket.socket:
         listener.close()
         if failure.errno == 98:  # EADDRINUSE
             holder = holder_of(address.port, address.host)
-            raise error("SWL-304", port=str(address.port), holder=holder, key="STRATOSWARM_API") from None
-        raise error("SWL-313", address=address.host, detail=failure.strerror or "?") from None
+            raise error(
+                Code.PORT_IN_USE, port=str(address.port), holder=holder, key="STRATOSWARM_API"
+            ) from None
+        raise error(Code.ADDRESS_NOT_OURS, address=address.host, detail=failure.strerror or "?") from None
     return listener

@@ -19,12 +19,13 @@ from typing import Final, NamedTuple
 import msgspec
 from aiohttp import WSMsgType, web
 
-from swarmlet.coordinator.api import answers, workload_lines
-from swarmlet.coordinator.api.boards import Board
-from swarmlet.coordinator.api.call import Call
-from swarmlet.coordinator.api.roles import Access
 from swarmlet.coordinator.api.topics import TOPICS
+from swarmlet.coordinator.api.watch_cache import Board
+from swarmlet.coordinator.control.access.roles import Access
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.logs import workload_lines
 from swarmlet.coordinator.host.tasks import cancel_all, wait_for_first
+from swarmlet.coordinator.http import answers
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.lines import Reader
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swarmlet.coordinator.api.call import Call
+from swarmlet.coordinator.control.call import Call
 from swarmlet.coordinator.store import objects
 from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.objects import ObjectList
@@ -12,14 +12,14 @@ async def stored(call: Call) -> ObjectList:
     """``GET /v1/namespaces/{name}/objects``: the objects that pods can use; with ``prune`` what it leaves."""
     if not await call.services.store.read(objects.has_any, call.params["name"]):
         return ObjectList()
-    from swarmlet.coordinator.api.kube import deploys  # noqa: PLC0415 - most clusters never need it
+    from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - most clusters never need it
 
     return await deploys.usable(call, call.params["name"], prune=call.flag("prune"))
 
 
 async def deploy(call: Call) -> DeploymentView:
     """``POST /v1/namespaces/{name}/objects``: store objects and deploy their workloads, all or none."""
-    from swarmlet.coordinator.api.kube import deploys  # noqa: PLC0415 - as above
+    from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - as above
 
     return await deploys.deploy(call, call.params["name"], call.body)
 
@@ -27,7 +27,7 @@ async def deploy(call: Call) -> DeploymentView:
 async def prune(call: Call) -> ObjectList:
     """``DELETE /v1/namespaces/{name}/objects``: remove what ``--prune`` would; return what pods can use."""
     if await call.services.store.read(objects.has_any, call.params["name"]):
-        from swarmlet.coordinator.api.kube import deploys  # noqa: PLC0415 - as above
+        from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - as above
 
         await deploys.prune(call, call.params["name"])
     return await stored(call)

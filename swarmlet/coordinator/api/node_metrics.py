@@ -6,10 +6,10 @@ import asyncio
 import zlib
 from collections.abc import AsyncGenerator
 
-from swarmlet.coordinator.api import lookup
-from swarmlet.coordinator.api.call import Call
-from swarmlet.coordinator.members.node_stream import read_answer
-from swarmlet.errors import error, invalid_request
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.nodes.node_stream import read_answer
+from swarmlet.errors import Code, error, invalid_request
 from swarmlet.link.stream_targets import MetricsTarget
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.usage import HistoryView
@@ -33,7 +33,7 @@ async def _text(call: Call, node: NodeRecord) -> AsyncGenerator[bytes, None]:
         ):
             packed = await read_answer(node_stream)
     except TimeoutError:
-        raise error("SWL-518", node=node.name, detail="it does not answer") from None
+        raise error(Code.NODE_UNREACHABLE, node=node.name, detail="it does not answer") from None
     yield _unpacked(packed, node.name)
 
 
@@ -49,7 +49,7 @@ def _unpacked(packed: bytes, name: str) -> bytes:
     except zlib.error:
         text = b""
     if not reader.eof or not text:
-        raise error("SWL-518", node=name, detail="its answer is damaged")
+        raise error(Code.NODE_UNREACHABLE, node=name, detail="its answer is damaged")
     return text
 
 

@@ -10,39 +10,39 @@ from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 
 from swarmlet.coordinator.api import (
-    arriving,
-    changes,
-    contents,
     coordinator_updates,
     coordinators,
-    deploying,
+    live,
+    login,
+    namespaces,
+    node_metrics,
+    prometheus,
+)
+from swarmlet.coordinator.control import (
+    changes,
+    contents,
     exec_stream,
     folders,
-    images,
     interpreters,
     lists,
-    live,
-    namespaces,
-    node_lines,
-    node_metrics,
+    node_replacement,
     node_streams,
     node_updates,
     people,
-    prometheus_handlers,
     reads,
-    replica_text,
     scaling,
     secrets,
-    succession,
     transfers,
     usages,
     volumes,
-    workload_lines,
 )
-from swarmlet.coordinator.api.call import Answer, Call, Nothing
-from swarmlet.coordinator.api.listing import Listing
-from swarmlet.coordinator.api.paging import PAGES, VIEWS
-from swarmlet.coordinator.api.roles import Role
+from swarmlet.coordinator.control.access.roles import Role
+from swarmlet.coordinator.control.call import Answer, Call, Nothing
+from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.control.images import pushed
+from swarmlet.coordinator.control.listing import Listing
+from swarmlet.coordinator.control.logs import node_lines, replica_text, workload_lines
+from swarmlet.coordinator.control.paging import PAGES, VIEWS
 from swarmlet.model import backups, requests
 from swarmlet.model import people as accounts
 from swarmlet.model.coordinator_updates import ProgramRequest
@@ -62,7 +62,7 @@ class Route(NamedTuple):
 
     ``query`` names the accepted parameters; any other one is refused, as unknown fields are. ``exec`` marks a
     route into replicas, which needs a right of its own. ``part`` marks a route that is also for people who
-    may use a part of the cluster: its handler has nothing but that part (``sections.py``).
+    may use a part of the cluster: its handler has nothing but that part (``access/scopes.py``).
     """
 
     method: str
@@ -89,8 +89,8 @@ _ADMIN, _OPERATOR = Role.ADMIN, Role.OPERATOR
 
 ROUTES: tuple[Route, ...] = (
     _read("/v1/cluster", reads.cluster, part=True),
-    Route("GET", "/v1/metrics", Role.SCRAPER, prometheus_handlers.metrics),
-    Route("GET", "/v1/targets", Role.SCRAPER, prometheus_handlers.targets),
+    Route("GET", "/v1/metrics", Role.SCRAPER, prometheus.metrics),
+    Route("GET", "/v1/targets", Role.SCRAPER, prometheus.targets),
     Route("POST", "/v1/cluster/pairing", _ADMIN, changes.set_pairing, requests.PairingRequest),
     Route("POST", "/v1/cluster/key", _ADMIN, secrets.turn_key, Nothing),
     _read("/v1/pairings", lists.pairings, *PAGES),
@@ -98,14 +98,14 @@ ROUTES: tuple[Route, ...] = (
     Route("POST", "/v1/pairings/{ref}/deny", _ADMIN, changes.deny, Nothing),
     _read("/v1/tokens", lists.tokens, *VIEWS),
     _read("/v1/tokens/{jti}", reads.token),
-    Route("POST", "/v1/tokens", _ADMIN, succession.mint, requests.MintRequest),
+    Route("POST", "/v1/tokens", _ADMIN, node_replacement.mint, requests.MintRequest),
     Route("POST", "/v1/tokens/{jti}/revoke", _ADMIN, changes.revoke_token, requests.RevokeRequest),
     _read("/v1/nodes", lists.nodes, *VIEWS, "all", "where", part=True),
     _read("/v1/nodes/{ref}", reads.node, part=True),
     Route("DELETE", "/v1/nodes/{ref}", _ADMIN, changes.remove_node, Nothing, _REMOVAL),
     Route("POST", "/v1/nodes/{ref}/allow", _ADMIN, changes.allow_node, Nothing),
     Route("POST", "/v1/nodes/{ref}/readmit", _ADMIN, changes.readmit_node, requests.ReadmitRequest),
-    Route("POST", "/v1/nodes/{ref}/rename", _ADMIN, succession.rename_node, requests.RenameRequest),
+    Route("POST", "/v1/nodes/{ref}/rename", _ADMIN, node_replacement.rename_node, requests.RenameRequest),
     Route("PATCH", "/v1/nodes/{ref}/labels", _OPERATOR, changes.label_node, requests.LabelsRequest),
     Route(
         "POST",
@@ -147,9 +147,9 @@ ROUTES: tuple[Route, ...] = (
     _enter("POST", "/v1/workloads/{ref}/exec", exec_stream.execute, requests.ExecRequest),
     _enter("POST", "/v1/workloads/{ref}/files", exec_stream.files, requests.FilesRequest),
     Route("POST", "/v1/workloads", _OPERATOR, changes.submit, SubmitRequest, part=True),
-    Route("POST", "/v1/workloads/dry-run", _OPERATOR, deploying.try_workload, SubmitRequest, part=True),
-    Route("POST", "/v1/deployments", _OPERATOR, deploying.deploy, requests.DeployRequest, part=True),
-    Route("POST", "/v1/deployments/images", _OPERATOR, deploying.fetch, requests.DeployRequest, part=True),
+    Route("POST", "/v1/workloads/dry-run", _OPERATOR, deploy.try_workload, SubmitRequest, part=True),
+    Route("POST", "/v1/deployments", _OPERATOR, deploy.deploy, requests.DeployRequest, part=True),
+    Route("POST", "/v1/deployments/images", _OPERATOR, deploy.fetch, requests.DeployRequest, part=True),
     Route("GET", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.stored, None, frozenset({"prune"})),
     Route("POST", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.deploy, ObjectsRequest),
     Route("DELETE", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.prune, Nothing),
@@ -165,9 +165,9 @@ ROUTES: tuple[Route, ...] = (
     Route("POST", "/v1/interpreters", _OPERATOR, interpreters.interpreters, SubmitRequest, part=True),
     _read("/v1/content/{digest}", contents.content, part=True),
     Route("PUT", "/v1/content/{digest}", _OPERATOR, contents.add, bytes, _BEGUN, part=True),
-    _read("/v1/images", images.images),
-    Route("POST", "/v1/images", _OPERATOR, images.push, requests.ImageRequest),
-    Route("DELETE", "/v1/images/{name}", _OPERATOR, images.remove, Nothing),
+    _read("/v1/images", pushed.images),
+    Route("POST", "/v1/images", _OPERATOR, pushed.push, requests.ImageRequest),
+    Route("DELETE", "/v1/images/{name}", _OPERATOR, pushed.remove, Nothing),
     _read("/v1/volumes", volumes.volumes),
     _read("/v1/folders", folders.folders, part=True),
     Route(
@@ -196,9 +196,9 @@ ROUTES: tuple[Route, ...] = (
 )  # fmt: skip
 
 #: The certificate that verifies the port for other machines; the admin socket has this route too.
-AUTHORITY = Route("GET", "/v1/ca", Role.NONE, arriving.authority, part=True)
+AUTHORITY = Route("GET", "/v1/ca", Role.NONE, login.authority, part=True)
 #: Routes at the port for other machines for people who have no token yet.
 BEFORE: tuple[Route, ...] = (
     AUTHORITY,
-    Route("POST", "/v1/login", Role.NONE, arriving.login, accounts.LoginRequest, part=True),
+    Route("POST", "/v1/login", Role.NONE, login.login, accounts.LoginRequest, part=True),
 )

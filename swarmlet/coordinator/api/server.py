@@ -19,19 +19,21 @@ import msgspec
 from aiohttp import web
 from aiohttp.typedefs import Middleware
 
-from swarmlet.coordinator.api import answers, live, permissions
-from swarmlet.coordinator.api.accepting import Accepted, local_user
-from swarmlet.coordinator.api.call import Call, Incoming, Services
-from swarmlet.coordinator.api.gate import Gate
+from swarmlet.coordinator.api import live
 from swarmlet.coordinator.api.live import Boards, Live
-from swarmlet.coordinator.api.node_streams import Upgrade, upgrade
-from swarmlet.coordinator.api.roles import Access, Role
 from swarmlet.coordinator.api.routes import AUTHORITY, ROUTES, SAFE, Route
-from swarmlet.coordinator.api.sections import Sections
-from swarmlet.coordinator.api.sockets import listening
-from swarmlet.coordinator.api.streaming import stream
-from swarmlet.coordinator.api.tapping import TAPPED, Tap
-from swarmlet.errors import SwarmletError, error, invalid_request
+from swarmlet.coordinator.control.access import permissions
+from swarmlet.coordinator.control.access.roles import Access, Role
+from swarmlet.coordinator.control.access.scopes import Sections
+from swarmlet.coordinator.control.body_tap import TAPPED, Tap
+from swarmlet.coordinator.control.call import Call, Incoming, Services
+from swarmlet.coordinator.control.node_streams import Upgrade, upgrade
+from swarmlet.coordinator.http import answers
+from swarmlet.coordinator.http.auth import Authenticator
+from swarmlet.coordinator.http.long_answers import stream
+from swarmlet.coordinator.http.sockets import listening
+from swarmlet.coordinator.http.visitors import Accepted, local_user
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.manifests import body as bodies
 from swarmlet.model.places import KUBERNETES
 
@@ -47,7 +49,7 @@ logger = logging.getLogger(__name__)
 
 def application(
     services: Services,
-    gate: Gate | None = None,
+    gate: Authenticator | None = None,
     more: tuple[Route, ...] = (),
     middlewares: Sequence[Middleware] = (),
 ) -> web.Application:
@@ -67,9 +69,11 @@ def application(
     return app
 
 
-async def _kubernetes(sections: Sections, gate: Gate | None, request: web.Request) -> web.StreamResponse:
+async def _kubernetes(
+    sections: Sections, gate: Authenticator | None, request: web.Request
+) -> web.StreamResponse:
     """Answer by the table of ``kube/routes.py``, which is imported with the first request."""
-    from swarmlet.coordinator.api.kube.server import answer  # noqa: PLC0415 - most clusters never need it
+    from swarmlet.coordinator.kube.server import answer  # noqa: PLC0415 - most clusters never need it
 
     return await answer(request, sections, local_user if gate is None else gate.greet)
 
@@ -92,7 +96,7 @@ async def served(services: Services, path: str) -> AsyncIterator[None]:
             await runner.cleanup()
 
 
-def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Gate | None) -> Any:
+def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Authenticator | None) -> Any:
     whole = sections.whole
 
     async def endpoint(request: web.Request) -> web.StreamResponse:
@@ -113,7 +117,7 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Gate | Non
         with whole.watches.held(access.actor) if call.flag("follow") else contextlib.nullcontext():
             return await stream(request, answer, whole.stopping)
 
-    async def greeted(request: web.Request, gate: Gate) -> web.StreamResponse:
+    async def greeted(request: web.Request, gate: Authenticator) -> web.StreamResponse:
         page = await live.opened(request)
         access = await live.introduced(page, partial(gate.admit, request))
         if access is None:
@@ -213,7 +217,7 @@ async def _handle(request: web.Request, handler: Any) -> web.StreamResponse:
         return web.Response(status=HTTPStatus.SERVICE_UNAVAILABLE)
     except Exception as bug:
         logger.exception("a request failed", extra={"method": request.method, "path": request.path})
-        return _error(error("SWL-799", detail=f"{type(bug).__name__} in {request.method} {request.path}"))
+        return _error(error(Code.INTERNAL, detail=f"{type(bug).__name__} in {request.method} {request.path}"))
     return response
 
 

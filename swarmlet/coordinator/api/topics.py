@@ -13,10 +13,10 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from swarmlet.coordinator.api import lists, reads
-from swarmlet.coordinator.api.call import Call
-from swarmlet.coordinator.api.listing import Listing
-from swarmlet.coordinator.api.roles import Role
+from swarmlet.coordinator.control import lists, reads
+from swarmlet.coordinator.control.access.roles import Role
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.listing import Listing
 from swarmlet.model.views import FINISHED, WorkloadState
 
 _encode: Final = msgspec.json.Encoder().encode

@@ -29,7 +29,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID, SignatureAlgorit
 from swarmlet import _native
 from swarmlet.coordinator.authority.stamp import Leaf, Stamp, signed
 from swarmlet.coordinator.sealing.armour import BEGIN, Sealed, SealError, armour, armoured, checked
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.tokens.durations import instant
 
 #: The longest certificate request that is parsed, in bytes (C2).
@@ -191,7 +191,7 @@ class Authority:
             StateError: ``SWL-613`` if the intermediate has expired.
         """
         if now_ms >= self._until_ms:
-            raise error("SWL-613", at=instant(self._until_ms // 1000), path="ca/root.key")
+            raise error(Code.CA_EXPIRED, at=instant(self._until_ms // 1000), path="ca/root.key")
         serial = _serial(self._random)
         # If the intermediate begins in the future, the leaf lasts a day from that time.
         ends_ms = max(now_ms, self._began_ms + EARLY_MS) + LEAF_MS

@@ -21,12 +21,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final
 
-from swarmlet.config.keeping import unfit
 from swarmlet.coordinator.authority import ca
 from swarmlet.coordinator.host.disk import replace
 from swarmlet.coordinator.sealing.armour import KEK_BYTES, Sealed, SealError, checked
 from swarmlet.coordinator.sealing.values import DataKeys
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
+from swarmlet.system.permissions import unfit
 
 #: Largest valid size of a file, in bytes.
 _LONGEST: Final = 64 * 1024
@@ -61,7 +61,7 @@ class AuthorityFiles:
             StateError: ``SWL-301``, ``SWL-302``, or ``SWL-603`` for an unusable key file.
         """
         if self.exists():
-            raise error("SWL-600", path=str(self._root.parent))
+            raise error(Code.CLUSTER_EXISTS, path=str(self._root.parent))
         if not self._kek.exists():
             replace(self._kek, random(KEK_BYTES))
         kek = self._read_kek()
@@ -137,7 +137,7 @@ class AuthorityFiles:
         for path in (self._root, self._intermediate):
             if not path.exists():
                 # Do not report a missing cluster: founding a new one here would be harmful.
-                raise error("SWL-612", path=str(path), detail="the file does not exist")
+                raise error(Code.KEY_UNREADABLE, path=str(path), detail="the file does not exist")
         root_key = self._text(self._root_key) if self._root_key.exists() else None
         return Sealed(self._text(self._root), root_key, self._text(self._intermediate))
 
@@ -146,9 +146,9 @@ class AuthorityFiles:
             with path.open("rb") as file:
                 return file.read(_LONGEST).decode("ascii")
         except UnicodeDecodeError as failure:
-            raise error("SWL-611", path=str(path), detail="it is not text") from failure
+            raise error(Code.KEY_DAMAGED, path=str(path), detail="it is not text") from failure
         except OSError as failure:
-            raise error("SWL-612", path=str(path), detail=failure.strerror or "?") from failure
+            raise error(Code.KEY_UNREADABLE, path=str(path), detail=failure.strerror or "?") from failure
 
     def _read_kek(self) -> bytes:
         try:
@@ -156,9 +156,9 @@ class AuthorityFiles:
                 status = os.fstat(file.fileno())
                 kek = file.read(KEK_BYTES + 1)
         except OSError as failure:
-            raise error("SWL-603", path=str(self._kek)) from failure
+            raise error(Code.CA_KEY_MISSING, path=str(self._kek)) from failure
         if stat.S_IMODE(status.st_mode) & 0o077 or status.st_uid not in {os.geteuid(), 0}:
-            raise unfit(str(self._kek.parent)) or error("SWL-610", path=str(self._kek))
+            raise unfit(str(self._kek.parent)) or error(Code.KEY_PERMISSIONS, path=str(self._kek))
         with self._opening():
             return checked(kek)
 
@@ -167,8 +167,8 @@ class AuthorityFiles:
         try:
             yield
         except SealError as failure:
-            raise error("SWL-603", path=str(self._kek)) from failure
+            raise error(Code.CA_KEY_MISSING, path=str(self._kek)) from failure
         except ValueError as failure:
             raise error(
-                "SWL-611", path=str(path or self._root.parent), detail=str(failure)[:200]
+                Code.KEY_DAMAGED, path=str(path or self._root.parent), detail=str(failure)[:200]
             ) from failure

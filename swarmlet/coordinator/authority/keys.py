@@ -6,12 +6,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from swarmlet._native import SigningKey
+from swarmlet.coordinator.authority.bootstrap import authority_files, signing_key
 from swarmlet.coordinator.authority.ca import Authority
 from swarmlet.coordinator.authority.files import AuthorityFiles
-from swarmlet.coordinator.authority.founding import authority_files, signing_key
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store.unsealed import holds_sealed
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model import places
 from swarmlet.model.records import ClusterRecord
 
@@ -32,13 +32,13 @@ class Keys(NamedTuple):
             SwarmletError: ``SWL-601`` when there is no cluster; a missing or damaged key is fatal.
         """
         if not (directory / places.DATABASE).exists():
-            raise error("SWL-601", path=str(directory))
+            raise error(Code.CLUSTER_MISSING, path=str(directory))
         files = authority_files(directory)
         authority = files.open()
         path = directory / places.TOKEN_KEY
         if not path.exists():
             # A new key would sign tokens that no device could join with.
-            raise error("SWL-612", path=str(path), detail="the file does not exist")
+            raise error(Code.KEY_UNREADABLE, path=str(path), detail="the file does not exist")
         return cls(authority, files, signing_key(directory), cls._data_keys(files, directory))
 
     @staticmethod
@@ -54,9 +54,9 @@ class Keys(NamedTuple):
             SwarmletError: ``SWL-601`` if there is no cluster, ``SWL-611`` if a key is of another one.
         """
         if cluster is None:
-            raise error("SWL-601", path=str(directory))
+            raise error(Code.CLUSTER_MISSING, path=str(directory))
         detail = "it is of another cluster than the database"
         if cluster.root != self.authority.root:
-            raise error("SWL-611", path=str(directory / "ca"), detail=detail)
+            raise error(Code.KEY_DAMAGED, path=str(directory / "ca"), detail=detail)
         if self.tokens.kid.hex() not in cluster.token_keys:
-            raise error("SWL-611", path=str(directory / places.TOKEN_KEY), detail=detail)
+            raise error(Code.KEY_DAMAGED, path=str(directory / places.TOKEN_KEY), detail=detail)

@@ -10,12 +10,12 @@ from typing import Final
 import msgspec
 
 from swarmlet._native import SigningKey
-from swarmlet.config.copied import write_copied
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.host.disk import refused, replace
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model import places
 from swarmlet.model.restores import Restore, copied_by, next_number, outranks
+from swarmlet.system.restore_copy import write_copied
 
 FILE: Final = "restores.json"
 _PURPOSE: Final = "restores"
@@ -59,9 +59,9 @@ def read_restores(directory: Path) -> Restores:
     except FileNotFoundError:
         return Restores()
     except OSError as failure:
-        raise error("SWL-612", path=str(path), detail=failure.strerror or "?") from None
+        raise error(Code.KEY_UNREADABLE, path=str(path), detail=failure.strerror or "?") from None
     except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
-        raise error("SWL-611", path=str(path), detail=str(failure)) from None
+        raise error(Code.KEY_DAMAGED, path=str(path), detail=str(failure)) from None
     key = Keys.open(directory).tokens
     restores = (stored.own, stored.elsewhere, stored.trial)
     return Restores(*(restore if restore and is_signed(restore, key) else None for restore in restores))

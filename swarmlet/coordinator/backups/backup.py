@@ -30,9 +30,9 @@ from swarmlet.coordinator.backups.sealed import seal
 from swarmlet.coordinator.host.disk import sync
 from swarmlet.coordinator.sealing.armour import Sealed
 from swarmlet.coordinator.sealing.values import DataKeys
-from swarmlet.coordinator.store.copying import cluster_in, copy_database, needed_content
+from swarmlet.coordinator.store.backup_copy import cluster_in, copy_database, needed_content
 from swarmlet.coordinator.store.unsealed import holds_sealed
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import places
 from swarmlet.model.records import ClusterRecord
 
@@ -105,7 +105,7 @@ def _compose(options: BackupOptions, directory: Path, out: BinaryIO) -> Manifest
         keys[places.DATA_KEYS] = (options.directory / places.DATA_KEYS).read_bytes()
     cluster = _cluster_in(copy, _data_keys(keys, options.directory), options.directory)
     if cluster is None:
-        raise error("SWL-601", path=str(options.directory))
+        raise error(Code.CLUSTER_MISSING, path=str(options.directory))
     _check_keys(keys, cluster, options.directory)
     content = _content(options.directory, copy) if options.content else {}
     manifest = Manifest(
@@ -166,7 +166,7 @@ def _keys(directory: Path) -> dict[str, bytes]:
         SwarmletError: ``SWL-601`` when there is no cluster, ``SWL-622`` when one is missing or unreadable.
     """
     if not (directory / form.DATABASE).exists():
-        raise error("SWL-601", path=str(directory))
+        raise error(Code.CLUSTER_MISSING, path=str(directory))
     keys = {}
     for name in form.KEY_FILES:
         try:
@@ -186,7 +186,7 @@ def _cluster_in(copy: Path, keys: DataKeys, directory: Path) -> ClusterRecord | 
     try:
         return cluster_in(copy, keys)
     except SwarmletError as failure:
-        if failure.code != "SWL-611":
+        if failure.code != Code.KEY_DAMAGED:
             raise
         detail = f"{directory / places.DATA_KEYS} is of another cluster than the database"
         raise UnfitError(detail, "copy the right one back") from None
@@ -282,12 +282,14 @@ def _catalogue_errors(name: str) -> Iterator[None]:
         yield
     except UnfitError as failure:
         detail, hint = failure.args
-        raise error("SWL-622", path=path_text, kept=kept, detail=detail, hint=hint) from None
+        raise error(Code.BACKUP_UNWRITTEN, path=path_text, kept=kept, detail=detail, hint=hint) from None
     except SwarmletError as failure:
-        if failure.code in {"SWL-400", "SWL-601"}:
+        if failure.code in {Code.USAGE, Code.CLUSTER_MISSING}:
             raise
-        hint = _NEWER if failure.code == "SWL-609" else failure.next
-        raise error("SWL-622", path=path_text, kept=kept, detail=failure.what, hint=hint) from failure
+        hint = _NEWER if failure.code == Code.STORE_NEWER else failure.next
+        raise error(
+            Code.BACKUP_UNWRITTEN, path=path_text, kept=kept, detail=failure.what, hint=hint
+        ) from failure
     except OSError as failure:
         detail, hint = (failure.strerror or str(failure)).lower(), "choose a path that can be written"
         if failure.errno in _DISK_FULL_ERRORS:
@@ -297,4 +299,4 @@ def _catalogue_errors(name: str) -> Iterator[None]:
             hint = "look why the command behind the pipe ended, then run the same again"
         elif failure.errno == errno.ENOENT:
             hint = f"mkdir -p {Path(name).parent}"
-        raise error("SWL-622", path=path_text, kept=kept, detail=detail, hint=hint) from failure
+        raise error(Code.BACKUP_UNWRITTEN, path=path_text, kept=kept, detail=detail, hint=hint) from failure

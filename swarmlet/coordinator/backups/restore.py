@@ -31,8 +31,8 @@ from swarmlet.coordinator.host import lock
 from swarmlet.coordinator.host.disk import sync
 from swarmlet.coordinator.host.ended import forget_end
 from swarmlet.coordinator.sealing.armour import SealError
-from swarmlet.coordinator.store.copying import cluster_in, needed_content
-from swarmlet.errors import SwarmletError, error
+from swarmlet.coordinator.store.backup_copy import cluster_in, needed_content
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import places
 
 #: Files and directories that are moved, in this order.
@@ -215,10 +215,10 @@ def _check(unpacked: Path, manifest: Manifest) -> None:
         cluster = cluster_in(unpacked / form.DATABASE, keys.data)
         keys.check(cluster, unpacked)
     except SwarmletError as failure:
-        if failure.code == "SWL-609":
+        if failure.code == Code.STORE_NEWER:
             hint = f"install version {manifest.version} or a newer one, then run the same command again"
             raise UnusableError("its database is of a newer version than this one", hint) from None
-        if failure.code == "SWL-302":
+        if failure.code == Code.DISK_FULL:
             raise
         raise UnusableError(f"its files do not fit together: {failure.what}") from failure
     if cluster is None or cluster.cluster_id != manifest.cluster_id:
@@ -372,19 +372,19 @@ def _catalogue_errors(name: str, directory: Path) -> Iterator[None]:
     try:
         yield
     except UnusableError as failure:
-        raise error("SWL-620", path=path_text, detail=str(failure), hint=failure.hint) from failure
+        raise error(Code.BACKUP_UNUSABLE, path=path_text, detail=str(failure), hint=failure.hint) from failure
     except SealError:
-        raise error("SWL-621", path=path_text) from None
+        raise error(Code.BACKUP_PASSPHRASE, path=path_text) from None
     except _TakenError as failure:
         detail, hint = failure.args
-        raise error("SWL-623", path=str(directory), detail=detail, hint=hint) from None
+        raise error(Code.RESTORE_OCCUPIED, path=str(directory), detail=detail, hint=hint) from None
     except SwarmletError as failure:
-        if failure.code != "SWL-306":
+        if failure.code != Code.ALREADY_RUNNING:
             raise
         detail_running = f"a coordinator uses it (process {failure.fields['pid']})"
         move_command = f"mv {directory} {_unused_name(directory)}"
         hint = f"choose another directory with --data-dir, or run  stratoswarm down  and  {move_command}"
-        raise error("SWL-623", path=str(directory), detail=detail_running, hint=hint) from None
+        raise error(Code.RESTORE_OCCUPIED, path=str(directory), detail=detail_running, hint=hint) from None
     except OSError as failure:
         is_disk_full = failure.errno in _NO_ROOM
         detail = "its disk is full" if is_disk_full else (failure.strerror or str(failure)).lower()
@@ -393,4 +393,4 @@ def _catalogue_errors(name: str, directory: Path) -> Iterator[None]:
             if is_disk_full
             else "choose another one with --data-dir"
         )
-        raise error("SWL-623", path=str(directory), detail=detail, hint=hint) from failure
+        raise error(Code.RESTORE_OCCUPIED, path=str(directory), detail=detail, hint=hint) from failure

@@ -19,9 +19,9 @@ from typing import BinaryIO, Final
 
 from swarmlet._native import SigningKey
 from swarmlet.coordinator.authority.api_authority import PinnedLeaf, pinned_leaf
+from swarmlet.coordinator.downloads.agent_files import AgentFiles, Offer
 from swarmlet.coordinator.downloads.answers import END, answer
-from swarmlet.coordinator.downloads.shares import ALL_BYTES_PER_S, Places, Throttle
-from swarmlet.coordinator.downloads.shelf import Offer, Shelf
+from swarmlet.coordinator.downloads.rate_limit import ALL_BYTES_PER_S, Places, Throttle
 from swarmlet.coordinator.host.limiter import source_of
 from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.link.tls import Context, Tunnel, download_context
@@ -50,7 +50,7 @@ class Downloads:
     """
 
     def __init__(self, directory: Path | None, token_key: SigningKey) -> None:
-        self._shelf, self._token_key = Shelf(directory), token_key
+        self._shelf, self._token_key = AgentFiles(directory), token_key
         descriptors, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         self._places: Places[asyncio.Task[None]] = Places(min(MOST_CONNECTIONS, descriptors // 8))
         self._throttle = Throttle(ALL_BYTES_PER_S)

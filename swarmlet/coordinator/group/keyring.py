@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from swarmlet.coordinator.host.disk import replace
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model import places
 
 _NOTE: Final = "group.keys"
@@ -42,7 +42,7 @@ def read_keyring(directory: Path) -> Keyring:
     try:
         files = {name: (directory / name).read_bytes() for name in _FILES}
     except OSError as failure:
-        raise error("SWL-612", path=str(failure.filename), detail=failure.strerror or "?") from None
+        raise error(Code.KEY_UNREADABLE, path=str(failure.filename), detail=failure.strerror or "?") from None
     try:
         change = msgspec.json.decode((directory / _NOTE).read_bytes(), type=Change)
     except (OSError, msgspec.MsgspecError, UnicodeDecodeError):

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from swarmlet.coordinator.host.disk import refused, replace, sync
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.names import to_node_name
 
 #: The identity file, and the directory of the group's log.
@@ -48,7 +48,7 @@ def read_own(directory: Path) -> Own | None:
     except FileNotFoundError:
         return None
     except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
-        raise error("SWL-611", path=str(path), detail=str(failure)) from None
+        raise error(Code.KEY_DAMAGED, path=str(path), detail=str(failure)) from None
 
 
 def be_alone(directory: Path) -> None:

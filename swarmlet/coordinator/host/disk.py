@@ -8,8 +8,8 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from swarmlet.config.saving import sync as sync  # noqa: PLC0414 - the coordinator takes it from here
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
+from swarmlet.system.private_files import sync as sync  # noqa: PLC0414 - the coordinator takes it from here
 
 
 @contextlib.contextmanager
@@ -22,7 +22,7 @@ def refused(directory: Path) -> Iterator[None]:
     try:
         yield
     except OSError as failure:
-        code = "SWL-302" if failure.errno in {errno.ENOSPC, errno.EDQUOT} else "SWL-301"
+        code = Code.DISK_FULL if failure.errno in {errno.ENOSPC, errno.EDQUOT} else Code.DATA_DIR_UNWRITABLE
         raise error(code, path=str(directory), detail=failure.strerror or "?") from failure
 
 

@@ -9,11 +9,11 @@ from typing import Final
 import msgspec
 
 from swarmlet.coordinator.host.disk import replace
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import places
 
 #: Errors that a restart only repeats: restored elsewhere, and removed.
-_FOR_GOOD: Final = frozenset({"SWL-624", "SWL-728"})
+_FOR_GOOD: Final = frozenset({Code.RESTORED_ELSEWHERE, Code.COORDINATOR_REMOVED})
 
 
 class _Ended(msgspec.Struct, frozen=True):

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import msgspec
 
-from swarmlet.config.holders import overlap
 from swarmlet.model import places
+from swarmlet.system.port_holders import overlap
 
 #: Seconds for an answer of the agent, and its most bytes.
 _ANSWER_S = 2.0

@@ -8,7 +8,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.places import LOCK
 
 
@@ -24,9 +24,9 @@ def locked(directory: Path) -> Iterator[None]:
     try:
         handle = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     except FileNotFoundError:
-        raise error("SWL-601", path=str(directory)) from None
+        raise error(Code.CLUSTER_MISSING, path=str(directory)) from None
     except OSError as failure:
-        raise error("SWL-301", path=str(directory), detail=str(failure.strerror)) from None
+        raise error(Code.DATA_DIR_UNWRITABLE, path=str(directory), detail=str(failure.strerror)) from None
     try:
         _lock_file(handle, directory)
         os.ftruncate(handle, 0)
@@ -41,4 +41,4 @@ def _lock_file(handle: int, directory: Path) -> None:
         fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         pid = os.pread(handle, 32, 0).decode(errors="replace").strip() or "unknown"
-        raise error("SWL-306", program="coordinator", path=str(directory), pid=pid) from None
+        raise error(Code.ALREADY_RUNNING, program="coordinator", path=str(directory), pid=pid) from None

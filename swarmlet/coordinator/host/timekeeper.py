@@ -15,7 +15,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from swarmlet.clock import Clock, spoken_offset
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.tokens.durations import instant
 
 #: Largest delay of a clock that is still used: clocks are adjusted a little all the time, and tokens and
@@ -177,7 +177,7 @@ class Timekeeper:
             f"the cluster goes on from that record, at {instant(recorded_ms // 1000)}",
         )
         if verdict is Clocks.AHEAD:
-            ahead = error("SWL-619", at=clock_time, ahead=spoken_offset(wall_ms - recorded_ms))
+            ahead = error(Code.CLOCK_AHEAD, at=clock_time, ahead=spoken_offset(wall_ms - recorded_ms))
             return f"{ahead.what}; {fallback}; {ahead.next}"
         remedy = (
             "a time service sets this clock, so the record is wrong:"

@@ -20,6 +20,7 @@ import msgspec
 from swarmlet.clock import spoken
 from swarmlet.coordinator.store import time_limits
 from swarmlet.coordinator.store.results import Admission, AdmissionFacts
+from swarmlet.errors import Code
 from swarmlet.link.messages import Hello, JoinRequest, Refused
 from swarmlet.model.classification import EDGE, IOT, RULES, SIZED_KINDS, classify, parse_class
 from swarmlet.model.marks import same_device
@@ -32,7 +33,7 @@ from swarmlet.tokens.check import JoinRefusal
 from swarmlet.tokens.claims import CAPABILITIES, Claims
 
 #: The answer to every device that did not prove possession of a token of this cluster.
-UNPROVEN: Final = Refused("SWL-100")
+UNPROVEN: Final = Refused(Code.JOIN_REFUSED)
 
 #: Time after its expiry in which a certificate may still be renewed (C5).
 GRACE_MS: Final = time_limits.REMOVED_GRACE_MS
@@ -121,7 +122,7 @@ def judge(applicant: Applicant) -> Admit | Repeat | JoinRefusal:
     refusal = _device_refusal(applicant, name)
     clamped = clamp(applicant.request.profile, Ceiling.of(applicant.claims))
     if refusal is not None or clamped is None:
-        return refusal or JoinRefusal("SWL-100")
+        return refusal or JoinRefusal(Code.JOIN_REFUSED)
     profile, clamped_words = clamped
     requested = frozenset(applicant.request.capabilities) & frozenset(CAPABILITIES)
     granted = (requested | _OF_THE_OWNER) & frozenset(applicant.claims.allow)
@@ -137,7 +138,7 @@ def _token_refusal(applicant: Applicant) -> JoinRefusal | None:
     token = applicant.facts.token
     if token is None:
         # A signed token without a record was minted after the backup from which the database was restored.
-        return JoinRefusal("SWL-100")
+        return JoinRefusal(Code.JOIN_REFUSED)
     return (
         check.revoked(token.jti, token.revoked_ms)
         or check.expired(applicant.claims.expires_s, applicant.now_ms / 1000)
@@ -183,7 +184,7 @@ def _impossible_number(profile: Profile) -> str | None:
 
 
 def _invalid(detail: str, hint: str) -> JoinRefusal:
-    return JoinRefusal("SWL-608", {"detail": detail, "hint": hint})
+    return JoinRefusal(Code.REQUEST_REFUSED, {"detail": detail, "hint": hint})
 
 
 def _device_refusal(applicant: Applicant, name: str) -> JoinRefusal | None:
@@ -198,7 +199,7 @@ def _device_refusal(applicant: Applicant, name: str) -> JoinRefusal | None:
         return refusal
     # A device that reports too little to differ from a blocked one counts as the blocked one.
     blocked = [node for node in applicant.facts.blocked if same_device(node.profile, profile) is not False]
-    return JoinRefusal("SWL-111", {"name": blocked[0].name}) if blocked else None
+    return JoinRefusal(Code.NODE_BLOCKED, {"name": blocked[0].name}) if blocked else None
 
 
 def _class_refusal(allowed: tuple[str, ...], profile: Profile) -> JoinRefusal | None:
@@ -211,7 +212,7 @@ def _class_refusal(allowed: tuple[str, ...], profile: Profile) -> JoinRefusal | 
     is_sized = (profile.hardware.device_type or "") in SIZED_KINDS and node_class != IOT
     if not allowed_classes or node_class in allowed_classes or (is_sized and EDGE in allowed_classes):
         return None
-    return JoinRefusal("SWL-108", {"allowed": ", ".join(allowed), "found": node_class.lower()})
+    return JoinRefusal(Code.TOKEN_CLASS, {"allowed": ", ".join(allowed), "found": node_class.lower()})
 
 
 def _lapsed_twin(applicant: Applicant, name: str) -> str | None:
@@ -304,14 +305,16 @@ def judge_renewal(node: NodeRecord, now_ms: int, grace_ms: int = GRACE_MS) -> Jo
         grace_ms: Time after its expiry in which a certificate may still be renewed (C5).
     """
     if node.state in PAST or node.replaced_by is not None:
-        return JoinRefusal("SWL-207")
+        return JoinRefusal(Code.NODE_REVOKED)
     expired_ms = now_ms - counts_from_ms(node)
     if expired_ms > grace_ms:
         detail = (
             f"it expired {spoken(expired_ms / 1000)} ago, longer than the {spoken(grace_ms / 1000)} of grace"
         )
         # Released agents support SWL-203; ``means`` is for newer ones with a better text.
-        return JoinRefusal("SWL-203", {"detail": detail, "means": "SWL-213", "name": node.name})
+        return JoinRefusal(
+            Code.CERTIFICATE_REFUSED, {"detail": detail, "means": Code.GRACE_OVER, "name": node.name}
+        )
     return None
 
 

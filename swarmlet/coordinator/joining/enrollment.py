@@ -22,7 +22,7 @@ from swarmlet.coordinator.authority.ca import Authority, BadCsrError, CheckedCsr
 from swarmlet.coordinator.host.limiter import Limiter, Rate, source_of
 from swarmlet.coordinator.joining import admission_rules
 from swarmlet.coordinator.joining.admission_rules import UNPROVEN, Admit, Applicant, Ceiling, Repeat
-from swarmlet.coordinator.members.keeping import greeted
+from swarmlet.coordinator.nodes.volume_records import greeted
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import (
     AdmitNode,
@@ -32,7 +32,7 @@ from swarmlet.coordinator.store.commands import (
 )
 from swarmlet.coordinator.store.results import Admission, Apply
 from swarmlet.coordinator.store.sqlite import Store
-from swarmlet.errors import RefusedError, SwarmletError, UsageError
+from swarmlet.errors import Code, RefusedError, SwarmletError, UsageError
 from swarmlet.link.messages import (
     Admitted,
     Hello,
@@ -253,16 +253,18 @@ class Enrollment:
         try:
             return _Proven(claims, check_csr(request.csr))
         except BadCsrError as bad:
-            return _Proven(claims, JoinRefusal("SWL-608", {"detail": str(bad), "hint": "update swarmlet"}))
+            return _Proven(
+                claims, JoinRefusal(Code.REQUEST_REFUSED, {"detail": str(bad), "hint": "update swarmlet"})
+            )
 
     async def _repeat_answer(self, first: Admission, token: TokenRecord | None) -> Admitted | Refused:
         """Repeat the first answer for a device that did not get it."""
         node = await self._store.read(queries.node, first.node_uid)
         refusal = None if node is None else self._judge_renewal(node)
-        if node is None or (refusal is not None and refusal.code == "SWL-207"):
+        if node is None or (refusal is not None and refusal.code == Code.NODE_REVOKED):
             # The node was removed since, so its device needs another token.
             used_up = token and check.used_up(token.jti, token.uses, token.max_uses)
-            raise (used_up or JoinRefusal("SWL-100")).to_error()
+            raise (used_up or JoinRefusal(Code.JOIN_REFUSED)).to_error()
         if refusal is not None:
             raise refusal.to_error()
         chain = self._authority.complete(first.chain[0])
@@ -296,7 +298,7 @@ class Enrollment:
         if not isinstance(failure, RefusedError | UsageError):
             # The coordinator itself failed (a full disk, for example), so the device may retry.
             logger.error("a join could not be recorded", extra={"code": failure.code, "peer": seen})
-            return Refused("SWL-116", {"theirs": failure.code}, now_ms, seen, retry_after_ms=5000)
+            return Refused(Code.CLUSTER_TROUBLED, {"theirs": failure.code}, now_ms, seen, retry_after_ms=5000)
         self._limiter.failed(source, self._clock.boot())
         await self._record(failure, request, seen, now_ms)
         return Refused(failure.code, failure.fields, now_ms, seen)
@@ -329,12 +331,12 @@ class Enrollment:
         wait_s = max(limit.wait_s(node.node_uid, now_s) for limit in (self._renewals, self._certificates))
         if wait_s > 0:
             detail = {"detail": f"it asks too often; again in {int(wait_s) + 1} s"}
-            return Refused("SWL-203", detail, now_ms, retry_after_ms=int(wait_s * 1000) + 1)
+            return Refused(Code.CERTIFICATE_REFUSED, detail, now_ms, retry_after_ms=int(wait_s * 1000) + 1)
         self._renewals.failed(node.node_uid, now_s)
         try:
             return await self._renew(node, request, now_ms)
         except BadCsrError as bad:
-            return Refused("SWL-203", {"detail": str(bad)}, now_ms)
+            return Refused(Code.CERTIFICATE_REFUSED, {"detail": str(bad)}, now_ms)
         except SwarmletError as failure:
             return Refused(failure.code, failure.fields, now_ms)
 
@@ -435,4 +437,4 @@ def _decode(signed: bytes) -> Claims | None:
 
 def _wait(seen: str, retry_ms: int) -> Refused:
     seconds = str(-(-retry_ms // 1000))
-    return Refused("SWL-110", {"seen": portless(seen), "seconds": seconds}, retry_after_ms=retry_ms)
+    return Refused(Code.JOIN_THROTTLED, {"seen": portless(seen), "seconds": seconds}, retry_after_ms=retry_ms)

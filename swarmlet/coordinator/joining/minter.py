@@ -1,4 +1,4 @@
-"""Signs and records tokens: the shell of ``minting.py``. The token's one-use key never comes here.
+"""Signs and records tokens: the shell of ``token_claims.py``. The token's one-use key never comes here.
 
 A token is recorded before it is returned, so every token in use has a record.
 """
@@ -11,12 +11,12 @@ from collections.abc import Awaitable, Callable
 from swarmlet import _native
 from swarmlet.clock import Clock
 from swarmlet.coordinator.authority.ca import Authority
-from swarmlet.coordinator.joining.minting import Mint, build_claims, intent
+from swarmlet.coordinator.joining.token_claims import Mint, build_claims, intent
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import MintToken
 from swarmlet.coordinator.store.results import Apply
 from swarmlet.coordinator.store.sqlite import Store
-from swarmlet.errors import error, from_native, invalid_request
+from swarmlet.errors import Code, error, from_native, invalid_request
 from swarmlet.model.requests import MintRequest
 from swarmlet.model.views import Installer, MintedView
 from swarmlet.tokens.claims import Claims
@@ -119,7 +119,7 @@ class Minter:
         """Return the recorded claims of a repeated request; their Ed25519 signature is always the same."""
         token = await self._store.read(queries.token, jti)
         if token is None:
-            raise error("SWL-604", name=jti)
+            raise error(Code.TOKEN_NOT_FOUND, name=jti)
         return token.claims
 
     def _view(self, signed: bytes, labels: dict[str, str], installer: Installer | None) -> MintedView:

@@ -14,12 +14,12 @@ from typing import Final
 
 from swarmlet.clock import Clock
 from swarmlet.coordinator.host.limiter import source_of
-from swarmlet.coordinator.joining.minting import permission
 from swarmlet.coordinator.joining.pairings import Approval, Came, Pairing, Pairings, State
-from swarmlet.coordinator.members.connections import Handler, Peer
+from swarmlet.coordinator.joining.token_claims import permission
+from swarmlet.coordinator.nodes.connections import Handler, Peer
 from swarmlet.coordinator.store.commands import AnyCommand, SetPairing
 from swarmlet.coordinator.store.results import Result
-from swarmlet.errors import SwarmletError, error, invalid_request
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link import messages as m
 from swarmlet.model.pairing import RANDOM
 from swarmlet.model.requests import MintRequest
@@ -166,7 +166,7 @@ class PairingService:
             return refused
         except Exception as bug:
             logger.exception("an approval failed")
-            return error("SWL-799", detail=f"an approval failed: {type(bug).__name__}")
+            return error(Code.INTERNAL, detail=f"an approval failed: {type(bug).__name__}")
         return None
 
     async def _approve(self, pairing: Pairing, allow: frozenset[str], actor: str) -> None:
@@ -185,7 +185,11 @@ class PairingService:
         if not self._table.approve(pairing, approval, self._clock.boot()):
             # The minted token stays unused: only the device could use it, and the device does not get it.
             refusal = self._table.over(pairing, allow)
-            raise refusal.to_error() if refusal is not None else error("SWL-618", name=pairing.code)
+            raise (
+                refusal.to_error()
+                if refusal is not None
+                else error(Code.PAIRING_NOT_FOUND, name=pairing.code)
+            )
         logger.info("a device was approved", extra={"device": asking.name, "actor": actor})
 
     def made(self, jti: str) -> bool:

@@ -19,6 +19,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
+from swarmlet.errors import Code
 from swarmlet.link.messages import PairRequest
 from swarmlet.model.classification import parse_class
 from swarmlet.model.names import is_node_name
@@ -135,14 +136,14 @@ class Pairings:
         self.on = on
         for pairing in self._pairings.values() if not on else ():
             if pairing.state in {State.OFFERED, State.PENDING}:
-                pairing.state, pairing.refused = State.SPENT, JoinRefusal("SWL-119")
+                pairing.state, pairing.refused = State.SPENT, JoinRefusal(Code.PAIRING_OFF)
 
     # ---- devices
 
     def begin(self, asking: PairRequest, origin: Came, now: float) -> Pairing | JoinRefusal:
         """Reserve a place for a device, or refuse the device."""
         self._expire(now)
-        refusal = None if self.on else JoinRefusal("SWL-119")
+        refusal = None if self.on else JoinRefusal(Code.PAIRING_OFF)
         refusal = refusal or _shape_refusal(asking) or self._no_room(origin.source, now)
         if refusal is not None:
             return refusal
@@ -176,9 +177,9 @@ class Pairings:
         if isinstance(pairing, JoinRefusal):
             return pairing
         if pairing.state is not State.OFFERED or pairing.exporter != exporter:
-            return JoinRefusal("SWL-121")
+            return JoinRefusal(Code.PAIRING_OVER)
         if not opens(value, pairing.asking.commitment):
-            pairing.state, pairing.refused = State.SPENT, JoinRefusal("SWL-121")
+            pairing.state, pairing.refused = State.SPENT, JoinRefusal(Code.PAIRING_OVER)
             return pairing.refused
         asking = pairing.asking
         pairing.code = code_of(
@@ -203,7 +204,7 @@ class Pairings:
         if isinstance(pairing, JoinRefusal):
             return pairing
         pairing.asked = now
-        return pairing if pairing.state in {State.PENDING, State.APPROVED} else JoinRefusal("SWL-121")
+        return pairing if pairing.state in {State.PENDING, State.APPROVED} else JoinRefusal(Code.PAIRING_OVER)
 
     # ---- administrators
 
@@ -228,7 +229,7 @@ class Pairings:
             names = [Named(pairing.pairing_id, pairing.pairing_id) for pairing in compared]
         else:
             names = [Named(pairing.pairing_id, pairing.code) for pairing in compared if pairing.code == code]
-        return self._pairings[resolve(code or reference, names, "SWL-618")]
+        return self._pairings[resolve(code or reference, names, Code.PAIRING_NOT_FOUND)]
 
     @staticmethod
     def over(pairing: Pairing, allow: frozenset[str]) -> JoinRefusal | None:
@@ -236,15 +237,17 @@ class Pairings:
         if pairing.state is State.APPROVED and pairing.allow != allow:
             options = f"--allow {','.join(sorted(pairing.allow))}" if pairing.allow else "no --allow"
             return JoinRefusal(
-                "SWL-608",
+                Code.REQUEST_REFUSED,
                 {"detail": f"{pairing.code} was approved already, with {options}"} | _revoke_hint(pairing),
             )
         if pairing.state is State.DENIED:
             hint = "let the device ask again"
-            return JoinRefusal("SWL-608", {"detail": f"{pairing.code} was denied already", "hint": hint})
+            return JoinRefusal(
+                Code.REQUEST_REFUSED, {"detail": f"{pairing.code} was denied already", "hint": hint}
+            )
         if pairing.state is State.SPENT:
             hint = "stratoswarm cluster discovery on  and let the device ask again"
-            return JoinRefusal("SWL-608", {"detail": "devices may not ask any more", "hint": hint})
+            return JoinRefusal(Code.REQUEST_REFUSED, {"detail": "devices may not ask any more", "hint": hint})
         return None
 
     def approve(self, pairing: Pairing, approval: Approval, now: float) -> bool:
@@ -265,9 +268,10 @@ class Pairings:
         """Deny a device, whose place stays taken; return a refusal if it already has its token."""
         if pairing.state is State.APPROVED:
             return JoinRefusal(
-                "SWL-608", {"detail": f"{pairing.code} was approved already"} | _revoke_hint(pairing)
+                Code.REQUEST_REFUSED,
+                {"detail": f"{pairing.code} was approved already"} | _revoke_hint(pairing),
             )
-        pairing.state, pairing.refused = State.DENIED, JoinRefusal("SWL-120")
+        pairing.state, pairing.refused = State.DENIED, JoinRefusal(Code.PAIRING_DENIED)
         return None
 
     # ---- places
@@ -276,7 +280,7 @@ class Pairings:
         self._expire(now)
         pairing = self._pairings.get(pairing_id)
         if pairing is None:
-            return JoinRefusal("SWL-121")
+            return JoinRefusal(Code.PAIRING_OVER)
         return pairing.refused or pairing
 
     def _expire(self, now: float) -> None:
@@ -296,23 +300,28 @@ def _revoke_hint(pairing: Pairing) -> dict[str, str]:
 
 
 def _busy(pairings: Iterable[Pairing], now: float) -> JoinRefusal:
-    return JoinRefusal("SWL-122", {"seconds": str(int(min(pairing.ends for pairing in pairings) - now) + 1)})
+    return JoinRefusal(
+        Code.PAIRING_BUSY, {"seconds": str(int(min(pairing.ends for pairing in pairings) - now) + 1)}
+    )
 
 
 def _shape_refusal(asking: PairRequest) -> JoinRefusal | None:
     """Refuse a request that no swarmlet device sends."""
     if len(asking.public_key) != 32 or len(asking.commitment) != RANDOM:
         return JoinRefusal(
-            "SWL-608", {"detail": "a key in this request is not a key", "hint": "update swarmlet"}
+            Code.REQUEST_REFUSED, {"detail": "a key in this request is not a key", "hint": "update swarmlet"}
         )
     if not is_node_name(asking.name) or parse_class(asking.node_class) is None:
         detail = "the device has a wrong name or class"
-        return JoinRefusal("SWL-608", {"detail": detail, "hint": "set SWARM_NODE_NAME"})
+        return JoinRefusal(Code.REQUEST_REFUSED, {"detail": detail, "hint": "set SWARM_NODE_NAME"})
     described = asking.hardware, asking.version
     if len(asking.hardware) > MOST_HARDWARE or len(asking.version) > 64:
-        return JoinRefusal("SWL-608", {"detail": "its description is too long", "hint": "update swarmlet"})
+        return JoinRefusal(
+            Code.REQUEST_REFUSED, {"detail": "its description is too long", "hint": "update swarmlet"}
+        )
     if any(text != printable(text) for text in described):
         return JoinRefusal(
-            "SWL-608", {"detail": "its description holds control characters", "hint": "update swarmlet"}
+            Code.REQUEST_REFUSED,
+            {"detail": "its description holds control characters", "hint": "update swarmlet"},
         )
     return None

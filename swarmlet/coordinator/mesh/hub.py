@@ -18,13 +18,13 @@ from typing import NamedTuple
 from swarmlet import _native
 from swarmlet.clock import Clock
 from swarmlet.coordinator.host.numbers import read_number, write_number
-from swarmlet.coordinator.members.connections import Handler, Peer, node_bytes
-from swarmlet.coordinator.members.session import Phase
-from swarmlet.coordinator.mesh.happenings import Happening, Happenings
-from swarmlet.coordinator.mesh.measuring import Measuring
+from swarmlet.coordinator.mesh.node_events import Happening, Happenings
+from swarmlet.coordinator.mesh.round_trips import Measuring
+from swarmlet.coordinator.nodes.connections import Handler, Peer, node_bytes
+from swarmlet.coordinator.nodes.session import Phase
 from swarmlet.coordinator.store.commands import AnyCommand, NodeTransition, RecallRemovals, SuspectNodes
 from swarmlet.coordinator.store.results import Apply, Result
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link import messages as m
 from swarmlet.link.events import Gossip, GossipBody
 from swarmlet.link.pieces import Assembly, pieces
@@ -305,10 +305,10 @@ class Hub:
         if key in self._event_keys:
             return
         if self._authority is None:
-            raise error("SWL-617", detail="this cluster does not gossip")
+            raise error(Code.EVENT_UNTOLD, detail="this cluster does not gossip")
         payload = text.encode()
         if not self._mesh.broadcast(payload):
-            raise error("SWL-617", detail=f"it has {len(payload)} bytes and may have 512")
+            raise error(Code.EVENT_UNTOLD, detail=f"it has {len(payload)} bytes and may have 512")
         self._event_keys.append(key)
         self.happenings.add(self._clock.wall_ms(), "gossip", "event", "", text)
 

@@ -12,10 +12,10 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from swarmlet.coordinator.fitting.facts import Demand, NodeFacts, Usage
-from swarmlet.coordinator.fitting.filters import NodeRefusal, barred, crowded
-from swarmlet.coordinator.fitting.groups import Group, NodeRef
-from swarmlet.coordinator.fitting.refusals import Refusals
+from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage
+from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, crowded
+from swarmlet.coordinator.feasibility.groups import Group, NodeRef
+from swarmlet.coordinator.feasibility.refusals import Refusals
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.ranking import Ranking
 from swarmlet.coordinator.scheduling.scoring import worth

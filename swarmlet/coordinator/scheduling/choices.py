@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from swarmlet.coordinator.fitting.filters import NodeRefusal
+from swarmlet.coordinator.feasibility.filters import NodeRefusal
 from swarmlet.coordinator.scheduling.candidates import Candidates, Pick
 from swarmlet.coordinator.scheduling.scoring import shown
-from swarmlet.coordinator.scheduling.together import Seat
+from swarmlet.coordinator.scheduling.together import AppPlacement
 from swarmlet.coordinator.scheduling.volume_affinity import why_not
 from swarmlet.coordinator.state.replicas import Replicas, is_live
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -68,7 +68,7 @@ def choose_home(candidates: Candidates, workload: WorkloadRecord, home: NodeReco
     return Choice(None, [(home.name, reason)], reason.reason)
 
 
-def choose_seat(candidates: Candidates, seat: Seat, *, table: int) -> Choice:
+def choose_seat(candidates: Candidates, seat: AppPlacement, *, table: int) -> Choice:
     """Choose the node of the replica's application, if that node accepts the replica."""
     if seat.node is None:
         return Choice(None, [], seat.reason)

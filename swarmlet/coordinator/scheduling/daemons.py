@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.facts import Demand, NodeFacts, Usage, demand_of
-from swarmlet.coordinator.fitting.filters import NodeRefusal, barred, crowded, unmet
+from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage, demand_of
+from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, crowded, unmet
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.losses import loss_on, misses_volume, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live

@@ -7,7 +7,7 @@ from uuid import UUID
 
 from swarmlet import _native
 from swarmlet.clock import Clock
-from swarmlet.coordinator.fitting.loads import UNKNOWN_LOAD, Loads
+from swarmlet.coordinator.feasibility.loads import UNKNOWN_LOAD, Loads
 
 #: Seconds for which loads are reused: heartbeats come every few seconds, plans may come in bursts.
 GOOD_S = 2.0

@@ -12,8 +12,8 @@ from itertools import groupby, takewhile
 from operator import attrgetter
 from typing import Final
 
-from swarmlet.coordinator.fitting.facts import demand_of
-from swarmlet.coordinator.fitting.filters import NodeRefusal
+from swarmlet.coordinator.feasibility.facts import demand_of
+from swarmlet.coordinator.feasibility.filters import NodeRefusal
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.choices import SHOWN, Choice, choose_any
 from swarmlet.coordinator.scheduling.node_pool import NodePool

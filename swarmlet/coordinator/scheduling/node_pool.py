@@ -12,12 +12,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Final, NamedTuple
 
-from swarmlet.coordinator.fitting.conditions import Conditions
-from swarmlet.coordinator.fitting.facts import Demand, NodeFacts, Usage
-from swarmlet.coordinator.fitting.filters import NodeRefusal, barred, crowded, unmet
-from swarmlet.coordinator.fitting.groups import Group, Groups, NodeRef
-from swarmlet.coordinator.fitting.loads import Loads
-from swarmlet.coordinator.fitting.refusals import Refusals
+from swarmlet.coordinator.feasibility.conditions import Conditions
+from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage
+from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, crowded, unmet
+from swarmlet.coordinator.feasibility.groups import Group, Groups, NodeRef
+from swarmlet.coordinator.feasibility.loads import Loads
+from swarmlet.coordinator.feasibility.refusals import Refusals
 from swarmlet.coordinator.scheduling.ranking import Ranking
 from swarmlet.model.constraints import Constraint
 from swarmlet.model.records import NodeRecord

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from swarmlet.coordinator.scheduling.rebalance import Move, best_place, is_well
-from swarmlet.coordinator.scheduling.rollout import starts_first
+from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.model.ailments import MEANINGS, STRAINS
 from swarmlet.model.membership import NodeState
+from swarmlet.model.node_conditions import MEANINGS, STRAINS
 from swarmlet.model.workload import AssignmentState
 
 

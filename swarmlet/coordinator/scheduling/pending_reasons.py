@@ -11,9 +11,9 @@ from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from swarmlet.coordinator.fitting.facts import Capacity, Demand, NodeFacts, Usage, demand_of
-from swarmlet.coordinator.fitting.filters import barred, crowded, unmet
-from swarmlet.coordinator.fitting.groups import Group
+from swarmlet.coordinator.feasibility.facts import Capacity, Demand, NodeFacts, Usage, demand_of
+from swarmlet.coordinator.feasibility.filters import barred, crowded, unmet
+from swarmlet.coordinator.feasibility.groups import Group
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live

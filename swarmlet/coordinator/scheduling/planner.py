@@ -1,7 +1,7 @@
 """Decides on which node each replica runs, and why. Pure.
 
-For every replica :func:`judge` returns the next step for its newest assignment. ``filters.py`` excludes
-the nodes that cannot run it, and :mod:`.scoring` ranks the others. Laws, tested as properties:
+For every replica :func:`judge` returns the next step for its newest assignment. ``feasibility/filters.py``
+excludes the nodes that cannot run it, and :mod:`.scoring` ranks the others. Laws, tested as properties:
 
 * at most one assignment of a replica has not ended, and a new one has a higher epoch than all before it;
 * no replica is put on a node that a filter refuses;
@@ -33,7 +33,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.facts import demand_of
+from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.scheduling import missing_commands, sidecars
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.choices import (
@@ -55,12 +55,12 @@ from swarmlet.coordinator.scheduling.replica_steps import (
     judge,
     patience,
 )
-from swarmlet.coordinator.scheduling.rollout import starts_first
 from swarmlet.coordinator.scheduling.shared_volumes import Shared, SharedVolumes
 from swarmlet.coordinator.scheduling.successors import Successors, may_fall_back
 from swarmlet.coordinator.scheduling.together import Applications
 from swarmlet.coordinator.scheduling.turns import Turns
-from swarmlet.coordinator.scheduling.update_window import advance
+from swarmlet.coordinator.scheduling.updates.rollout import starts_first
+from swarmlet.coordinator.scheduling.updates.update_window import advance
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.losses import loss_of, misses_volume, why_lost

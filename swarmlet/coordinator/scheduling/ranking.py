@@ -10,9 +10,9 @@ from bisect import bisect_left, insort
 from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
 
-from swarmlet.coordinator.fitting.facts import Demand, NodeFacts, Usage
-from swarmlet.coordinator.fitting.filters import NodeRefusal, crowded
-from swarmlet.coordinator.fitting.groups import Group
+from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage
+from swarmlet.coordinator.feasibility.filters import NodeRefusal, crowded
+from swarmlet.coordinator.feasibility.groups import Group
 from swarmlet.coordinator.scheduling.scoring import worth
 from swarmlet.model.workload import Resources
 

@@ -13,15 +13,15 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.facts import demand_of
+from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.node_pool import NodePool
-from swarmlet.coordinator.scheduling.rollout import starts_first
+from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.scheduling.volume_affinity import stays
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store.work_commands import Steer
-from swarmlet.model.ailments import NODE_FAULTS, is_ill
 from swarmlet.model.membership import NodeState
+from swarmlet.model.node_conditions import NODE_FAULTS, is_ill
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.workload import AssignmentState, RestartPolicy

@@ -14,19 +14,19 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from msgspec.structs import replace
 
 from swarmlet.clock import Clock
-from swarmlet.coordinator.members.brake import Suspension
-from swarmlet.coordinator.members.node_states import NodeStates
-from swarmlet.coordinator.scheduling.image_fetches import Fetch, ImageFetches
+from swarmlet.coordinator.nodes.brake import Suspension
+from swarmlet.coordinator.nodes.node_states import NodeStates
 from swarmlet.coordinator.scheduling.overload_relief import OverloadRelief, relief
 from swarmlet.coordinator.scheduling.planner import Plan, explain, plan
 from swarmlet.coordinator.scheduling.rebalance import Move, going_back, moving, stranded
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
+from swarmlet.coordinator.scheduling.updates.image_fetches import Fetch, ImageFetches
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.work_commands import Place, PlanAssignments
 from swarmlet.errors import SwarmletError
-from swarmlet.model.ailments import strain_of
+from swarmlet.model.node_conditions import strain_of
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.views import PlacementView
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 import functools
 from typing import NamedTuple
 
-from swarmlet.coordinator.fitting.facts import NodeFacts, Usage
+from swarmlet.coordinator.feasibility.facts import NodeFacts, Usage
 from swarmlet.model.health import Health
 from swarmlet.model.workload import Resources
 

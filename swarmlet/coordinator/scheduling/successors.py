@@ -11,15 +11,15 @@ from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
 from typing import Any
 
-from swarmlet.coordinator.fitting.facts import Demand, Usage, demand_of
-from swarmlet.coordinator.fitting.filters import NodeRefusal, refuse
+from swarmlet.coordinator.feasibility.facts import Demand, Usage, demand_of
+from swarmlet.coordinator.feasibility.filters import NodeRefusal, refuse
 from swarmlet.coordinator.scheduling.candidates import Candidates
-from swarmlet.coordinator.scheduling.copies import Now, Successor
 from swarmlet.coordinator.scheduling.daemons import unwanted
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.replica_steps import ImageKey, PlanContext
 from swarmlet.coordinator.scheduling.sidecars import follows_update, latest_sidecars
-from swarmlet.coordinator.scheduling.together import Applications, Seat, members_of
+from swarmlet.coordinator.scheduling.together import Applications, AppPlacement, members_of
+from swarmlet.coordinator.scheduling.updates.copies import Now, Successor
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.losses import loss_of, loss_on, why_lost
@@ -144,7 +144,7 @@ class _Room:
         self._successors.reserve(self._workload, record, node_uid)
 
     @cached_property
-    def _seat(self) -> Seat | None:
+    def _seat(self) -> AppPlacement | None:
         return self._successors.applications.seat(self._workload)
 
     def _node_for(self, record: AssignmentRecord) -> Successor:
@@ -172,7 +172,7 @@ class _Room:
             return self._on_seat(self._seat, record)
         return self._elsewhere(record) if self._refusal(own, record) else Successor(own.node_uid)
 
-    def _on_seat(self, seat: Seat, record: AssignmentRecord) -> Successor:
+    def _on_seat(self, seat: AppPlacement, record: AssignmentRecord) -> Successor:
         if seat.node is None:
             return _no_fit(seat.reason)
         refusal = self._refusal(seat.node, record)

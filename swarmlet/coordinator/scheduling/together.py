@@ -14,11 +14,11 @@ from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.facts import Demand, Usage, demand_of
-from swarmlet.coordinator.fitting.filters import NodeRefusal, crowded
+from swarmlet.coordinator.feasibility.facts import Demand, Usage, demand_of
+from swarmlet.coordinator.feasibility.filters import NodeRefusal, crowded
 from swarmlet.coordinator.scheduling.candidates import Candidates, Pick
-from swarmlet.coordinator.scheduling.copies import is_drained
 from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.scheduling.updates.copies import is_drained
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.losses import loss_of, why_lost
@@ -30,7 +30,7 @@ from swarmlet.model.workload import NO_PORTS, Resources, WorkloadSpec
 _Number = TypeVar("_Number", int, float)
 
 
-class Seat(NamedTuple):
+class AppPlacement(NamedTuple):
     """The node of an application, with the reason why it is that one; without a node, why there is none."""
 
     node: NodeRecord | None
@@ -57,9 +57,9 @@ class Applications:
     def __init__(self, cluster: ClusterState, pool: NodePool) -> None:
         self._cluster = cluster
         self._pool = pool
-        self._chosen: dict[str, Seat] = {}
+        self._chosen: dict[str, AppPlacement] = {}
 
-    def seat(self, workload: WorkloadRecord) -> Seat | None:
+    def seat(self, workload: WorkloadRecord) -> AppPlacement | None:
         """Return the node for a workload; ``None`` when it may run anywhere."""
         app = workload.spec.app
         if not workload.spec.together:
@@ -69,7 +69,7 @@ class Applications:
             self._chosen[app] = current_seat(self._cluster, app, members) or self._best(app, members)
         return self._chosen[app]
 
-    def elsewhere(self, app: str) -> Seat | None:
+    def elsewhere(self, app: str) -> AppPlacement | None:
         """Return another node for an application without data, all of whose workloads have new versions."""
         members = list(members_of(self._cluster, app))
         if homes_of(self._cluster, members) or not all(
@@ -82,15 +82,15 @@ class Applications:
         self._chosen[app] = seat
         return seat
 
-    def _best(self, app: str, members: Collection[WorkloadRecord]) -> Seat:
+    def _best(self, app: str, members: Collection[WorkloadRecord]) -> AppPlacement:
         for member in members:
             for loss in filter(None, (loss_of(self._cluster, member, number) for number in member.numbers)):
-                return Seat(None, why_lost(self._cluster, loss))
+                return AppPlacement(None, why_lost(self._cluster, loss))
         specs = [(member.spec, member.wanted) for member in members]
         best = best_place(self._cluster, self._pool, specs)
         if best.pick is None:
-            return Seat(None, f"no node has room for all of {app}: {best.reason}")
-        return Seat(self._cluster.nodes[best.pick.node_uid], runs_on(app))
+            return AppPlacement(None, f"no node has room for all of {app}: {best.reason}")
+        return AppPlacement(self._cluster.nodes[best.pick.node_uid], runs_on(app))
 
 
 def _is_unstarted(cluster: ClusterState, workload: WorkloadRecord) -> bool:
@@ -111,11 +111,11 @@ def members_of(cluster: ClusterState, app: str) -> Iterator[WorkloadRecord]:
             yield workload
 
 
-def current_seat(cluster: ClusterState, app: str, members: Collection[WorkloadRecord]) -> Seat | None:
+def current_seat(cluster: ClusterState, app: str, members: Collection[WorkloadRecord]) -> AppPlacement | None:
     """Return the node that has the volumes of an application, or runs it; ``None`` before it has one."""
     homes = homes_of(cluster, members)
     if homes:
-        return Seat(cluster.nodes[_commonest(homes)], f"the data of its application {app} is on")
+        return AppPlacement(cluster.nodes[_commonest(homes)], f"the data of its application {app} is on")
     current, earlier = Counter[str](), Counter[str]()
     for member in members:
         for record in cluster.latest(member.workload_id).values():
@@ -126,7 +126,7 @@ def current_seat(cluster: ClusterState, app: str, members: Collection[WorkloadRe
             elif _may_stay(cluster.nodes.get(record.node_uid)):
                 (current if record.version == member.version else earlier)[record.node_uid] += 1
     counts = current or earlier
-    return Seat(cluster.nodes[_commonest(counts)], runs_on(app)) if counts else None
+    return AppPlacement(cluster.nodes[_commonest(counts)], runs_on(app)) if counts else None
 
 
 def homes_of(cluster: ClusterState, members: Iterable[WorkloadRecord]) -> Counter[str]:

@@ -10,8 +10,8 @@ import heapq
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from swarmlet.coordinator.fitting.facts import Demand
-from swarmlet.coordinator.fitting.pending import Turn, turn_of
+from swarmlet.coordinator.feasibility.facts import Demand
+from swarmlet.coordinator.feasibility.pending import Turn, turn_of
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.cluster_state import ClusterState
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
-from swarmlet.coordinator.fitting.filters import NodeRefusal
+from swarmlet.coordinator.feasibility.filters import NodeRefusal
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.losses import loss_on
 from swarmlet.model.membership import PAST, NodeState

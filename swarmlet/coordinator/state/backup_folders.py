@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from swarmlet.coordinator.fitting.user_scopes import has_workload
+from swarmlet.coordinator.feasibility.user_scopes import has_workload
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.model.people import Granted

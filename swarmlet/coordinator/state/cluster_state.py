@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.conditions import Conditions
-from swarmlet.coordinator.fitting.facts import Usage, facts_of
-from swarmlet.coordinator.fitting.groups import Groups, NodeRef
-from swarmlet.coordinator.fitting.loads import Loads
-from swarmlet.coordinator.fitting.pending import Waiting
+from swarmlet.coordinator.feasibility.conditions import Conditions
+from swarmlet.coordinator.feasibility.facts import Usage, facts_of
+from swarmlet.coordinator.feasibility.groups import Groups, NodeRef
+from swarmlet.coordinator.feasibility.loads import Loads
+from swarmlet.coordinator.feasibility.pending import Waiting
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.homes import Homes, volumes_of
@@ -93,7 +93,7 @@ class ClusterState:
         self.daemons: set[str] = set()
         #: Workloads of which nothing is placed while their volumes are copied, each with the reason.
         self.holds: dict[str, str] = {}
-        #: The reason why no singleton starts yet (``members/singleton_hold.py``), or an empty text.
+        #: The reason why no singleton starts yet (``nodes/singleton_hold.py``), or an empty text.
         self.singleton_hold = ""
         #: Returns whether the disk of the deciding coordinator is full.
         self.is_disk_full: Callable[[], bool] = lambda: False
@@ -101,7 +101,7 @@ class ClusterState:
         self.workloads: dict[str, WorkloadRecord] = {}
         self.assignments: dict[str, AssignmentRecord] = {}
         self.health: dict[str, Health] = {}
-        #: The ailments that nodes report (``model/ailments.py``).
+        #: The ailments that nodes report (``model/node_conditions.py``).
         self.ailments: dict[str, tuple[str, ...]] = {}
         self._devices: dict[str, tuple[Lent, ...]] = {}
         #: The features of the agent of each node that sent a hello since the start (``model/features.py``).

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import lacks_volume
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.sizes import amount
@@ -93,7 +93,7 @@ def why_lost(cluster: ClusterState, loss: Loss) -> str:
     if loss.older_uid:
         facts.append(f"{older} has an older copy")
     name = f"{volume.workload}/{volume.name}"
-    failure = error("SWL-589", volume=name, node=node, last=", ".join(facts))
+    failure = error(Code.VOLUME_LOST, volume=name, node=node, last=", ".join(facts))
     return f"{failure};  {failure.next}"
 
 

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Collection
 from typing import Any
 
+from swarmlet.errors import Code
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -42,7 +43,7 @@ class Replicas:
         #: Ids of assignments that have just failed for want of their command, until the scheduler has looked
         #: for other nodes (``scheduling/missing_commands.py``).
         self.seeking: set[str] = set()
-        #: Cache of an exchange between its steps (``scheduling/rollout.py``).
+        #: Cache of an exchange between its steps (``updates/rollout.py``).
         self.seen: dict[int, Any] = {}
 
     def want(self, numbers: Collection[int], version: int) -> None:
@@ -97,7 +98,7 @@ def lacks_volume(record: AssignmentRecord) -> bool:
 
 def lacks_command(record: AssignmentRecord) -> bool:
     """Return whether a replica failed because its command does not exist."""
-    return record.state is AssignmentState.FAILED and record.reason.startswith("SWL-501")
+    return record.state is AssignmentState.FAILED and record.reason.startswith(Code.COMMAND_NOT_FOUND)
 
 
 def may_seek_command(workload: WorkloadRecord) -> bool:

@@ -15,9 +15,9 @@ from typing import Final
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.facts import Usage
-from swarmlet.coordinator.fitting.groups import Groups
-from swarmlet.coordinator.fitting.user_scopes import has_node, has_workload
+from swarmlet.coordinator.feasibility.facts import Usage
+from swarmlet.coordinator.feasibility.groups import Groups
+from swarmlet.coordinator.feasibility.user_scopes import has_node, has_workload
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.homes import Homes
 from swarmlet.coordinator.store.results import Result

@@ -18,7 +18,7 @@ from swarmlet.coordinator.state.repeat_counter import RepeatCounter
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Change, Result
 from swarmlet.coordinator.store.sqlite import Store
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 
 logger = logging.getLogger("swarmlet.coordinator.ledger")
 
@@ -89,7 +89,7 @@ class StateWriter:
             raise
         except Exception as bug:
             logger.exception("a command failed", extra={"command": type(command).__name__})
-            raise error("SWL-799", detail=f"{type(command).__name__}: {type(bug).__name__}") from bug
+            raise error(Code.INTERNAL, detail=f"{type(command).__name__}: {type(bug).__name__}") from bug
 
     def _on_change(self, change: Change) -> None:
         """Update memory after a change is on disk, and call the listeners."""

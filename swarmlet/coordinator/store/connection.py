@@ -12,11 +12,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from swarmlet.config import in_place
-from swarmlet.config.keeping import mounted
 from swarmlet.coordinator.host.disk import sync
 from swarmlet.coordinator.store import schema
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.system import in_place
+from swarmlet.system.permissions import mounted
 
 #: Larger files have only their state tables checked at open; the log's hash chain has its own check.
 _WHOLE_CHECK_BYTES: Final = 512 * 1024 * 1024
@@ -41,14 +41,16 @@ def translate(failure: Exception, path: Path) -> SwarmletError:
     if is_full(failure, path):
         return full(path)
     if primary in _UNWRITABLE:
-        return error("SWL-301", path=str(path.parent), detail="; ".join((str(failure), *far_away(path))))
+        return error(
+            Code.DATA_DIR_UNWRITABLE, path=str(path.parent), detail="; ".join((str(failure), *far_away(path)))
+        )
     # For text that is not UTF-8 the sqlite3 module raises an OperationalError without a code.
     unreadable = isinstance(failure, ValueError | TypeError) or (
         isinstance(failure, sqlite3.OperationalError) and primary is None
     )
     if primary in _DAMAGED or unreadable:
-        return error("SWL-602", path=str(path), detail=str(failure))
-    return error("SWL-799", detail=f"the cluster database: {failure}")
+        return error(Code.STORE_DAMAGED, path=str(path), detail=str(failure))
+    return error(Code.INTERNAL, detail=f"the cluster database: {failure}")
 
 
 def far_away(path: Path) -> tuple[str, ...]:
@@ -69,7 +71,7 @@ def far_away(path: Path) -> tuple[str, ...]:
 
 def full(path: Path) -> SwarmletError:
     """Return the error for a full disk."""
-    return error("SWL-302", path=str(path.parent))
+    return error(Code.DISK_FULL, path=str(path.parent))
 
 
 def is_full(failure: Exception, path: Path) -> bool:
@@ -92,7 +94,9 @@ def translated(path: Path) -> Iterator[None]:
     except (sqlite3.Error, ValueError, TypeError) as failure:
         raise translate(failure, path) from failure
     except OSError as failure:
-        raise error("SWL-301", path=str(path.parent), detail=failure.strerror or str(failure)) from failure
+        raise error(
+            Code.DATA_DIR_UNWRITABLE, path=str(path.parent), detail=failure.strerror or str(failure)
+        ) from failure
 
 
 @contextlib.contextmanager
@@ -184,20 +188,20 @@ def _create(path: Path) -> None:
 def _inspect(path: Path) -> None:
     """Check the file over a read-only connection."""
     if path.stat().st_size == 0:
-        raise error("SWL-602", path=str(path), detail="the file is empty")
+        raise error(Code.STORE_DAMAGED, path=str(path), detail="the file is empty")
     db = _connect(f"{path.absolute().as_uri()}?mode=ro")
     try:
         version = int(db.execute("PRAGMA user_version").fetchone()[0])
         is_cluster_database = db.execute("PRAGMA application_id").fetchone()[0] == schema.APPLICATION_ID
         if not is_cluster_database or version < 1:
-            raise error("SWL-602", path=str(path), detail="it is not a cluster database")
+            raise error(Code.STORE_DAMAGED, path=str(path), detail="it is not a cluster database")
         if version > schema.VERSION:
-            raise error("SWL-609", path=str(path), theirs=str(version), ours=str(schema.VERSION))
+            raise error(Code.STORE_NEWER, path=str(path), theirs=str(version), ours=str(schema.VERSION))
         problem = _quick_check(db, path)
     finally:
         db.close()
     if problem:
-        raise error("SWL-602", path=str(path), detail=problem)
+        raise error(Code.STORE_DAMAGED, path=str(path), detail=problem)
 
 
 def _quick_check(db: sqlite3.Connection, path: Path) -> str:

@@ -15,7 +15,7 @@ from swarmlet.coordinator.store.update_commands import (
     StepNodeUpdate,
     StopNodeUpdate,
 )
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.node_updates import NodeUpdateRecord, NodeUpdateRequest, Stage, Step
 from swarmlet.model.releases import Release
 
@@ -74,14 +74,14 @@ def start(db: sqlite3.Connection, command: StartNodeUpdate, effects: Effects) ->
 def stop(db: sqlite3.Connection, _command: StopNodeUpdate, effects: Effects) -> None:
     """Mark the update as stopped."""
     if not db.execute("UPDATE node_update SET stopped = 1").rowcount:
-        raise error("SWL-742")
+        raise error(Code.NO_NODE_UPDATE)
     effects.touch()
 
 
 def retry(db: sqlite3.Connection, command: RetryNodeUpdate, effects: Effects) -> None:
     """Let the update go on, also for the nodes that failed or refused."""
     if not db.execute("UPDATE node_update SET stopped = 0, resumed_ms = ?", (command.at_ms,)).rowcount:
-        raise error("SWL-742")
+        raise error(Code.NO_NODE_UPDATE)
     db.execute(
         "UPDATE node_update_step SET stage = ?, since_ms = ?, interruptions = 0, reason = ''"
         " WHERE stage IN (?, ?)",

@@ -9,7 +9,8 @@ from __future__ import annotations
 import sqlite3
 from typing import Final
 
-from swarmlet.coordinator.store import apply_secrets, apply_versions, apply_work, queries
+from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store.apply import deployments, secrets, workloads
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.work_commands import (
     ChangeObjects,
@@ -20,7 +21,7 @@ from swarmlet.coordinator.store.work_commands import (
     StopWorkload,
     StoredObject,
 )
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 
 #: The first format of the database with objects.
 FORM: Final = 15
@@ -37,26 +38,26 @@ def change_objects(db: sqlite3.Connection, command: ChangeObjects, effects: Effe
         effects.touch()
     count, size = _totals(db)
     if count > max(MOST_OBJECTS, count_before) or size > max(MOST_BYTES, size_before):
-        raise error("SWL-547", count=str(MOST_OBJECTS), size=f"{MOST_BYTES >> 20} MiB")
+        raise error(Code.TOO_MANY_OBJECTS, count=str(MOST_OBJECTS), size=f"{MOST_BYTES >> 20} MiB")
     for step in command.steps:
         match step:
             case SetSecret():
-                apply_secrets.set_secret(db, step, effects)
+                secrets.set_secret(db, step, effects)
             case Deploy():
-                apply_versions.deploy(db, step, effects)
+                deployments.deploy(db, step, effects)
             case SteerWorkload():
-                apply_versions.steer_workload(db, step, effects)
+                deployments.steer_workload(db, step, effects)
             case StopWorkload():
-                apply_work.stop_workload(db, step, effects)
+                workloads.stop_workload(db, step, effects)
             case RemoveSecret():
-                apply_secrets.remove_secret(db, step, effects)
+                secrets.remove_secret(db, step, effects)
 
 
 def _put(db: sqlite3.Connection, stored: StoredObject, revision: int) -> None:
     key = (stored.kind, stored.namespace, stored.name)
     query = "DELETE FROM object WHERE kind = ? AND namespace = ? AND name = ? RETURNING revision"
     if (db.execute(query, key).fetchall() or [(0,)]) != [(stored.revision,)]:
-        raise error("SWL-546", name=f"{stored.kind} {stored.name}")
+        raise error(Code.OBJECT_CHANGED, name=f"{stored.kind} {stored.name}")
     if stored.value is not None:
         db.execute("INSERT INTO object VALUES (?, ?, ?, ?, ?)", (*key, revision, stored.value))
 

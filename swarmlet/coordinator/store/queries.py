@@ -16,7 +16,7 @@ from typing import Any, Final
 from swarmlet.coordinator.store import rows
 from swarmlet.coordinator.store.audit import AuditRecord, AuditVerdict, Head, unchanged, verify
 from swarmlet.coordinator.store.commands import RepeatCount
-from swarmlet.coordinator.store.packing import unpacked
+from swarmlet.coordinator.store.compaction import unpacked
 from swarmlet.coordinator.store.results import Admission, AdmissionFacts, ChangedRecords, Result, Snapshot
 from swarmlet.model.coordinators import CoordinatorRecord, VoterRecord
 from swarmlet.model.membership import RETURNED

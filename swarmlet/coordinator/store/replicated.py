@@ -24,8 +24,8 @@ import msgspec
 
 from swarmlet._native import NativeError, Quorum
 from swarmlet.clock import Clock
-from swarmlet.coordinator.store import apply as applying
 from swarmlet.coordinator.store.applied import AppliedEntry, write_applied
+from swarmlet.coordinator.store.apply import dispatch as applying
 from swarmlet.coordinator.store.connection import full, is_full, transaction, translate
 from swarmlet.coordinator.store.reserve import Reserve
 from swarmlet.coordinator.store.writer import (
@@ -39,7 +39,7 @@ from swarmlet.coordinator.store.writer import (
     count,
     new_stats,
 )
-from swarmlet.errors import SwarmletError, error, from_native
+from swarmlet.errors import Code, SwarmletError, error, from_native
 
 #: First byte of every entry: the version of its format.
 FORMAT: Final = b"\x01"
@@ -132,7 +132,7 @@ class GroupWriter:
     def _push(self, queue: deque[QueuedWork], waiting: QueuedWork) -> None:
         with self._lock:
             if self._stopping:
-                raise error("SWL-799", detail="the cluster database is closed")
+                raise error(Code.INTERNAL, detail="the cluster database is closed")
             queue.append(waiting)
             os.eventfd_write(self._wake, 1)
 
@@ -224,7 +224,7 @@ class GroupWriter:
         reads = [item for batch in self._reads.values() for item in batch]
         self._proposed.clear()
         self._reads.clear()
-        answer(waiting, [error("SWL-730") for _ in waiting])
+        answer(waiting, [error(Code.LEADER_CHANGED) for _ in waiting])
         answer(reads, [_not_the_leader() for _ in reads])
 
     def _request_confirmation(self) -> None:
@@ -377,7 +377,9 @@ def _is_shared(waiting: QueuedWork) -> bool:
 
 
 def _not_the_leader() -> SwarmletError:
-    return error("SWL-721", leader="another coordinator", api="stratoswarm cluster members  says where")
+    return error(
+        Code.NOT_THE_LEADER, leader="another coordinator", api="stratoswarm cluster members  says where"
+    )
 
 
 def works_of(entry: bytes) -> list[Work]:
@@ -389,7 +391,7 @@ def works_of(entry: bytes) -> list[Work]:
     if not entry:
         return []  # the empty entry of a new leader
     if entry[:1] != FORMAT:
-        raise error("SWL-609", path="the group's log", theirs=str(entry[0]), ours=str(FORMAT[0]))
+        raise error(Code.STORE_NEWER, path="the group's log", theirs=str(entry[0]), ours=str(FORMAT[0]))
     return [_work(bytes(payload)) for payload in _payloads.decode(entry[1:])]
 
 

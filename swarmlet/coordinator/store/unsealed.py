@@ -24,7 +24,7 @@ from swarmlet.coordinator.sealing.environment import close, opened
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store import rows
 from swarmlet.coordinator.store.connection import open_reader, open_writer, transaction, translated
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model import places
 from swarmlet.model.workload import ClosedEnv
 
@@ -58,7 +58,9 @@ def open_sealed(path: Path, keys: DataKeys, most_bytes: int | None = MOST_BYTES)
                 clean = seal_old(db, keys, path, most_bytes)
             except SealError as failure:
                 detail = f"it does not open what the database holds: {failure}"
-                raise error("SWL-611", path=str(path.parent / places.DATA_KEYS), detail=detail) from failure
+                raise error(
+                    Code.KEY_DAMAGED, path=str(path.parent / places.DATA_KEYS), detail=detail
+                ) from failure
     except BaseException:
         db.close()
         raise

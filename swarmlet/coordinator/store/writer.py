@@ -21,7 +21,7 @@ from swarmlet.clock import Clock
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.connection import full, is_full, translate
 from swarmlet.coordinator.store.reserve import Reserve
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 
 #: Most commands in one transaction, which limits the wait of the first one.
 MAX_BATCH: Final = 128
@@ -76,7 +76,7 @@ class Writer:
         """Queue one piece of work; the caller limits the number of queued ones."""
         with self._wake:
             if self._stopping:
-                raise error("SWL-799", detail="the cluster database is closed")
+                raise error(Code.INTERNAL, detail="the cluster database is closed")
             self._queue.append(waiting)
             self._wake.notify()
 
@@ -191,11 +191,11 @@ def attempt(db: sqlite3.Connection, work: Callable[[sqlite3.Connection], object]
     except SwarmletError as refusal:
         outcome = refusal
     except sqlite3.IntegrityError as broken:
-        outcome = error("SWL-799", detail=f"a law of the state would be broken: {broken}")
+        outcome = error(Code.INTERNAL, detail=f"a law of the state would be broken: {broken}")
     except sqlite3.Error:
         raise
     except Exception as bug:  # noqa: BLE001 - a bug in one piece of work must not end the writer
-        outcome = error("SWL-799", detail=f"{type(bug).__name__}: {bug}")
+        outcome = error(Code.INTERNAL, detail=f"{type(bug).__name__}: {bug}")
         outcome.__cause__ = bug
     if not isinstance(outcome, Done):
         db.execute("ROLLBACK TO work")

@@ -14,7 +14,7 @@ from swarmlet.coordinator.transfers.applications import Application, owners_by_n
 from swarmlet.coordinator.transfers.folder_guard import commands_sealed, reserve_folder
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.steps import Open, Steps
-from swarmlet.errors import SwarmletError, error, invalid_request
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import ArchiveTarget, ExportTarget, MarkTarget, ReceiveTarget, Written
 from swarmlet.model.backups import COORDINATOR, BackupRequest, FetchRequest
 from swarmlet.model.features import EXACT_COPIES, TRANSFERS
@@ -101,7 +101,7 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
     if reason := why_incomplete(
         cluster, ((row, number) for row in application.workloads for number in row.numbers)
     ):
-        raise error("SWL-576", detail=reason)
+        raise error(Code.TRANSFER_FAILED, detail=reason)
     owners = owners_by_node(cluster, application)
     if not owners:
         raise invalid_request(f"no node has a volume of {application.name}", "stratoswarm volume ls")
@@ -109,9 +109,13 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
     for node_uid, on_node in owners.items():
         node = cluster.nodes[node_uid]
         if node.state not in HEARD_OF or node_uid not in cluster.features:
-            raise error("SWL-518", node=node.name, detail="it has volumes to back up, and is not connected")
+            raise error(
+                Code.NODE_UNREACHABLE,
+                node=node.name,
+                detail="it has volumes to back up, and is not connected",
+            )
         if reason := why_unreachable(cluster, node):
-            raise error("SWL-576", detail=reason)
+            raise error(Code.TRANSFER_FAILED, detail=reason)
         target = ExportTarget(on_node, node.name, commands=_commands(cluster, application, node_uid))
         found[node.name] = steps.opener(node_uid, target)
     return found
@@ -181,7 +185,7 @@ def lender_of(cluster: ClusterState, request: BackupRequest | FetchRequest) -> N
         names = few(sorted(node.name for node in lenders), 5)
         raise invalid_request(f"{names} all lend {request.folder}", f"name one:  --node {lenders[0].name}")
     if reason := why_unreachable(cluster, lenders[0]):
-        raise error("SWL-576", detail=reason)
+        raise error(Code.TRANSFER_FAILED, detail=reason)
     return lenders[0]
 
 

@@ -15,15 +15,15 @@ from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.transfers.applications import Application
 from swarmlet.coordinator.transfers.images import images_of
 from swarmlet.coordinator.transfers.steps import Steps
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.backups import APPLICATION, CONTENT, COORDINATOR, DEPLOYMENT, IDENTITIES, IMAGES
-from swarmlet.model.redeploying import deployment_of
+from swarmlet.model.redeploy_request import deployment_of
 from swarmlet.model.workload import content_of, pushed_images
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree
-from swarmlet.transfer.reading import Item
-from swarmlet.transfer.sending import Sender
+from swarmlet.transfer.sender import Sender
 from swarmlet.transfer.threads import in_thread
+from swarmlet.transfer.tree_reader import Item
 
 
 class Description:
@@ -62,7 +62,7 @@ class Description:
                 detail = (
                     f"the coordinator has lost a file of the application ({digest[:12]}); deploy it again"
                 )
-                raise error("SWL-576", detail=detail) from None
+                raise error(Code.TRANSFER_FAILED, detail=detail) from None
             with file:
                 size = os.fstat(file.fileno()).st_size
                 yield self._file(f"{CONTENT}/{digest}", size, iter(partial(file.read, CHUNK), b""))

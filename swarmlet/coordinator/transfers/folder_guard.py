@@ -14,7 +14,7 @@ from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.work_commands import EnterReplica
 from swarmlet.coordinator.transfers.applications import Application
 from swarmlet.coordinator.transfers.steps import Steps
-from swarmlet.errors import SwarmletError, error, invalid_request
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
 
 
 @contextlib.contextmanager
@@ -24,7 +24,7 @@ def commands_sealed(cluster: ClusterState, application: Application) -> Iterator
     try:
         yield
     except SwarmletError as failure:
-        if failure.code != "SWL-575":
+        if failure.code != Code.BACKUP_COMMAND_FAILED:
             raise
         fields = dict(failure.fields)
         for spec in specs:

@@ -7,13 +7,13 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.members.image_requests import FetchedImage, fetch_image
+from swarmlet.coordinator.nodes.image_requests import FetchedImage, fetch_image
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.work_commands import Adjust, Deploy
 from swarmlet.coordinator.transfers.applications import node_of
 from swarmlet.coordinator.transfers.steps import Steps
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.pulls import Finding, Pulled
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.steps import all_images, step_images
@@ -104,7 +104,7 @@ async def _bring_same(
             return digest
         detail = failure.what
     raise by_tag.failure or error(
-        "SWL-587",
+        Code.IMAGE_DIFFERS,
         node=target.name,
         source=source.name,
         name=spec.own_name,

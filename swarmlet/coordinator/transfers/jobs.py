@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.backups import TransferView
 
 #: Ended jobs that are remembered.
@@ -64,7 +64,7 @@ class Jobs:
         names = frozenset(workloads)
         for job in self._jobs.values():
             if not job.view.ended and job.workloads & names:
-                raise error("SWL-572", detail=f"{job.view.name} is under way: {job.view.stage}")
+                raise error(Code.COPY_UNDER_WAY, detail=f"{job.view.name} is under way: {job.view.stage}")
 
     def start(
         self, key: str, name: str, workloads: Iterable[str], work: Callable[[Job], Awaitable[None]]
@@ -95,7 +95,7 @@ async def _run(job: Job, work: Callable[[Job], Awaitable[None]]) -> None:
         failure = refusal
     except Exception as fault:
         logger.exception("%s failed", job.view.name)
-        failure = error("SWL-799", detail=f"{type(fault).__name__} in {job.view.name}")
+        failure = error(Code.INTERNAL, detail=f"{type(fault).__name__} in {job.view.name}")
     job.view = replace(job.view, ended=True)
     if failure is not None:
         job.view = replace(job.view, stage=failure.what, code=failure.code, fields=failure.fields)

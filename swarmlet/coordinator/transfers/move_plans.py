@@ -16,7 +16,7 @@ from swarmlet.coordinator.state.names import oldest_first, shown_name
 from swarmlet.coordinator.transfers.applications import node_of, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_incomplete, why_unreachable
 from swarmlet.coordinator.transfers.steps import Replica
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.membership import Availability
 from swarmlet.model.names import few
@@ -121,7 +121,7 @@ def target_for(cluster: ClusterState, pool: NodePool, unit: Unit, wanted: NodeRe
         return target
     volumes = few(_volume_names(unit), 5) or f"what {unit.name} has"
     raise error(
-        "SWL-593",
+        Code.VOLUME_LEFT_BEHIND,
         node=unit.source.name,
         volumes=volumes,
         hint=f"it moves with its data once this is mended: {reason}",

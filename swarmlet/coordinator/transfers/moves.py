@@ -13,7 +13,7 @@ import hashlib
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from swarmlet.coordinator.scheduling.failures import MOST_RESTARTS
+from swarmlet.coordinator.scheduling.updates.failures import MOST_RESTARTS
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_in_place, is_live
 from swarmlet.coordinator.transfers.applications import volumes_on
 from swarmlet.coordinator.transfers.backups import why_incomplete, why_inexact
@@ -21,7 +21,7 @@ from swarmlet.coordinator.transfers.images import bring_images, pin_images
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.move_plans import Unit, removal, unit_of
 from swarmlet.coordinator.transfers.steps import Replica, Steps
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_targets import (
     ExportTarget,
     InstallTarget,
@@ -42,7 +42,7 @@ _RUNNING_S, _STOPPED_S = 300.0, 30.0
 #: Seconds in which the scheduler places a replica that fits.
 _PLACE_S: Final = 30.0
 #: Failures for which trying again does not help.
-_WITH_ADVICE: Final = frozenset({"SWL-586", "SWL-587"})
+_WITH_ADVICE: Final = frozenset({Code.COPY_NOT_EXACT, Code.IMAGE_DIFFERS})
 
 
 class Move:
@@ -95,7 +95,9 @@ class Move:
         return volumes_on(self._cluster.nodes[node.node_uid], self._unit.owners)
 
     def _failed(self, reason: str, state: str) -> SwarmletError:
-        return error("SWL-578", name=self._unit.name, node=self._target.name, reason=reason, state=state)
+        return error(
+            Code.DATA_MOVE_FAILED, name=self._unit.name, node=self._target.name, reason=reason, state=state
+        )
 
     async def _send_ahead(self) -> None:
         """Bring images and content to the target while the replicas run."""
@@ -116,7 +118,7 @@ class Move:
             unit.source.node_uid,
         )
         if now is None or not is_same or any(row.changing for row, _ in now.members):
-            raise error("SWL-576", detail=f"{unit.name} was changed meanwhile")
+            raise error(Code.TRANSFER_FAILED, detail=f"{unit.name} was changed meanwhile")
         await pin_images(self._steps, digests)
         for row in map(rows.__getitem__, digests):
             self._job.warn(
@@ -144,7 +146,7 @@ class Move:
                     target.node_uid, InstallTarget(self._transfer, VOLUMES, unit.owners, exact=True)
                 )
                 if any(map(is_live, steps.records(unit.replicas))):
-                    raise error("SWL-576", detail=f"{unit.name} may still run on {source.name}")
+                    raise error(Code.TRANSFER_FAILED, detail=f"{unit.name} may still run on {source.name}")
                 await steps.repeat_awaited(row.workload_id for row, _ in unit.members)
             except SwarmletError:
                 if not is_back:

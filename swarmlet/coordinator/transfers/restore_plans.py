@@ -12,7 +12,7 @@ from swarmlet.coordinator.transfers.applications import ON, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_unreachable
 from swarmlet.coordinator.transfers.move_plans import choose_node
 from swarmlet.coordinator.transfers.steps import Replica
-from swarmlet.errors import error, invalid_request
+from swarmlet.errors import Code, error, invalid_request
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.names import few
@@ -78,7 +78,7 @@ def refuse_present(
         _, volume, node = present[0]
         to = _stand_in(cluster, pool, _group_of(specs, volume.key[:2]), node)
         fields |= {"away": f"{node.name} is {node.state}", "to": to}
-    raise error("SWL-577", volumes=few(sorted(names), 5), hint="say so:  replace", **fields)
+    raise error(Code.RESTORE_OVER_DATA, volumes=few(sorted(names), 5), hint="say so:  replace", **fields)
 
 
 def _stand_in(
@@ -128,7 +128,7 @@ def nodes_for(
             to = _stand_in(
                 cluster, pool, _group_of(specs, (restored[tree].workload, restored[tree].replica)), node
             )
-            raise error("SWL-576", detail=f"{reason};  --to {to}  restores on another node")
+            raise error(Code.TRANSFER_FAILED, detail=f"{reason};  --to {to}  restores on another node")
     return nodes
 
 

@@ -15,17 +15,17 @@ from msgspec.structs import replace
 
 from swarmlet.clock import Clock
 from swarmlet.coordinator.content import Content
-from swarmlet.coordinator.members.keeping import volumes_command
-from swarmlet.coordinator.members.members import Members
-from swarmlet.coordinator.members.node_stream import Carrier, read_answer
-from swarmlet.coordinator.scheduling.update_window import begin
+from swarmlet.coordinator.nodes.members import Members
+from swarmlet.coordinator.nodes.node_stream import Carrier, read_answer
+from swarmlet.coordinator.nodes.volume_records import volumes_command
+from swarmlet.coordinator.scheduling.updates.update_window import begin
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, is_live
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignments, Steer
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_targets import AnyTarget, Installed, ReceiveTarget
 from swarmlet.model.backups import INTERRUPTED
 from swarmlet.model.records import AssignmentRecord
@@ -92,7 +92,7 @@ class Steps:
             return msgspec.msgpack.decode(answer, type=kind)
         except (msgspec.MsgspecError, UnicodeDecodeError):
             name = self.members.streams.name_of(node_uid)
-            raise error("SWL-518", node=name, detail="its answer is damaged") from None
+            raise error(Code.NODE_UNREACHABLE, node=name, detail="its answer is damaged") from None
 
     async def change_volumes(self, node_uid: str, target: AnyTarget) -> tuple[str, ...]:
         """Let a node change its volumes, and record those that it has then: its own report comes later.
@@ -146,7 +146,9 @@ class Steps:
             return [record for record in live() if self.cluster.nodes[record.node_uid].state in HEARD_OF]
 
         if not await self.until(lambda: not reachable(), grace_s + _STOP_S):
-            raise error("SWL-576", detail=f"{self.cluster.called(reachable()[0].workload_id)} does not end")
+            raise error(
+                Code.TRANSFER_FAILED, detail=f"{self.cluster.called(reachable()[0].workload_id)} does not end"
+            )
 
     def records(self, replicas: Iterable[Replica]) -> list[AssignmentRecord]:
         """Return the newest assignment of each replica that has one."""

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from swarmlet.coordinator.content import Content
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.releases import is_higher
 from swarmlet.updates.files import ProgramFile, agents_in, check_content
 
@@ -41,4 +41,6 @@ def offer(content: Content, programs: Iterable[ProgramFile]) -> None:
                 file.seek(held)
                 content.add(release.sha256, held, release.size, iter(partial(file.read, _PIECE), b""))
         except OSError as fault:
-            raise error("SWL-320", path=str(program.path), detail=fault.strerror or str(fault)) from None
+            raise error(
+                Code.PROGRAM_DAMAGED, path=str(program.path), detail=fault.strerror or str(fault)
+            ) from None

@@ -18,8 +18,8 @@ from msgspec.structs import replace
 from swarmlet import __version__
 from swarmlet.clock import Clock
 from swarmlet.coordinator.content import Content
-from swarmlet.coordinator.members.members import Members
-from swarmlet.coordinator.scheduling.update_window import wait_of
+from swarmlet.coordinator.nodes.members import Members
+from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store import node_updates as stored
@@ -37,10 +37,10 @@ from swarmlet.coordinator.store.update_commands import (
 )
 from swarmlet.coordinator.updating import waves
 from swarmlet.coordinator.updating.agents import newest_agents, offer
-from swarmlet.coordinator.updating.errands import Errands
-from swarmlet.coordinator.updating.showing import EVENTS, halt_of, view_of
+from swarmlet.coordinator.updating.update_requests import Errands
+from swarmlet.coordinator.updating.update_view import EVENTS, halt_of, view_of
 from swarmlet.coordinator.updating.waves import Node, Situation
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_targets import UpdateTarget
 from swarmlet.model.constraints import explain, parse_constraint
 from swarmlet.model.membership import NodeState
@@ -72,7 +72,7 @@ logger = logging.getLogger(__name__)
 
 
 class Company(Protocol):
-    """The other coordinators: ``api/group/group.py``, which layers above own."""
+    """The other coordinators: ``peers/group.py``, which layers above own."""
 
     async def prepare(self, form: int, digests: Iterable[str]) -> None:
         """Return once the others know the commands of a database format, and enough have these files."""
@@ -133,12 +133,12 @@ class NodeUpdates:
         """
         agents = await self._agents()
         if not agents:
-            raise error("SWL-743")
+            raise error(Code.NO_AGENTS)
         now_ms, releases = self._clock.wall_ms(), tuple(agent.release for agent in agents)
         update = NodeUpdateRecord(secrets.token_hex(8), self.version, releases, request, now_ms, now_ms)
         planned = view_of(self._situation(update, {}), self._cluster.called)
         if not planned.nodes:
-            raise error("SWL-744")
+            raise error(Code.NO_NODE_MEANT)
         if request.dry_run:
             return replace(planned, state=UpdateState.PLANNED, update_id="")
         await asyncio.to_thread(offer, self._parts.content, agents)
@@ -149,7 +149,7 @@ class NodeUpdates:
             if is_under_way(before):
                 if (before.version, before.request) == (update.version, request) and not _has_ended(before):
                     return before
-                raise error("SWL-740", version=before.version)
+                raise error(Code.NODE_UPDATE_UNDER_WAY, version=before.version)
             command = StartNodeUpdate(
                 at_ms=self._clock.wall_ms(), actor=actor, key=key, intent=intent, update_id=update.update_id,
                 version=update.version, request=request, releases=releases,
@@ -166,7 +166,9 @@ class NodeUpdates:
         """
         async with self._deciding:
             if (await self._view()).state is UpdateState.NONE:
-                raise error("SWL-742")  # before the log: an older coordinator may not know the command
+                raise error(
+                    Code.NO_NODE_UPDATE
+                )  # before the log: an older coordinator may not know the command
             await self._parts.state_writer.apply(command)
             return await self._view()
 
@@ -226,7 +228,7 @@ class NodeUpdates:
                     self._ask(update, nodes[step.node_uid], waves.attempt_of(update, step))
         is_switching = any(step.stage is Stage.SWITCHING for step in now.steps.values())
         needs_vote = not now.closed and any(
-            node.votes and node.errand is waves.Errand.READY for node in now.nodes
+            node.votes and node.errand is waves.UpdateRequest.READY for node in now.nodes
         )
         return _BUSY_S if is_switching or needs_vote else _IDLE_S
 

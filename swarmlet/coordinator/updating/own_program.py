@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from swarmlet import __version__
-from swarmlet.config import installation
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model import places
 from swarmlet.model.coordinator_updates import PROGRAM, ProgramRequest, ProgramStatus
 from swarmlet.model.releases import Release
 from swarmlet.model.updates import UpdateStatus
+from swarmlet.system import installation
 from swarmlet.updates import files, state
 from swarmlet.updates.obstacles import COORDINATOR, obstacle
 from swarmlet.updates.offers import chosen
@@ -82,7 +82,7 @@ class OwnProgram:
         if request.attempt in attempts:
             return True
         if stored.trial is not None:
-            raise error("SWL-323", version=stored.trial.version)
+            raise error(Code.UPDATE_UNDER_WAY, version=stored.trial.version)
         own, agents = chosen(request.releases, self.status())
         if not await self._prepared(own, agents, fetch):
             return False
@@ -98,7 +98,7 @@ class OwnProgram:
         if self._preparing is not None and self._preparing[0] != wanted:
             others, task = self._preparing
             if not task.done():
-                raise error("SWL-323", version=others[0].version)
+                raise error(Code.UPDATE_UNDER_WAY, version=others[0].version)
             self._preparing = None
         if self._preparing is None:
             task = asyncio.create_task(self._prepare(own, agents, fetch))

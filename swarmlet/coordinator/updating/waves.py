@@ -33,7 +33,7 @@ MOST_INTERRUPTIONS: Final = 3
 _PARTS: Final = 4
 
 
-class Errand(enum.Enum):
+class UpdateRequest(enum.Enum):
     """What a node was asked on its current connection."""
 
     NONE = enum.auto()
@@ -61,7 +61,7 @@ class Node(NamedTuple):
     version: str
     connected_s: float | None = None
     status: UpdateStatus | None = None
-    errand: Errand = Errand.NONE
+    errand: UpdateRequest = UpdateRequest.NONE
     votes: bool = False
 
     @property
@@ -109,7 +109,7 @@ def plan(now: Situation) -> Plan:
     for node in sorted(now.nodes, key=lambda node: (node.uid not in now.steps, node.votes)):
         by_progress[progress_of(now, node)[0]].append(node)
     free = now.update.request.downloads - len(by_progress[Progress.DOWNLOADING])
-    queued = [node for node in by_progress[Progress.QUEUED] if node.errand is not Errand.RESTING]
+    queued = [node for node in by_progress[Progress.QUEUED] if node.errand is not UpdateRequest.RESTING]
     may_begin = not (now.closed or by_progress[Progress.RESTARTING])
     wave = _wave(now, by_progress[Progress.READY]) if may_begin else ()
     return Plan(tuple(wave), tuple(queued[: max(0, free)]))
@@ -141,10 +141,10 @@ def progress_of(now: Situation, node: Node) -> tuple[Progress, str]:
         return Progress.CANNOT, obstacle
     if node.connected_s is None:
         return Progress.AWAY, "it takes the update when it returns" if goes_on(now) else ""
-    if node.errand is Errand.READY:
+    if node.errand is UpdateRequest.READY:
         is_needed = node.votes and now.spare_votes < 1
         return Progress.READY, _VOTE_NEEDED if is_needed else step.reason
-    return Progress.DOWNLOADING if node.errand is Errand.DOWNLOADING else Progress.QUEUED, step.reason
+    return Progress.DOWNLOADING if node.errand is UpdateRequest.DOWNLOADING else Progress.QUEUED, step.reason
 
 
 _NO_STEP: Final = Step("", Stage.AGAIN, 0)
@@ -215,7 +215,7 @@ def _outcome(now: Situation, node: Node, step: Step) -> Step | None:
         if is_new:
             is_kept = not status.on_trial or node.connected_s >= KEPT_AFTER_S
             return replace(step, stage=Stage.UPDATED, reason="") if is_kept else None
-        if node.errand is not Errand.SWITCHING:
+        if node.errand is not UpdateRequest.SWITCHING:
             return _interrupted(step, "it did not begin")
     return _overdue(now, node, step)
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from swarmlet.manifests import document
 from swarmlet.manifests.budget import Budget
-from swarmlet.manifests.compose_values import items_of, parts_of, text_of
+from swarmlet.manifests.compose.values import items_of, parts_of, text_of
 from swarmlet.manifests.document import Fault, FaultyError, Line, Value
 from swarmlet.manifests.kubernetes.names import DEFAULT, LAST_APPLIED, Key, Manifest, key_of
 from swarmlet.manifests.kubernetes.parts import Remark

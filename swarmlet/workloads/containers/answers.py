@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from swarmlet.errors import error
-from swarmlet.workloads.containers.pulling import words
+from swarmlet.errors import Code, error
+from swarmlet.workloads.containers.pull_progress import words
 
 
 class GoneError(Exception):
@@ -22,7 +22,7 @@ def meant(status: int, message: str) -> Exception:
         return UnderWayError(message)
     if status in {404, 304} or (status == 409 and "is not running" in message):
         return GoneError(message)
-    return error("SWL-507", detail=message)
+    return error(Code.ENGINE_REFUSED, detail=message)
 
 
 def answered(answer: Any) -> dict[str, Any]:
@@ -31,7 +31,7 @@ def answered(answer: Any) -> dict[str, Any]:
     if answer.status_code == 404 and "no such container" in answer.text.lower():
         raise GoneError(words(answer.text))
     if answer.status_code >= 400:
-        raise error("SWL-507", detail=words(answer.text))
+        raise error(Code.ENGINE_REFUSED, detail=words(answer.text))
     if answer.status_code == 201:  # Podman's answer to an update is the bare id
         return {}
     decoded: dict[str, Any] = answer.json()

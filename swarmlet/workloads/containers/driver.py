@@ -14,32 +14,34 @@ from typing import Any
 from msgspec import UNSET
 
 from swarmlet.clock import Clock
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.features import begins_as_root, needs_network_apart
 from swarmlet.model.spec import Isolation, Network, Step
 from swarmlet.model.steps import spec_of_step, steps_of
 from swarmlet.model.workload import Assignment, OnPartition, host_ports
-from swarmlet.workloads.containers import ends, features, identity, pulled, request, volumes
-from swarmlet.workloads.containers.apart import StrictNetworks
-from swarmlet.workloads.containers.delivering import Deliveries
-from swarmlet.workloads.containers.emulators import is_emulated
+from swarmlet.workloads.containers import ends, features, identity, request
 from swarmlet.workloads.containers.end_watcher import EndWatcher, Spawn
 from swarmlet.workloads.containers.engine import Engine
-from swarmlet.workloads.containers.filling import Filling, uncovered, volumes_with_files
 from swarmlet.workloads.containers.gpus import why_refused
 from swarmlet.workloads.containers.host_ports import with_holder
-from swarmlet.workloads.containers.image_places import Image, Places, as_asked, with_root
-from swarmlet.workloads.containers.layers import Layers, give_folders
+from swarmlet.workloads.containers.images import pulled_images
+from swarmlet.workloads.containers.images.delivery import Deliveries
+from swarmlet.workloads.containers.images.derived_images import Filling, uncovered, volumes_with_files
+from swarmlet.workloads.containers.images.emulators import is_emulated
+from swarmlet.workloads.containers.images.places import Image, Places, as_asked, with_root
+from swarmlet.workloads.containers.isolation import StrictNetworks
 from swarmlet.workloads.containers.networks import ApplicationNetworks
 from swarmlet.workloads.containers.output import Link, Output, restarted_at
 from swarmlet.workloads.containers.run import ContainerRun
-from swarmlet.workloads.containers.scratch import SharedScratch
-from swarmlet.workloads.containers.sharing import Sharing
+from swarmlet.workloads.containers.shared_limits import Sharing
+from swarmlet.workloads.containers.storage import volumes
+from swarmlet.workloads.containers.storage.layers import Layers, give_folders
+from swarmlet.workloads.containers.storage.scratch import SharedScratch
 from swarmlet.workloads.driver_protocol import Job, Node, NotYetError, bad_environment
-from swarmlet.workloads.granting import Grant, ResourceProviders
 from swarmlet.workloads.guard import Guard
-from swarmlet.workloads.output import LogBuffer
-from swarmlet.workloads.volumes import Volumes
+from swarmlet.workloads.logs.output import LogBuffer
+from swarmlet.workloads.resources.grants import Grant, ResourceProviders
+from swarmlet.workloads.resources.volumes import Volumes
 
 
 class ContainerDriver:
@@ -96,22 +98,25 @@ class ContainerDriver:
         image = job.assignment.spec.image or ""
         problem = bad_environment(job.assignment.spec.env)
         if problem is not None:
-            raise error("SWL-507", detail=problem)
+            raise error(Code.ENGINE_REFUSED, detail=problem)
         facts = await self._connected()
         if begins_as_root(job.assignment.spec) and not self._allows_root(facts):
             command = f"stratoswarm nodes grant {self._node.name} --allow root"
             raise error(
-                "SWL-507", detail=f"it asks to run as root, which this node does not allow: {command}"
+                Code.ENGINE_REFUSED,
+                detail=f"it asks to run as root, which this node does not allow: {command}",
             )
         if job.assignment.spec.isolation is Isolation.STRICT and (missing := features.loose(facts)):
-            raise error("SWL-507", detail=f"isolation is strict, and this engine does not limit {missing}")
+            raise error(
+                Code.ENGINE_REFUSED, detail=f"isolation is strict, and this engine does not limit {missing}"
+            )
         unreachable = features.out_of_reach(job.assignment.spec, facts)
         if unreachable is not None:
-            raise error("SWL-507", detail=unreachable)
+            raise error(Code.ENGINE_REFUSED, detail=unreachable)
         pushed = job.assignment.spec.pushed
         if pushed is not None and self._deliveries is not None:
             await self._deliveries.bring(job.assignment.spec, pushed)
-        elif await pulled.find(self._engine, image) is None:
+        elif await pulled_images.find(self._engine, image) is None:
             await self._engine.pull(image, None if self.login is None else await self.login(job))
         if self._filling is None or not job.assignment.spec.files:
             return
@@ -128,7 +133,7 @@ class ContainerDriver:
         assignment = job.assignment
         for port in host_ports(assignment.spec):
             if not any(low <= port <= high for low, high in self.host_ports):
-                raise error("SWL-550", port=str(port), node=self._node.name)
+                raise error(Code.PORT_NOT_LENT, port=str(port), node=self._node.name)
         present = await self._engine.containers(assignment.assignment_id)
         if any(
             identity.may_stay(container, assignment) and container.container_id not in self._ends.runs
@@ -249,7 +254,7 @@ class ContainerDriver:
         container_id = await self._networks.container_of(spec.app, other, replica)
         if container_id is None:
             raise NotYetError(
-                error("SWL-507", detail=f"it has the network of {other}, which does not run now")
+                error(Code.ENGINE_REFUSED, detail=f"it has the network of {other}, which does not run now")
             )
         return request.in_network_of(body, container_id)
 
@@ -258,7 +263,9 @@ class ContainerDriver:
         spec = assignment.spec
         image = await self._engine.image(request.image_of(spec))
         if image is None:
-            raise NotYetError(error("SWL-502", image=spec.image or "", detail="it was removed meanwhile"))
+            raise NotYetError(
+                error(Code.IMAGE_NOT_FOUND, image=spec.image or "", detail="it was removed meanwhile")
+            )
         if self._filling is not None:
             image = await self._filling.filled(image, spec, assignment.assignment_id)
         return as_asked(image, spec)
@@ -322,7 +329,7 @@ class ContainerDriver:
         try:
             await self._engine.start(run.container_id)
         except SwarmletError as failure:
-            if failure.code != "SWL-503":
+            if failure.code != Code.ENGINE_MISSING:
                 raise
             self._trouble = str(failure)
             run.unsure = True
@@ -478,7 +485,7 @@ class ContainerDriver:
 
 def _explained(failure: SwarmletError, program: ends.Program) -> SwarmletError:
     detail = str(failure.fields.get("detail", ""))
-    if failure.code != "SWL-507" or features.lacks_init(detail):
+    if failure.code != Code.ENGINE_REFUSED or features.lacks_init(detail):
         return failure
     cause = why_refused(detail, program.node) or ends.why_broken(detail, program.node)
     return cause or ends.why_unstarted(detail, program) or failure

@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.workloads.containers import ends, identity
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.output import Link
@@ -78,7 +78,7 @@ class EndWatcher:
             async with asyncio.timeout(WATCH_S):
                 await self._link.up.wait()
         except TimeoutError as failure:
-            raise error("SWL-503", detail="it does not tell its events") from failure
+            raise error(Code.ENGINE_MISSING, detail="it does not tell its events") from failure
 
     async def _watch_events(self) -> None:
         filters = {
@@ -100,7 +100,7 @@ class EndWatcher:
                     await self._read_events(reader)
                 self._engine.lost()  # the engine may come back as another version
             except EngineStreamError as failure:
-                self._report(str(error("SWL-503", detail=str(failure))))
+                self._report(str(error(Code.ENGINE_MISSING, detail=str(failure))))
                 self._engine.lost()
             except SwarmletError as failure:
                 self._report(str(failure))

@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.text import printable
 from swarmlet.workloads.containers.identity import ENDED
 from swarmlet.workloads.endings import Exit, from_shell_code
-from swarmlet.workloads.granting import HostPath
 from swarmlet.workloads.hints import what_lacks
+from swarmlet.workloads.resources.grants import HostPath
 
 #: The message about a program that the kernel cannot run.
 UNKNOWN_FORM = "it is neither a program for this processor nor a script that begins with #!"
@@ -122,17 +122,21 @@ def why_unstarted(words: str, program: Program) -> SwarmletError | None:
     if (missing or unknown) and not may_run(program):
         return other_processor(program)
     if missing:
-        return program.fault("SWL-501")
+        return program.fault(Code.COMMAND_NOT_FOUND)
     if unknown:
-        return program.fault("SWL-510", detail=f"{program.command}: {UNKNOWN_FORM}")
+        return program.fault(Code.COMMAND_FORBIDDEN, detail=f"{program.command}: {UNKNOWN_FORM}")
     if "permission denied" in lower:
-        return program.fault("SWL-510", detail=f"{program.command}: {_DENIED}")
+        return program.fault(Code.COMMAND_FORBIDDEN, detail=f"{program.command}: {_DENIED}")
     return None
 
 
 def why_broken(words: str, node: str) -> SwarmletError | None:
     """Return the error for an engine that fails by its own network or disk, so that another node may do."""
-    return error("SWL-508", node=node, detail=f"its engine says: {words}") if _BROKEN.search(words) else None
+    return (
+        error(Code.SPAWN_FAILED, node=node, detail=f"its engine says: {words}")
+        if _BROKEN.search(words)
+        else None
+    )
 
 
 def why_unseen(words: str, places: Iterable[HostPath], node: str) -> SwarmletError | None:
@@ -141,7 +145,10 @@ def why_unseen(words: str, places: Iterable[HostPath], node: str) -> SwarmletErr
         for place in places:
             if place.source in words:
                 return error(
-                    "SWL-543", node=node, path=place.source, place="/".join(place.source.split("/")[:3])
+                    Code.PLACE_UNSEEN,
+                    node=node,
+                    path=place.source,
+                    place="/".join(place.source.split("/")[:3]),
                 )
     return None
 
@@ -149,7 +156,7 @@ def why_unseen(words: str, places: Iterable[HostPath], node: str) -> SwarmletErr
 def other_processor(program: Program) -> SwarmletError:
     """Return the error for an image that the node's processor cannot run."""
     return error(
-        "SWL-514",
+        Code.OTHER_PROCESSOR,
         image=program.image,
         made_for=program.made_for,
         node=program.node + (", a 32-bit system on a 64-bit kernel," if program.is_for_kernel_alone else ""),

@@ -1,7 +1,7 @@
 """Owns the engine's socket, and sends control calls with deadlines outside the event loop.
 
-The ``docker`` package (``package.py``) blocks, so its calls run on a few separate threads; starts of
-containers do not use it (``asking.py``). Every failure becomes an error of the catalogue. ``request.py``
+The ``docker`` package (``docker_sdk.py``) blocks, so its calls run on a few separate threads; starts of
+containers do not use it (``async_calls.py``). Every failure becomes an error of the catalogue. ``request.py``
 builds the requests for containers; ``driver_protocol.py`` decides when to send them.
 """
 
@@ -20,18 +20,18 @@ from weakref import WeakValueDictionary
 
 import msgspec
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.engines import usual_sockets
 from swarmlet.model.oci import untagged
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.containers.answers import GoneError, UnderWayError, answered
-from swarmlet.workloads.containers.asking import request_json
+from swarmlet.workloads.containers.async_calls import request_json
+from swarmlet.workloads.containers.docker_sdk import CALL_S, fetch, mapped, open_client, pull_request
 from swarmlet.workloads.containers.features import EngineFeatures
 from swarmlet.workloads.containers.identity import LABEL_ASSIGNMENT, LABEL_NODE, Found, read_found
-from swarmlet.workloads.containers.image_look import look_into, program_of
-from swarmlet.workloads.containers.image_places import Image, Places, read_image, unseen
-from swarmlet.workloads.containers.package import CALL_S, fetch, mapped, open_client, pull_request
-from swarmlet.workloads.containers.pulling import watch_pull
+from swarmlet.workloads.containers.images.inspection import look_into, program_of
+from swarmlet.workloads.containers.images.places import Image, Places, read_image, unseen
+from swarmlet.workloads.containers.pull_progress import watch_pull
 from swarmlet.workloads.containers.request import (
     as_oci,
     has_network_of_device,
@@ -151,7 +151,7 @@ class Engine:
                         lambda client: look_into(client, partial(fetch, client), image, labels)
                     )
                 except (SwarmletError, GoneError) as failure:
-                    if isinstance(failure, SwarmletError) and failure.code == "SWL-503":
+                    if isinstance(failure, SwarmletError) and failure.code == Code.ENGINE_MISSING:
                         raise
                     return unseen(image.user)
                 self._places[key] = found_places
@@ -189,7 +189,7 @@ class Engine:
         await watch_pull(partial(self.stream, target, "POST", headers=headers), name, self.progress)
         image = await self.image(name)
         if image is None:
-            raise error("SWL-503", detail=f"it ended before {name} was here")
+            raise error(Code.ENGINE_MISSING, detail=f"it ended before {name} was here")
         return image
 
     async def tag(self, image: str, name: str) -> None:
@@ -209,7 +209,7 @@ class Engine:
         try:
             created = await self.ask(f"/containers/create?name={quote(name)}", "POST", body)
         except GoneError as missing:
-            failure = error("SWL-502", image=str(body["Image"]), detail="it was removed meanwhile")
+            failure = error(Code.IMAGE_NOT_FOUND, image=str(body["Image"]), detail="it was removed meanwhile")
             raise NotYetError(failure) from missing
         return str(created["Id"]), tuple(str(warning) for warning in created.get("Warnings") or ())
 
@@ -223,7 +223,7 @@ class Engine:
             try:
                 await self.ask(f"/containers/{container_id}/start", "POST", limit_s=_START_S)
             except GoneError as failure:
-                raise error("SWL-507", detail=str(failure)) from failure
+                raise error(Code.ENGINE_REFUSED, detail=str(failure)) from failure
 
     async def state(self, container_id: str) -> dict[str, Any] | None:
         """Return ``State`` of a container's inspection, or ``None`` when it is gone."""
@@ -245,7 +245,7 @@ class Engine:
             return None if host is None else (host, port)
         forwarded = read_forwarded(inspected, port, udp=udp)
         if forwarded is None and host is not None:
-            raise error("SWL-507", detail=_NOT_FORWARDED)
+            raise error(Code.ENGINE_REFUSED, detail=_NOT_FORWARDED)
         return forwarded
 
     async def command(
@@ -325,7 +325,7 @@ class Engine:
                 if await self.state(container_id) is None:
                     return
                 await asyncio.sleep(LOOK_S)
-            raise error("SWL-507", detail=str(failure)) from failure
+            raise error(Code.ENGINE_REFUSED, detail=str(failure)) from failure
         except GoneError:
             return
 
@@ -365,7 +365,7 @@ class Engine:
         it.
         """
         if self._where == "off":
-            raise error("SWL-503", detail="it is turned off here (SWARM_DOCKER_HOST=off)")
+            raise error(Code.ENGINE_MISSING, detail="it is turned off here (SWARM_DOCKER_HOST=off)")
         named = (self._where.removeprefix("unix://"),)
         candidates = (
             (self._path,) if self._path else usual_sockets(os.getuid()) if self._where == "auto" else named
@@ -383,7 +383,7 @@ class Engine:
             self._path = path
             self._client, self._version, self._facts = opened
             return self._facts
-        raise error("SWL-503", detail=why)
+        raise error(Code.ENGINE_MISSING, detail=why)
 
     async def ask(
         self, target: str, method: str = "GET", body: object = None, limit_s: float = CALL_S
@@ -394,7 +394,7 @@ class Engine:
         try:
             return await request_json(path, target, method, body=body, limit_s=limit_s)
         except SwarmletError as failure:
-            if failure.code == "SWL-503":
+            if failure.code == Code.ENGINE_MISSING:
                 self.lost()
             raise
 
@@ -402,7 +402,7 @@ class Engine:
         try:
             return await self.reach(work)
         except GoneError as failure:
-            raise error("SWL-507", detail=str(failure)) from failure
+            raise error(Code.ENGINE_REFUSED, detail=str(failure)) from failure
 
     async def _maybe(self, work: _Work[_T]) -> _T | None:
         """Return the result of ``work``, or ``None`` when the object does not exist or has ended."""
@@ -416,11 +416,11 @@ class Engine:
         await self.connect()
         client = self._client
         if client is None:
-            raise error("SWL-503", detail="the connection to it was closed")
+            raise error(Code.ENGINE_MISSING, detail="the connection to it was closed")
         try:
             return await self._in_thread(lambda: mapped(work, client))
         except SwarmletError as failure:
-            if failure.code == "SWL-503":
+            if failure.code == Code.ENGINE_MISSING:
                 self.lost()
             raise
 
@@ -431,4 +431,4 @@ class Engine:
             async with asyncio.timeout(CALL_S + 5.0):
                 return await asyncio.get_running_loop().run_in_executor(self._threads, work)
         except TimeoutError as failure:
-            raise error("SWL-503", detail=f"it did not answer within {CALL_S:.0f} s") from failure
+            raise error(Code.ENGINE_MISSING, detail=f"it did not answer within {CALL_S:.0f} s") from failure

@@ -9,12 +9,12 @@ import signal
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.parts import Size
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.stream import EngineStreamError, open_both_ways, read_output
 from swarmlet.workloads.endings import Exit, from_shell_code
-from swarmlet.workloads.output import STDOUT
+from swarmlet.workloads.logs.output import STDOUT
 
 _READ_BYTES = 32 * 1024
 #: Seconds between two checks of a command whose output has ended.
@@ -35,7 +35,9 @@ async def begin(
     try:
         reader, writer = await open_both_ways(*engine.place(f"/exec/{command_id}/start"), body)
     except EngineStreamError as failure:
-        raise error("SWL-507" if failure.status else "SWL-503", detail=str(failure)) from failure
+        raise error(
+            Code.ENGINE_REFUSED if failure.status else Code.ENGINE_MISSING, detail=str(failure)
+        ) from failure
     exec_session = ContainerExecSession(
         engine, container_id, command_id, reader, writer, is_terminal=is_terminal
     )

@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.gpus import Card
 
 #: Prefix of the cards' names in descriptions.
@@ -70,7 +70,7 @@ def request(cards: Sequence[Card], ways: Ways, node: str) -> dict[str, Any]:
     """
     if ways.podman and ways.version < _PODMAN:
         detail = "Podman gives containers no GPUs when a program asks for them, before its version 5.4"
-        raise error("SWL-560", node=node, detail=detail)
+        raise error(Code.GPU_UNAVAILABLE, node=node, detail=detail)
     is_named = any(name.startswith(_KIND) for name in ways.described)
     is_likely = ways.reads and not ways.runtime and ways.version < _TELLS
     if ways.podman or is_named or is_likely:
@@ -84,4 +84,4 @@ def request(cards: Sequence[Card], ways: Ways, node: str) -> dict[str, Any]:
 
 def why_refused(words: str, node: str) -> SwarmletError | None:
     """Return the error for an engine's refusal of a container, if it is about graphics processors."""
-    return None if _NO_TOOLKIT.search(words) is None else error("SWL-561", node=node)
+    return None if _NO_TOOLKIT.search(words) is None else error(Code.GPU_TOOLKIT_MISSING, node=node)

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 
-from swarmlet.config.holders import holder_of
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.workload import WorkloadSpec
-from swarmlet.workloads.containers.apart import listens_here
+from swarmlet.system.port_holders import holder_of
+from swarmlet.workloads.containers.isolation import listens_here
 
 #: The words of Docker and Podman for a port that is taken.
 _TAKEN = ("address already in use", "port is already allocated")
@@ -17,10 +17,10 @@ _TAKEN = ("address already in use", "port is already allocated")
 async def with_holder(failure: SwarmletError, spec: WorkloadSpec, engine: str) -> SwarmletError:
     """Add the holders of a container's ports to a refusal of the engine with the socket ``engine``."""
     detail = str(failure.fields.get("detail", ""))
-    if failure.code != "SWL-507" or not any(words in detail.lower() for words in _TAKEN):
+    if failure.code != Code.ENGINE_REFUSED or not any(words in detail.lower() for words in _TAKEN):
         return failure
     taken = await asyncio.to_thread(_taken, spec, engine)
-    return error("SWL-507", detail=f"{', '.join(taken)}: {detail}") if taken else failure
+    return error(Code.ENGINE_REFUSED, detail=f"{', '.join(taken)}: {detail}") if taken else failure
 
 
 def _taken(spec: WorkloadSpec, engine: str) -> list[str]:

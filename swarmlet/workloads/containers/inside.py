@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.stream import EngineStreamError, read_output
 from swarmlet.workloads.endings import Exit, from_shell_code
-from swarmlet.workloads.output import LogBuffer
+from swarmlet.workloads.logs.output import LogBuffer
 
 #: Seconds between two checks of an earlier command that still runs.
 LOOK_S = 0.5
@@ -43,7 +43,9 @@ class Inside:
                 async for stream, part in read_output(reader):
                     buffer.append(stream, part)
         except EngineStreamError as failure:
-            raise error("SWL-507" if failure.status else "SWL-503", detail=str(failure)) from failure
+            raise error(
+                Code.ENGINE_REFUSED if failure.status else Code.ENGINE_MISSING, detail=str(failure)
+            ) from failure
         state = await self._engine.command_state(self._last)
         if state is None:
             return Exit(code=255, detail="its container ended")

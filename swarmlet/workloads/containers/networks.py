@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.names import to_node_name
 from swarmlet.model.spec import Together
 from swarmlet.model.workload import Assignment
@@ -70,7 +70,8 @@ class ApplicationNetworks:
         async with self._locks[app]:
             if not (await self._engine.connect()).bridge:
                 raise error(
-                    "SWL-507", detail=f"the application {app} needs a network, and this engine has none"
+                    Code.ENGINE_REFUSED,
+                    detail=f"the application {app} needs a network, and this engine has none",
                 )
             await self._make(name, labels)
             address = await self._address(name, assignment)
@@ -147,7 +148,7 @@ class ApplicationNetworks:
         try:
             await self._engine.ask("/networks/create", "POST", {**body, "Labels": labels, "IPAM": ipam})
         except SwarmletError as refusal:
-            if refusal.code == "SWL-503":
+            if refusal.code == Code.ENGINE_MISSING:
                 raise
             return False
         return True

@@ -16,8 +16,8 @@ from swarmlet.clock import Clock
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.containers.stream import EngineStreamError, read_messages, read_output
-from swarmlet.workloads.output import STDERR, LogBuffer
-from swarmlet.workloads.output_rate import Pace
+from swarmlet.workloads.logs.output import STDERR, LogBuffer
+from swarmlet.workloads.logs.output_rate import Pace
 
 #: Lines of output that are read again from an adopted container.
 ADOPTED_LINES = 2000

@@ -28,9 +28,9 @@ from swarmlet.model.spec import (
 from swarmlet.model.workload import Assignment, Resources, WorkloadSpec
 from swarmlet.workloads.containers.features import EngineFeatures
 from swarmlet.workloads.containers.identity import LABEL_LACKS, LABEL_NETWORK_OF, hostname_of, labels
-from swarmlet.workloads.containers.image_places import Folder, Places
+from swarmlet.workloads.containers.images.places import Folder, Places
 from swarmlet.workloads.driver_protocol import Job, Measure, Node, offered, variables
-from swarmlet.workloads.granting import Grant
+from swarmlet.workloads.resources.grants import Grant
 
 #: Processes and threads that a container may have unless its workload says a number (W1). Databases and
 #: servers in Java need up to a thousand.

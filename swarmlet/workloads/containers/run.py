@@ -7,7 +7,7 @@ import math
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.parts import Size
 from swarmlet.workloads.containers import ends
 from swarmlet.workloads.containers.answers import GoneError
@@ -16,7 +16,7 @@ from swarmlet.workloads.containers.request import read_measure
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
 from swarmlet.workloads.endings import Exit
 from swarmlet.workloads.hints import why_unfit
-from swarmlet.workloads.output import LogBuffer
+from swarmlet.workloads.logs.output import LogBuffer
 
 if TYPE_CHECKING:
     from swarmlet.workloads.containers.inside import Inside
@@ -142,18 +142,18 @@ class ContainerRun:
 
     async def true_cause(self, failure: SwarmletError) -> SwarmletError:
         """Return the program's real fault, if the engine reports an existing program as missing."""
-        missing = failure.code == "SWL-501"
+        missing = failure.code == Code.COMMAND_NOT_FOUND
         if not missing and ends.UNKNOWN_FORM not in str(failure):
             return failure
         program, head = await self._program_file()
         why = program and why_unfit(program, head, missing=missing)
-        return self._program.fault("SWL-510", detail=why) if why else failure
+        return self._program.fault(Code.COMMAND_FORBIDDEN, detail=why) if why else failure
 
     async def _foreign(self) -> SwarmletError | None:
         """Return the error of a program that was compiled for another processor or system."""
         program, head = await self._program_file()
         why = b"\0" in head and why_unfit(program, head, missing=False)
-        return self._program.fault("SWL-510", detail=why) if why else None
+        return self._program.fault(Code.COMMAND_FORBIDDEN, detail=why) if why else None
 
     async def _program_file(self) -> tuple[str, bytes]:
         try:
@@ -173,7 +173,7 @@ class ContainerRun:
         except (SwarmletError, GoneError) as failure:
             why = failure.fields.get("detail") if isinstance(failure, SwarmletError) else failure
             detail = f"{self._program.node} cannot pause a container ({why}); stop it for the backup"
-            raise error("SWL-576", detail=detail) from failure
+            raise error(Code.TRANSFER_FAILED, detail=detail) from failure
 
     async def resume(self) -> None:
         """Thaw the container; if its engine is away, as soon as that is back."""
@@ -183,7 +183,7 @@ class ContainerRun:
             except GoneError:
                 pass
             except SwarmletError as failure:  # mostly: it is not paused
-                if failure.code == "SWL-503":
+                if failure.code == Code.ENGINE_MISSING:
                     await asyncio.sleep(_RESUME_S)
                     continue
             break

@@ -15,8 +15,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from swarmlet.errors import error
-from swarmlet.workloads.output import STDERR, STDOUT
+from swarmlet.errors import Code, error
+from swarmlet.workloads.logs.output import STDERR, STDOUT
 
 #: The longest head and the longest line of an answer, in bytes.
 LIMIT = 256 * 1024
@@ -41,9 +41,9 @@ async def check_listening(path: str) -> None:
     except (FileNotFoundError, PermissionError):
         raise
     except ConnectionRefusedError as failure:
-        raise error("SWL-503", detail=f"nothing listens on {path}") from failure
+        raise error(Code.ENGINE_MISSING, detail=f"nothing listens on {path}") from failure
     except OSError as failure:
-        raise error("SWL-503", detail=f"{path}: {failure.strerror or failure}") from failure
+        raise error(Code.ENGINE_MISSING, detail=f"{path}: {failure.strerror or failure}") from failure
 
 
 class EngineStreamError(Exception):

@@ -12,9 +12,9 @@ import logging
 from collections.abc import Callable
 from typing import NamedTuple
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.workloads.lifecycle.replica import Key
 from swarmlet.workloads.persistence.journal import Journal, JournalState
-from swarmlet.workloads.replica import Key
 
 logger = logging.getLogger("swarmlet.workloads.committer")
 
@@ -136,7 +136,7 @@ class Committer:
         except Exception as fault:
             # Threads or memory may be exhausted: that passes, and every workload here depends on this task.
             logger.exception("the journal could not be written")
-            failure = error("SWL-799", detail=f"{type(fault).__name__}: {fault}")
+            failure = error(Code.INTERNAL, detail=f"{type(fault).__name__}: {fault}")
         self.trouble = failure
         if failure is not None:
             batch = self._hold_back(batch)

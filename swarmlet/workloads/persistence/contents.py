@@ -15,11 +15,11 @@ import threading
 from collections.abc import AsyncIterator, Callable, Collection, Iterable
 from pathlib import Path
 
-from swarmlet.errors import SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.link.stream_messages import ContentNone, ContentWant, SecretSent, SecretWant
 from swarmlet.link.stream_targets import ContentTarget
-from swarmlet.link.streaming import ContentNone, ContentWant, SecretSent, SecretWant
 from swarmlet.model.digest import Growing
 from swarmlet.model.spec import File
 from swarmlet.workloads.persistence import unfinished_copies
@@ -122,7 +122,9 @@ class Contents:
                 if data:
                     yield data
                 elif is_whole:
-                    raise error("SWL-521", digest=digest[:12], detail="it is shorter than it should be")
+                    raise error(
+                        Code.CONTENT_MISSING, digest=digest[:12], detail="it is shorter than it should be"
+                    )
                 else:
                     await asyncio.wait([getting], timeout=_LOOK_S)
         finally:
@@ -170,7 +172,7 @@ class Contents:
         if isinstance(message, SecretSent):
             self.sealed.accept(message)
             return
-        self._end(message.digest, error("SWL-521", digest=message.digest[:12], detail=message.why))
+        self._end(message.digest, error(Code.CONTENT_MISSING, digest=message.digest[:12], detail=message.why))
 
     @contextlib.asynccontextmanager
     async def join(self, target: ContentTarget) -> AsyncIterator[StreamDescriptors]:
@@ -181,7 +183,7 @@ class Contents:
         """
         wanted = self._wanted.get(target.digest)
         if wanted is None or wanted.checking is not None or wanted.held != target.offset:
-            raise error("SWL-521", digest=target.digest[:12], detail="nobody waits for it there")
+            raise error(Code.CONTENT_MISSING, digest=target.digest[:12], detail="nobody waits for it there")
         part, attempt = self._directory / f"{target.digest}{_PART}", wanted.attempt
         try:
             file = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -243,7 +245,7 @@ class Contents:
                 return
             wanted.damaged += 1
             if wanted.damaged >= _DAMAGED_MOST:
-                failure = error("SWL-521", digest=digest[:12], detail="it came damaged each time")
+                failure = error(Code.CONTENT_MISSING, digest=digest[:12], detail="it came damaged each time")
         except OSError as fault:
             failure = _disk(fault, self._directory)
         if failure is not None:
@@ -307,8 +309,8 @@ class Contents:
 
 def _disk(failure: OSError, directory: Path) -> SwarmletError:
     if failure.errno in {errno.ENOSPC, errno.EDQUOT}:
-        return error("SWL-302", path=str(directory))
-    return error("SWL-301", path=str(directory), detail=failure.strerror or str(failure))
+        return error(Code.DISK_FULL, path=str(directory))
+    return error(Code.DATA_DIR_UNWRITABLE, path=str(directory), detail=failure.strerror or str(failure))
 
 
 def _piece(path: Path, offset: int) -> bytes:

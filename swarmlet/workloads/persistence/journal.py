@@ -18,11 +18,11 @@ from pathlib import Path
 import msgspec
 
 from swarmlet import _native
-from swarmlet.config import in_place
-from swarmlet.errors import SwarmletError, error, from_native
+from swarmlet.errors import Code, SwarmletError, error, from_native
 from swarmlet.model.steps import all_env
+from swarmlet.system import in_place
+from swarmlet.workloads.lifecycle.replica import Key, Replica
 from swarmlet.workloads.persistence.reserve import Reserve
-from swarmlet.workloads.replica import Key, Replica
 
 MAGIC = b"swljrnl1"
 #: Grows when an older reader would misread the content.
@@ -88,14 +88,14 @@ class Journal:
         except _native.NativeError as failure:
             kind, detail = failure.args
             trouble = from_native(kind, detail, path=self._directory)
-            if trouble.code == "SWL-309":
+            if trouble.code == Code.JOURNAL_DAMAGED:
                 self._set_aside()
             return JournalState(), trouble
         generation, payload = slot if slot is not None else (0, b"")
         newer = self._reserve.newest(generation)
         if newer is None and self._reserve.is_lost(generation):
             self._set_aside()
-            return JournalState(), error("SWL-309", detail="what was written last is not whole")
+            return JournalState(), error(Code.JOURNAL_DAMAGED, detail="what was written last is not whole")
         if slot is None and newer is None:
             return JournalState(), None
         if newer is None:
@@ -109,7 +109,7 @@ class Journal:
                 raise msgspec.ValidationError(f"version {state.version} is not known here")
         except (msgspec.MsgspecError, UnicodeDecodeError, _native.NativeError) as failure:
             self._set_aside()
-            return JournalState(), error("SWL-309", detail=str(failure.args[-1]))
+            return JournalState(), error(Code.JOURNAL_DAMAGED, detail=str(failure.args[-1]))
         except SwarmletError as failure:
             return JournalState(), failure
         self._saved = plain
@@ -161,7 +161,7 @@ class Journal:
             self._newest = self._slots.save(payload)
         except _native.NativeError as failure:
             trouble = from_native(*failure.args, path=self._directory)
-            if trouble.code != "SWL-302" or not self._save_in_reserve(payload):
+            if trouble.code != Code.DISK_FULL or not self._save_in_reserve(payload):
                 raise trouble from failure
         else:
             self._in_place = None
@@ -175,7 +175,7 @@ class Journal:
         try:
             return SEALED + self._key().seal(_ABOUT, plain)
         except SwarmletError as failure:
-            if failure.code != "SWL-302":
+            if failure.code != Code.DISK_FULL:
                 raise
             return plain  # the disk was full before this node had a key: the next start encrypts it
 

@@ -21,7 +21,7 @@ from typing import Any, Final
 
 import msgspec
 
-from swarmlet.workloads.output import REMARK, LogBuffer, OutputPart
+from swarmlet.workloads.logs.output import REMARK, LogBuffer, OutputPart
 
 logger = logging.getLogger("swarmlet.workloads.kept_output")
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from swarmlet.model.workload import AssignmentState, Observation
-from swarmlet.workloads.replica import Key, Replica
+from swarmlet.workloads.lifecycle.replica import Key, Replica
 
 
 class Outbox:

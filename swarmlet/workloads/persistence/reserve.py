@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from zlib import crc32
 
-from swarmlet.config import in_place
+from swarmlet.system import in_place
 
 #: The size of each file is a multiple of this many bytes.
 LEAST: Final = 64 * 1024

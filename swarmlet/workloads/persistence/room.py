@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.workloads.limits import STORAGE_KEY, Limits
 
 #: Bytes that stay free for the journal, and for other programs of the device.
@@ -48,14 +48,14 @@ class Room:
         status = os.statvfs(directory)
         missing_space = missing + SPARE - status.f_bavail * status.f_frsize
         if missing_space > 0 and _free(directory, missing_space, needed) < missing_space:
-            raise error("SWL-302", path=str(directory))
+            raise error(Code.DISK_FULL, path=str(directory))
         if self._limits.storage_gb is not None:
             lent = int(self._limits.storage_gb * 1e9)
             excess = self._beside() + used(directory) + missing - lent
             if excess > 0 and _free(directory, excess, needed) < excess:
                 beside = f"other files here take {(lent - missing + excess) / 1e6:.1f} MB"
                 wanted = f"its files need {missing / 1e6:.1f} MB more while {beside}"
-                raise error("SWL-506", wanted=wanted, limit=f"{lent / 1e6:g} MB", key=STORAGE_KEY)
+                raise error(Code.OVER_LIMIT, wanted=wanted, limit=f"{lent / 1e6:g} MB", key=STORAGE_KEY)
 
 
 def used(directory: Path) -> int:

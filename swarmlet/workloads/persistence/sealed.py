@@ -14,8 +14,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from swarmlet import _native
-from swarmlet.errors import SwarmletError, error, from_native
-from swarmlet.link.streaming import SecretSent, SecretWant
+from swarmlet.errors import Code, SwarmletError, error, from_native
+from swarmlet.link.stream_messages import SecretSent, SecretWant
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.spec import Secret
 
@@ -60,10 +60,12 @@ class Sealed:
             if secret.version:
                 await asyncio.to_thread(self._keep, secret, sealed)
         except TimeoutError:
-            raise error("SWL-544", name=secret.name, detail="the coordinator is not connected") from None
+            raise error(
+                Code.SECRET_UNSENT, name=secret.name, detail="the coordinator is not connected"
+            ) from None
         except OSError as failure:
             detail = failure.strerror or str(failure)
-            raise error("SWL-301", path=str(self._directory), detail=detail) from failure
+            raise error(Code.DATA_DIR_UNWRITABLE, path=str(self._directory), detail=detail) from failure
         self._wanted.pop(secret, None)
         return sealed
 
@@ -86,7 +88,7 @@ class Sealed:
             arrival.set_result(message.sealed)
         else:
             del self._wanted[Secret(message.name, message.version)]
-            arrival.set_exception(error("SWL-544", name=message.name, detail=message.why))
+            arrival.set_exception(error(Code.SECRET_UNSENT, name=message.name, detail=message.why))
             arrival.exception()  # the caller may be gone
         self._changed()
 
@@ -105,7 +107,11 @@ class Sealed:
             try:
                 self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             except OSError as failure:
-                code = "SWL-302" if failure.errno in {errno.ENOSPC, errno.EDQUOT} else "SWL-301"
+                code = (
+                    Code.DISK_FULL
+                    if failure.errno in {errno.ENOSPC, errno.EDQUOT}
+                    else Code.DATA_DIR_UNWRITABLE
+                )
                 raise error(code, path=str(path), detail=failure.strerror or "?") from failure
             self._is_used = True
             try:
@@ -167,4 +173,4 @@ def _unusable(fault: _native.NativeError, path: Path) -> SwarmletError:
     kind, detail = fault.args
     if kind == "disk-full":
         return from_native(kind, detail, path=str(path))
-    return error("SWL-301", path=str(path), detail=detail)
+    return error(Code.DATA_DIR_UNWRITABLE, path=str(path), detail=detail)

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 from swarmlet import _native
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.workloads.persistence.room import KEPT_S
 
 
@@ -28,7 +28,9 @@ def make(data_dir: str) -> Path:
         directory.parent.chmod(0o711)  # processes pass it to their own volumes
         directory.mkdir(mode=0o700, exist_ok=True)
     except OSError as failure:
-        raise error("SWL-301", path=str(directory), detail=failure.strerror or str(failure)) from failure
+        raise error(
+            Code.DATA_DIR_UNWRITABLE, path=str(directory), detail=failure.strerror or str(failure)
+        ) from failure
     return directory
 
 

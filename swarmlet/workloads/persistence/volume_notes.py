@@ -14,8 +14,8 @@ from typing import Final
 
 import msgspec
 
-from swarmlet.config import saving
 from swarmlet.model.volumes import Key
+from swarmlet.system import private_files
 
 _ABOUT: Final = "about"
 
@@ -115,4 +115,4 @@ def _replace(path: Path, about: About, *, sync: bool) -> None:
             os.fsync(file.fileno())
     new.replace(path)
     if sync:
-        saving.sync(path.parent)
+        private_files.sync(path.parent)

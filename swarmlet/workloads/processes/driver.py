@@ -17,18 +17,17 @@ from pathlib import Path
 from typing import Any
 
 from swarmlet import _native
-from swarmlet.config.capabilities import lack_of
-from swarmlet.errors import SwarmletError, error, from_native
-from swarmlet.link.barring import bar, can_bar
+from swarmlet.errors import Code, SwarmletError, error, from_native
+from swarmlet.link.metadata_block import bar, can_bar
 from swarmlet.model.spec import File, Network
 from swarmlet.model.workload import Assignment, OnPartition, Resources
+from swarmlet.system.capabilities import lack_of
 from swarmlet.workers import Workers
 from swarmlet.workloads.driver_protocol import Job, Node, Run, bad_environment, offered, variables
-from swarmlet.workloads.granting import Grant, ResourceProviders
 from swarmlet.workloads.guard import Guard, group_of
 from swarmlet.workloads.hints import placed, why_closed, why_misread, why_not_started, why_variable_closed
 from swarmlet.workloads.limits import Limits, storage_refusal
-from swarmlet.workloads.output import LogBuffer
+from swarmlet.workloads.logs.output import LogBuffer
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.processes.ports import Ports
 from swarmlet.workloads.processes.python_packages import Packages, command_of, variables_of
@@ -36,6 +35,7 @@ from swarmlet.workloads.processes.readable import Readable
 from swarmlet.workloads.processes.run import MOST_PROCESSES, Hint, ProcessRun
 from swarmlet.workloads.processes.user_names import RECORDS, UserNames, account_files, own_name
 from swarmlet.workloads.processes.workdirs import FIRST_UID, TEMPORARY, UIDS, WorkDirs
+from swarmlet.workloads.resources.grants import Grant, ResourceProviders
 
 logger = logging.getLogger(__name__)
 
@@ -112,10 +112,10 @@ class ProcessDriver:
         """Check for free space, and create the private directory if it needs content before the start."""
         assignment = job.assignment
         if self._lack is not None:
-            raise error("SWL-508", node=self._node.name, detail=str(self._lack))
+            raise error(Code.SPAWN_FAILED, node=self._node.name, detail=str(self._lack))
         problem = bad_environment(assignment.spec.env) or _bad_command(assignment.spec.command)
         if problem is not None:
-            raise error("SWL-510", node=self._node.name, detail=problem)
+            raise error(Code.COMMAND_FORBIDDEN, node=self._node.name, detail=problem)
         try:
             if self._limits.storage_gb is not None:
                 used = sum((await asyncio.to_thread(self._work.usage)).values())
@@ -145,7 +145,7 @@ class ProcessDriver:
 
     def _unwritable(self, name: str, failure: OSError) -> SwarmletError:
         path = str(self._work.path(name))
-        return error("SWL-301", path=path, detail=failure.strerror or str(failure))
+        return error(Code.DATA_DIR_UNWRITABLE, path=path, detail=failure.strerror or str(failure))
 
     async def start(self, job: Job, buffer: LogBuffer) -> Run:
         """Spawn the command in its private directory."""
@@ -188,15 +188,17 @@ class ProcessDriver:
         """Link the granted places into the directory of a replica."""
         if not grant.places:
             return
-        from swarmlet.workloads.processes import furnishing  # noqa: PLC0415 - few replicas have any
+        from swarmlet.workloads.processes import granted_links  # noqa: PLC0415 - few replicas have any
 
         try:
-            await self._starters.do(furnishing.furnish, directory, grant.places, self._uids.get(name))
-        except furnishing.OccupiedError as occupied:
+            await self._starters.do(granted_links.furnish, directory, grant.places, self._uids.get(name))
+        except granted_links.OccupiedError as occupied:
             why = f"its own directory has something else at {occupied}, where it is to find a volume"
-            raise error("SWL-510", node=self._node.name, detail=why) from None
+            raise error(Code.COMMAND_FORBIDDEN, node=self._node.name, detail=why) from None
         except OSError as failure:
-            raise error("SWL-301", path=directory, detail=failure.strerror or str(failure)) from failure
+            raise error(
+                Code.DATA_DIR_UNWRITABLE, path=directory, detail=failure.strerror or str(failure)
+            ) from failure
 
     def _bounds(self, job: Job) -> dict[str, Any]:
         name, disk_gb = job.assignment.assignment_id, self._limits.storage_gb
@@ -263,12 +265,12 @@ class ProcessDriver:
             missing = failure.args[0] == "command-not-found"
             words = placed(command, directory)
             if words[0] != command[0] and os.statvfs(directory).f_flag & os.ST_NOEXEC:
-                raise error("SWL-548", node=self._node.name) from failure
+                raise error(Code.DISK_NOEXEC, node=self._node.name) from failure
             if why := why_not_started(
                 words, env["PATH"], own_user=own_user, missing=missing, directory=directory
             ):
                 why = why.replace(f"{directory}/", "./")
-                raise error("SWL-510", node=self._node.name, detail=why) from failure
+                raise error(Code.COMMAND_FORBIDDEN, node=self._node.name, detail=why) from failure
             raise self._explained(failure, command) from failure
         spawn_beside = partial(start, beside=process)
         if process.applied["files"] == "unenforced":

@@ -14,7 +14,7 @@ from typing import Any, Protocol
 from swarmlet import _native
 from swarmlet.model.parts import Size
 from swarmlet.workloads.endings import Exit
-from swarmlet.workloads.output import STDERR, STDOUT
+from swarmlet.workloads.logs.output import STDERR, STDOUT
 
 _SIGKILL = 9
 _READ_BYTES = 32 * 1024

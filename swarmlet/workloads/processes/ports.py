@@ -7,8 +7,8 @@ import socket
 import zlib
 from collections.abc import Callable, Collection
 
-from swarmlet.config.holders import holder_of
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
+from swarmlet.system.port_holders import holder_of
 
 #: The first port and their number: above well-known services, and below ports that Linux uses for
 #: connections.
@@ -50,7 +50,7 @@ class Ports:
         port = choose(name, used, is_free) if wanted is None else wanted
         if port is None or (port == wanted and (port in used or not is_free(port))):
             shown = f"{FIRST} to {FIRST + COUNT - 1}" if port is None else str(port)
-            raise error("SWL-304", port=shown, holder=holder_of(port) if port else "", key="--port")
+            raise error(Code.PORT_IN_USE, port=shown, holder=holder_of(port) if port else "", key="--port")
         self._held[name] = port
         return port
 

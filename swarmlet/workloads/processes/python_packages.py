@@ -16,13 +16,13 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 
 from swarmlet import _native
-from swarmlet.config import interpreter
-from swarmlet.config.saving import sync_tree
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.interpreter import choose, words
 from swarmlet.model.spec import File
 from swarmlet.model.spec import Packages as PackagesOf
 from swarmlet.model.workload import Assignment, Kind, WorkloadSpec
+from swarmlet.system import interpreter
+from swarmlet.system.private_files import sync_tree
 from swarmlet.workloads.persistence.contents import Contents
 
 #: Suffix of a directory whose packages are incomplete.
@@ -100,7 +100,7 @@ class Packages:
             return None
         chosen = _chosen(assignment)
         if chosen is None:
-            raise error("SWL-531", interpreter=words(interpreter.own()))
+            raise error(Code.PACKAGES_MISSING, interpreter=words(interpreter.own()))
         name = _name(chosen.files)
         self._in_use[assignment.assignment_id] = name
         files: dict[File, Path] = {}

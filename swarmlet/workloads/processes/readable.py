@@ -13,7 +13,7 @@ import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import islice
 
-from swarmlet.config import installation
+from swarmlet.system import installation
 from swarmlet.workloads import programs
 from swarmlet.workloads.processes import neighbours
 

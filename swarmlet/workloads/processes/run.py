@@ -13,8 +13,8 @@ from swarmlet.model.parts import Size
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
 from swarmlet.workloads.endings import Exit
 from swarmlet.workloads.hints import what_lacks
-from swarmlet.workloads.output import STDERR, STDOUT, LogBuffer
-from swarmlet.workloads.output_rate import Pace
+from swarmlet.workloads.logs.output import STDERR, STDOUT, LogBuffer
+from swarmlet.workloads.logs.output_rate import Pace
 
 SIGTERM = 15
 SIGKILL = 9

@@ -12,7 +12,7 @@ import zlib
 from pathlib import Path
 from typing import Final
 
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 
 #: Parts of a wheel that belong beside its packages; other parts are commands and headers, which are not used.
 _BESIDE: Final = frozenset({"purelib", "platlib", "data"})
@@ -41,7 +41,7 @@ def unpack(wheel: Path, name: str, directory: Path) -> None:
                 if place is not None:
                     _write(archive, entry, directory / place)
     except (zipfile.BadZipFile, zlib.error, EOFError, ValueError, NotImplementedError, RuntimeError) as fault:
-        raise error("SWL-532", name=name, detail=str(fault) or "it is damaged") from None
+        raise error(Code.WHEEL_DAMAGED, name=name, detail=str(fault) or "it is damaged") from None
 
 
 def _check_size(entries: list[zipfile.ZipInfo], packed: int) -> None:

@@ -17,7 +17,7 @@ from pathlib import Path
 from zlib import crc32
 
 from swarmlet import _native
-from swarmlet.errors import error
+from swarmlet.errors import Code, error
 from swarmlet.model.spec import File
 from swarmlet.workloads.persistence.room import used_below
 from swarmlet.workloads.processes.accounts import Accounts
@@ -44,9 +44,9 @@ class WorkDirs:
         self._owners: dict[str, int] | None = None
         self._owners_lock = threading.Lock()
         self._accounts = Accounts()
-        #: Returns the sizes of volumes (``workloads/volumes.py``).
+        #: Returns the sizes of volumes (``workloads/resources/volumes.py``).
         self.volumes: Callable[[], Mapping[str, int]] = dict
-        #: Returns what containers wrote to their root file systems (``containers/layers.py``).
+        #: Returns what containers wrote to their root file systems (``storage/layers.py``).
         self.layers: Callable[[], Mapping[str, int]] = dict
         #: Returns what processes hold open of deleted files.
         self.unnamed: Callable[[], Mapping[str, int]] = dict
@@ -77,7 +77,7 @@ class WorkDirs:
             return self._make(assignment_id, files or {})
         except OSError as failure:
             if failure.errno in {errno.ENOSPC, errno.EDQUOT}:
-                raise error("SWL-302", path=str(self._root)) from None
+                raise error(Code.DISK_FULL, path=str(self._root)) from None
             raise
 
     def _make(self, assignment_id: str, files: Mapping[File, Path]) -> int | None:
@@ -96,7 +96,7 @@ class WorkDirs:
             if is_new:
                 os.chown(directory, uid, uid, follow_symlinks=False)
             elif directory.stat().st_uid != uid:  # the agent ran as another user
-                from swarmlet.workloads.processes.furnishing import set_owner  # noqa: PLC0415 - it is rare
+                from swarmlet.workloads.processes.granted_links import set_owner  # noqa: PLC0415 - it is rare
 
                 set_owner(str(directory), uid)
             if not self._is_passable:
@@ -107,7 +107,7 @@ class WorkDirs:
             if uid is not None:
                 os.chown(temporary, uid, uid, follow_symlinks=False)
         if directory is not final:
-            from swarmlet.workloads.processes.unpacking import place  # noqa: PLC0415 - it loads modules for archives
+            from swarmlet.workloads.processes.initial_files import place  # noqa: PLC0415 - it loads modules for archives
 
             try:
                 place(files, directory, uid)

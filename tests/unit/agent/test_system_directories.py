@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from swarmlet.agent.place.ownership import own
-from swarmlet.config import privilege
-from swarmlet.config.privilege import User
 from swarmlet.errors import SwarmletError
+from swarmlet.system import privilege
+from swarmlet.system.privilege import User
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root gives files away")
 AGENT = User(10001, 10002)

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.cli.admin.logs import add_logs, logs
+from swarmlet.cli.admin.workloads.logs import add_logs, logs
 from swarmlet.cli.parser import Parser
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import error

@@ -7,11 +7,11 @@ import argparse
 import pytest
 
 from swarmlet.cli import cluster
-from swarmlet.cli.admin.client import part
 from swarmlet.cli.admin.nodes import parse_labels, readmitted
-from swarmlet.cli.admin.run_options import parse_memory
+from swarmlet.cli.admin.workloads.run_options import parse_memory
 from swarmlet.cli.parser import parse
 from swarmlet.cli.words import number, whole
+from swarmlet.client.transport import part
 from swarmlet.errors import SwarmletError
 from swarmlet.model.membership import NodeState
 from swarmlet.tokens.durations import length_of_time

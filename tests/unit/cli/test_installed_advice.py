@@ -10,12 +10,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from swarmlet.boot import managers, present, systemd
+from swarmlet.boot import installed, managers, systemd
 from swarmlet.cli import node, services
-from swarmlet.cli.admin import legends, programs, tables
 from swarmlet.cli.main import guarded
+from swarmlet.cli.output import legends, tables
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.settings import node_to_show
+from swarmlet.client.deploy import programs
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -73,7 +74,7 @@ def test_the_node_of_a_plain_up_is_shown_while_the_user_has_no_other(home):
 @pytest.mark.parametrize("words", [["test-connection"], ["identity", "show"], ["status"]])
 def test_a_user_is_sent_to_the_node_of_root(words, home, monkeypatch, capfd):
     monkeypatch.setattr(managers, "installed", lambda *_: None)
-    monkeypatch.setattr(present, "find", lambda _program: [present.Found(f"{home}/roots", 0)])
+    monkeypatch.setattr(installed, "find", lambda _program: [installed.Found(f"{home}/roots", 0)])
     assert node.main(words) != 0
     assert f"next: the same command with sudo, for the node in {home}/roots" in capfd.readouterr().err
 

@@ -59,7 +59,7 @@ def test_a_command_that_asks_loads_little(tmp_path, words, most):
 
 def test_a_coordinator_that_is_alone_loads_nothing_for_several():
     found = loaded("import swarmlet.coordinator.process")
-    several = ("swarmlet.coordinator.api.group", "swarmlet.coordinator.store.replicated")
+    several = ("swarmlet.coordinator.peers", "swarmlet.coordinator.store.replicated")
     assert "swarmlet.transfer" not in found
     assert not {name for name in found if name.startswith(several)}
     assert len([one for one in found if not one.startswith("pattern:")]) <= 832

@@ -10,14 +10,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from swarmlet.boot import account, managers, present, program, systemd
+from swarmlet.boot import account, installed, managers, program, systemd
 from swarmlet.boot.changes import Changes
 from swarmlet.cli import at_boot, cluster, services
-from swarmlet.cli.admin import other_clusters, uninstall
-from swarmlet.cli.admin.admin_socket import socket_of
 from swarmlet.cli.device import at_boot as joining
 from swarmlet.cli.device import uninstall as leaving
 from swarmlet.cli.render import Renderer
+from swarmlet.cli.server import other_clusters, uninstall
+from swarmlet.client.admin_socket import socket_of
 from swarmlet.errors import SwarmletError, error
 
 
@@ -30,8 +30,8 @@ def home(tmp_path, monkeypatch):
     monkeypatch.setattr(program, "places", lambda _home: [place])
     monkeypatch.setattr(program, "_unpacked", lambda _home, name: tmp_path.glob(f"copies/{name}-*"))
     monkeypatch.setattr(managers, "installed", lambda _program, _home: None)
-    found = [present.Found(f"{tmp_path}/data", os.geteuid())]
-    monkeypatch.setattr(present, "find", lambda name: found if name == "stratoswarm" else [])
+    found = [installed.Found(f"{tmp_path}/data", os.geteuid())]
+    monkeypatch.setattr(installed, "find", lambda name: found if name == "stratoswarm" else [])
     for name in ("stratoswarm", "swarmlet-arm64", "swarmlet-arm64.sig", "data/cluster.db"):
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).touch()
@@ -51,8 +51,8 @@ def test_down_uninstalls_a_stopped_cluster_and_keeps_its_data(home, capfd):
 
 
 def test_the_program_stays_for_a_node_of_another_cluster(home, monkeypatch, capfd):
-    nodes = [present.Found(f"{home}/other", os.geteuid())]
-    monkeypatch.setattr(present, "find", lambda name: nodes if name == "swarmlet" else [])
+    nodes = [installed.Found(f"{home}/other", os.geteuid())]
+    monkeypatch.setattr(installed, "find", lambda name: nodes if name == "swarmlet" else [])
     uninstall.uninstall(f"{home}/data", None, Renderer())
     assert (home / ".local/bin/stratoswarm").exists()
     assert "kept the program" in capfd.readouterr().err
@@ -68,7 +68,7 @@ def test_leaving_on_a_coordinator_names_the_way(home, capfd):
 
 def test_the_refusal_of_a_second_cluster_says_how_to_drop_the_first(home):
     (home / "link").symlink_to("data")
-    refusal = at_boot.second("stratoswarm", [present.Found(f"{home}/link", os.geteuid())])
+    refusal = at_boot.second("stratoswarm", [installed.Found(f"{home}/link", os.geteuid())])
     assert refusal.next.endswith(f"rm -rf {home}/data {home}/link")
 
 
@@ -121,8 +121,8 @@ def test_a_cluster_of_another_user_is_named_before_a_second_one_is_advised(home,
     nobody = pwd.getpwnam("nobody")
     monkeypatch.delenv("SUDO_USER", raising=False)
     monkeypatch.setattr(other_clusters, "of_root", lambda: "")
-    found = [present.Found(f"{home}/theirs", nobody.pw_uid)]
-    monkeypatch.setattr(present, "find", lambda name: found if name == "stratoswarm" else [])
+    found = [installed.Found(f"{home}/theirs", nobody.pw_uid)]
+    monkeypatch.setattr(installed, "find", lambda name: found if name == "stratoswarm" else [])
     away = error("SWL-700", path=f"{home}/none/admin.sock", detail="the socket does not exist")
     assert other_clusters.with_others(away).next.startswith("the same command as nobody")
     assert other_clusters.beside_users().endswith("then each command as nobody")
@@ -132,9 +132,9 @@ def test_a_cluster_of_another_user_is_named_before_a_second_one_is_advised(home,
 
 def test_roots_node_is_found_in_a_closed_directory_of_its_choice(tmp_path, monkeypatch):
     stored = {"SWARM_DATA_DIR": str(tmp_path)}
-    monkeypatch.setattr(present.service_settings, "read", lambda _program, of: {} if of else stored)
+    monkeypatch.setattr(installed.service_settings, "read", lambda _program, of: {} if of else stored)
     monkeypatch.setattr(os, "access", lambda _path, _mode: False)
-    assert str(tmp_path) in [found.directory for found in present.find("swarmlet")]
+    assert str(tmp_path) in [found.directory for found in installed.find("swarmlet")]
 
 
 def test_the_node_of_a_stopped_cluster_leads_to_the_clusters_service(home, monkeypatch):

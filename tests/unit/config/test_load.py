@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.config.keeping import mountinfo
 from swarmlet.config.load import CLUSTER, NODE, examine, find_place, foreign_variable, in_container, load
 from swarmlet.errors import ConfigError, Exit
 from swarmlet.model.mounts import has_own_disk
+from swarmlet.system.permissions import mountinfo
 
 
 def test_with_nothing_set_every_default_holds():

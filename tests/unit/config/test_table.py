@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swarmlet.config.table import read_table
-from swarmlet.config.written import UnclearError
+from swarmlet.config.text_decoding import UnclearError
 
 PI = {"node_name": "pi-1", "log_level": "debug"}
 

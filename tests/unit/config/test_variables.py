@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from swarmlet.config.text_decoding import UnclearError
 from swarmlet.config.variables import variables_of
-from swarmlet.config.written import UnclearError
 
 KEY = "-----BEGIN KEY-----\nMIIE==\n-----END KEY-----\n"
 

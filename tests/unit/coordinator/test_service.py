@@ -17,15 +17,15 @@ import pytest
 
 from swarmlet import _native
 from swarmlet.clock import SystemClock
-from swarmlet.coordinator.authority.founding import authority_files, init_cluster
-from swarmlet.coordinator.host.listening import ListenOptions
-from swarmlet.coordinator.members.members import Terms
+from swarmlet.coordinator.authority.bootstrap import authority_files, init_cluster
+from swarmlet.coordinator.host.listeners import ListenOptions
+from swarmlet.coordinator.nodes.members import Terms
 from swarmlet.coordinator.scheduling import replica_steps
 from swarmlet.coordinator.service import CoordinatorConfig
-from swarmlet.coordinator.serving import serve
+from swarmlet.coordinator.startup import serve
 from swarmlet.errors import SwarmletError
 from swarmlet.link import messages as m
-from swarmlet.link import streaming
+from swarmlet.link import stream_messages
 from swarmlet.link.engine import ConnectionClosedError, Link
 from swarmlet.model import places
 from swarmlet.model.features import SETTLES
@@ -347,7 +347,7 @@ async def test_output_flows_as_fast_as_it_is_read_and_no_faster(tmp_path: Path) 
 
 async def _write(connection, total: int) -> int:
     """Send so much output, never more than was granted; what is under way stays within the window."""
-    opened = await expect(connection, streaming.LogsOpen)
+    opened = await expect(connection, stream_messages.LogsOpen)
     credit = sent = 0
     data = b"0123456789" * (total // 10)
     while sent < total:
@@ -361,7 +361,7 @@ async def _write(connection, total: int) -> int:
         sent += size
         credit -= size
     # As a node does: on the stream itself, since what has none overtakes the rest.
-    closing = m.encode(streaming.StreamClose(opened.stream))
+    closing = m.encode(stream_messages.StreamClose(opened.stream))
     await connection.send_frame(_native.KIND_CONTROL, opened.stream, closing)
     return sent
 
@@ -407,7 +407,7 @@ async def test_stopping_takes_no_longer_than_a_few_seconds_with_readers_and_node
         await expect(connection, m.Desired)
         reader, writer = await asyncio.open_unix_connection(str(tmp_path / "admin.sock"))
         writer.write(b"GET /v1/workloads/w/logs?follow=true HTTP/1.1\r\nHost: x\r\n\r\n")
-        await expect(connection, streaming.LogsOpen)
+        await expect(connection, stream_messages.LogsOpen)
         began = time.monotonic()
     assert time.monotonic() - began < 4
     writer.close()

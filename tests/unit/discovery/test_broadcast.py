@@ -10,7 +10,7 @@ import pytest
 
 from swarmlet.discovery import broadcast
 from swarmlet.discovery.broadcast import NO_NETWORK, Broadcast, addresses_of
-from swarmlet.discovery.sighting import BROADCAST, Sighting
+from swarmlet.discovery.sightings import BROADCAST, Sighting
 from swarmlet.link.datagrams import Datagram
 from swarmlet.link.interfaces import Interface
 from swarmlet.model import inquiry

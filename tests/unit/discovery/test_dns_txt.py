@@ -8,7 +8,7 @@ import threading
 import pytest
 
 from swarmlet.discovery.dns_txt import MOST_DOMAINS, MOST_RECORDS, Answer, Dns
-from swarmlet.discovery.sighting import DNS
+from swarmlet.discovery.sightings import DNS
 
 
 def look(way, patience_s=5.0):

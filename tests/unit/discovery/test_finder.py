@@ -17,7 +17,7 @@ from swarmlet.discovery.direct import Resolver
 from swarmlet.discovery.finder import Finder, Given
 from swarmlet.discovery.prove import Prover
 from swarmlet.discovery.report import report
-from swarmlet.discovery.sighting import BROADCAST, DNS, MDNS, Sighting
+from swarmlet.discovery.sightings import BROADCAST, DNS, MDNS, Sighting
 from swarmlet.link.engine import Link
 from swarmlet.link.events import Opened
 from swarmlet.link.messages import Challenge, encode

@@ -6,13 +6,13 @@ import pytest
 
 from swarmlet.agent.connection.reach import ReachView
 from swarmlet.agent.place.mounts import Fleeting
-from swarmlet.config.privilege import lacking_in_unit
 from swarmlet.doctor import checks, facts
 from swarmlet.doctor.checks import FAILED, OK, UNKNOWN, WARNING
 from swarmlet.hardware.engine import EngineView, Lack
 from swarmlet.model.devices import File, Found
 from swarmlet.model.folders import FoundFolder, ListedFolder
 from swarmlet.model.profile import Enforcement
+from swarmlet.system.privilege import lacking_in_unit
 
 FULL = Enforcement("cgroup-v2", "cgroup-v2", "cgroup-v2", "landlock", "seccomp", "user")
 GOOD = facts.Facts(

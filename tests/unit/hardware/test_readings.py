@@ -10,7 +10,7 @@ from swarmlet.hardware.gather import read_thermal
 from swarmlet.hardware.probe import probe
 from swarmlet.hardware.reader import Reader
 from swarmlet.hardware.readings import Sensors, has_given_up, traffic, written
-from swarmlet.model.ailments import Ailment
+from swarmlet.model.node_conditions import Ailment
 from swarmlet.report.readings import judge
 from tests.fixtures import trees
 

@@ -6,9 +6,9 @@ import pytest
 
 from swarmlet.agent.connection.events import End, Opened, Received, SayHello
 from swarmlet.agent.connection.session import Session
-from swarmlet.coordinator.members import connections
+from swarmlet.coordinator.nodes import connections
 from swarmlet.link import messages as m
-from tests.unit.coordinator.members.test_members import cluster, greeting
+from tests.unit.coordinator.nodes.test_members import cluster, greeting
 
 CLUSTER = "ab" * 16
 

@@ -8,11 +8,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from swarmlet.cli.admin.bringing import Around
-from swarmlet.cli.admin.scripts import prepared
-from swarmlet.cli.admin.sources import resolved
+from swarmlet.client.uploads import Uploads
 from swarmlet.manifests.body import limited
-from swarmlet.manifests.deploy_file import LATER, FileRequests, megabytes, parse_workloads, seconds
+from swarmlet.manifests.deploy.scripts import prepared
+from swarmlet.manifests.deploy.sources import resolved
+from swarmlet.manifests.deploy.workloads import LATER, FileRequests, megabytes, parse_workloads, seconds
 from swarmlet.manifests.document import read
 from swarmlet.model.spec import HealthCheck, LogsPolicy, Mode
 from swarmlet.model.workload import Kind, RestartPolicy
@@ -150,7 +150,7 @@ def test_lengths_and_sizes_are_read_as_people_write_them() -> None:
 @pytest.mark.parametrize("path", EXAMPLES, ids=lambda path: path.stem)
 def test_every_example_is_taken_and_says_how(path: Path) -> None:
     text = path.read_text()
-    around = Around(str(path.parent))
+    around = Uploads(str(path.parent))
     root, _, unfit = prepared(read(text.encode())[0], around.has)
     root, faults = resolved(root, around)
     found, more = parse_workloads(root)

@@ -6,14 +6,14 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.cli.admin.run_request import build_request
+from swarmlet.cli.admin.workloads.run_request import build_request
 from swarmlet.cli.cluster import build
 from swarmlet.cli.parser import parse
 from swarmlet.model.features import lacking, names, needs, needs_root
-from swarmlet.model.redeploying import deployment_of
+from swarmlet.model.redeploy_request import deployment_of
 from swarmlet.model.spec import HealthCheck, Pushed, Secret, Step
 from swarmlet.model.workload import WorkloadSpec, content_of, secret_files_of
-from tests.unit.manifests.test_compose import read_all
+from tests.unit.manifests.compose.test_convert import read_all
 from tests.unit.manifests.test_fields import asked, told
 
 

@@ -10,9 +10,9 @@ import pytest
 from swarmlet.agent.connection.conversation import Conversation
 from swarmlet.agent.connection.events import Garbled, Received
 from swarmlet.agent.connection.session import Session
-from swarmlet.coordinator.fitting.facts import Usage, demand_of, facts_of
-from swarmlet.coordinator.fitting.filters import refuse
-from swarmlet.coordinator.members.dispatcher import wanted
+from swarmlet.coordinator.feasibility.facts import Usage, demand_of, facts_of
+from swarmlet.coordinator.feasibility.filters import refuse
+from swarmlet.coordinator.nodes.dispatcher import wanted
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState

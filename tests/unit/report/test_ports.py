@@ -9,9 +9,9 @@ import socket
 
 import pytest
 
-from swarmlet.config.holders import holder_of
 from swarmlet.errors import LocalError
 from swarmlet.report.ports import bind_loopback
+from swarmlet.system.port_holders import holder_of
 
 
 @pytest.fixture

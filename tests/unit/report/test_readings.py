@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.model.ailments import Ailment
 from swarmlet.model.health import Health, Sample
+from swarmlet.model.node_conditions import Ailment
 from swarmlet.report.readings import judge, to_reading
 
 

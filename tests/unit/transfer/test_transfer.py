@@ -22,16 +22,16 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from swarmlet.errors import SwarmletError
-from swarmlet.transfer import archive, reading
+from swarmlet.transfer import archive, tree_reader
 from swarmlet.transfer.channel import Channel, read_message
 from swarmlet.transfer.listing import trees_of
 from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Have, Tree
-from swarmlet.transfer.reading import ChangedError, Item, directory_items
-from swarmlet.transfer.receiving import receive
-from swarmlet.transfer.sending import Sender
+from swarmlet.transfer.receiver import receive
+from swarmlet.transfer.sender import Sender
 from swarmlet.transfer.staging import Staging, staging
 from swarmlet.transfer.tar import END, member_bytes
-from swarmlet.transfer.writing import write_directory
+from swarmlet.transfer.tree_reader import ChangedError, Item, directory_items
+from swarmlet.transfer.tree_writer import write_directory
 from tests.trees import CAPABILITY, access_list, create_tree, described, trees
 
 TREE = Tree("volumes/db/0/data")
@@ -159,7 +159,7 @@ def test_an_interrupted_transfer_goes_on_and_is_not_taken_for_whole(volume: Path
 
 
 def test_a_later_pass_reads_only_files_that_changed(volume: Path, tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(reading, "_SETTLED_S", -60)
+    monkeypatch.setattr(tree_reader, "_SETTLED_S", -60)
     known, read = {}, []
 
     def one_pass(sender: Sender) -> None:

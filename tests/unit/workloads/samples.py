@@ -6,7 +6,7 @@ from typing import Any
 
 from swarmlet.link.messages import Desired
 from swarmlet.model.workload import Assignment, Kind, WorkloadSpec
-from swarmlet.workloads.replica import Now, Replica
+from swarmlet.workloads.lifecycle.replica import Now, Replica
 
 NOW = Now(boot=1000.0, ms=1_700_000_000_000, jitter=0.5)
 

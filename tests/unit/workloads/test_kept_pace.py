@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from swarmlet.model.lines import Range
-from swarmlet.workloads.line_reader import LineReader
-from swarmlet.workloads.output import STDOUT, LogBuffer
-from swarmlet.workloads.output_rate import AHEAD_BYTES, PATIENCE_S, Keeper
+from swarmlet.workloads.logs.line_reader import LineReader
+from swarmlet.workloads.logs.output import STDOUT, LogBuffer
+from swarmlet.workloads.logs.output_rate import AHEAD_BYTES, PATIENCE_S, Keeper
 
 
 def flooded() -> LogBuffer:

@@ -17,10 +17,10 @@ from swarmlet.model.workload import (
     RestartPolicy,
     may_advance,
 )
-from swarmlet.workloads import events as ev
 from swarmlet.workloads.endings import Exit
-from swarmlet.workloads.machine import recover, step
-from swarmlet.workloads.replica import Now, Phase, Replica
+from swarmlet.workloads.lifecycle import events as ev
+from swarmlet.workloads.lifecycle.machine import recover, step
+from swarmlet.workloads.lifecycle.replica import Now, Phase, Replica
 from swarmlet.workloads.runner import _TIMER_EVENTS
 from tests.unit.workloads.samples import NOW, replica
 

@@ -8,12 +8,12 @@ from swarmlet.model.spec import ContainerOptions, HealthCheck, Secret, Step, Tog
 from swarmlet.model.steps import all_env, login_of, spec_of_step, with_env
 from swarmlet.model.workload import AssignmentState as State
 from swarmlet.model.workload import Kind, RestartPolicy, secret_files_of
-from swarmlet.workloads import events as ev
 from swarmlet.workloads.endings import Exit
-from swarmlet.workloads.machine import recover
-from swarmlet.workloads.replica import Phase
+from swarmlet.workloads.lifecycle import events as ev
+from swarmlet.workloads.lifecycle.machine import recover
+from swarmlet.workloads.lifecycle.replica import Phase
+from tests.unit.workloads.lifecycle.test_machine import LATER, drive, kinds, running
 from tests.unit.workloads.samples import NOW, spec
-from tests.unit.workloads.test_machine import LATER, drive, kinds, running
 
 STEPS = (Step("fetch", ("fetch",)), Step("migrate", ("migrate",)))
 NEXT = (ev.Exited(-1, Exit(code=0)), ev.Started(-1))

@@ -17,13 +17,13 @@ from swarmlet.model.lines import LineKind, Range, Reader
 from swarmlet.model.spec import Schedule
 from swarmlet.model.workload import AssignmentState as State
 from swarmlet.model.workload import Kind, Observation, OnPartition, Resources, RestartPolicy
-from swarmlet.workloads import reconcile as rc
-from swarmlet.workloads import restarts
 from swarmlet.workloads.driver_protocol import Node
+from swarmlet.workloads.lifecycle import reconcile as rc
+from swarmlet.workloads.lifecycle import restarts
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.persistence.committer import Committer
 from swarmlet.workloads.persistence.journal import Journal, JournalState
-from swarmlet.workloads.persistence.surviving import Surviving
+from swarmlet.workloads.persistence.shared_output import Surviving
 from swarmlet.workloads.supervisor import Settings, Supervisor
 from tests.fakes.drivers import FakeDriver
 from tests.fakes.waiting import until
@@ -563,7 +563,7 @@ def test_what_the_journal_knows_starts_after_a_crash_though_nothing_can_be_writt
 def test_an_engine_that_answers_ends_the_pauses_of_those_replicas_that_found_none(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("swarmlet.workloads.transitions.backoff_s", lambda *_: 3600.0)
+    monkeypatch.setattr("swarmlet.workloads.lifecycle.transitions.backoff_s", lambda *_: 3600.0)
 
     async def act(scene: Scene) -> None:
         always = {"image": "x", "restart": RestartPolicy.ALWAYS}

@@ -18,7 +18,7 @@ from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.clock import SystemClock
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link import messages as m
-from swarmlet.link import streaming
+from swarmlet.link import stream_messages
 from swarmlet.link.engine import Link
 from swarmlet.link.events import Lease
 from swarmlet.model.engines import EngineReport
@@ -192,13 +192,13 @@ def test_output_travels_within_its_credit():
         await coordinator.hear(m.Hello)
         guest = coordinator.guests[-1]
         half.workloads.outputs = {"a": [b"line\n" * 20_000]}
-        coordinator.say(guest, streaming.LogsOpen(5, "a"))
+        coordinator.say(guest, stream_messages.LogsOpen(5, "a"))
         coordinator.link.engine.send(guest.conn, _native.KIND_CREDIT, 5, struct.pack(">I", 1 << 20))
-        end = await coordinator.hear(streaming.StreamClose)
+        end = await coordinator.hear(stream_messages.StreamClose)
         return end, guest.data
 
     end, data = scenario(work)
-    assert end == streaming.StreamClose(5)
+    assert end == stream_messages.StreamClose(5)
     assert {(kind, stream) for kind, stream, _ in data} == {(_native.KIND_DATA, 5)}
     assert b"".join(payload for _, _, payload in data) == b"line\n" * 20_000
 

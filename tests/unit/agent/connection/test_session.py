@@ -69,7 +69,7 @@ from swarmlet.link.messages import (
     encode,
 )
 from swarmlet.link.shared_events import IllegalEventError
-from swarmlet.link.streaming import LogsOpen, StreamClose
+from swarmlet.link.stream_messages import LogsOpen, StreamClose
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile

@@ -12,7 +12,7 @@ from swarmlet.agent.connection.streams import MOST_CHUNK, MOST_STREAMS, Streams
 from swarmlet.link.engine import ConnectionClosedError
 from swarmlet.link.events import Closed
 from swarmlet.link.messages import decode
-from swarmlet.link.streaming import LogsOpen, StreamClose
+from swarmlet.link.stream_messages import LogsOpen, StreamClose
 from tests.fakes.workloads import Idle
 
 

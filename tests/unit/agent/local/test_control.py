@@ -19,8 +19,8 @@ from swarmlet.agent.local.control import (
     bind,
     send_command,
 )
-from swarmlet.config.caller import Caller
 from swarmlet.errors import SwarmletError, error
+from swarmlet.system.caller import Caller
 
 
 async def handler(command):

@@ -11,8 +11,8 @@ import sys
 import pytest
 
 from swarmlet.agent.place import datadir
-from swarmlet.config import directories
 from swarmlet.errors import SwarmletError
+from swarmlet.system import directories
 
 ROOT = os.geteuid() == 0
 

@@ -8,10 +8,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from swarmlet.cli.admin.deploy import add_deploy
-from swarmlet.cli.admin.deploy_reading import read_request
+from swarmlet.cli.admin.workloads.deploy import add_deploy
 from swarmlet.cli.parser import Parser
 from swarmlet.cli.render import Renderer
+from swarmlet.client.deploy.reader import read_request
 from swarmlet.errors import SwarmletError
 from swarmlet.model.folder_list import FolderView
 from swarmlet.model.spec import Volume

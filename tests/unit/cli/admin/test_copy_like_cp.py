@@ -17,15 +17,17 @@ from typing import IO, Any, cast
 
 import pytest
 
-from swarmlet.cli.admin import copy, replicas, sending
-from swarmlet.cli.admin.client import Admin
+from swarmlet.cli.admin.workloads import copy
+from swarmlet.cli.output import replicas
 from swarmlet.cli.render import Renderer
+from swarmlet.client import copy_in
+from swarmlet.client.transport import Transport
 from swarmlet.errors import Exit, SwarmletError
 from swarmlet.model import parts
 from swarmlet.model.parts import Part
 from swarmlet.model.requests import FilesRequest
 from swarmlet.model.workload import Kind
-from swarmlet.workloads.copying import commands
+from swarmlet.workloads.file_copy import commands
 
 NAMES = ["a b", "-rf", "two\nlines\n", "caf\udce9", "\uef80", "n" * 255, "*", "back\\n", "..dots", "a:b"]
 #: Sources and target, as ``cp`` gets them.
@@ -58,7 +60,7 @@ def lay(root: Path) -> None:
     (root / "to/folder/clash/kept").write_text("older")
     (root / "from/empty").touch()
     (root / "from/tree/large").write_bytes(bytes(range(251)) * 1000)
-    (root / "from/a.tar").write_bytes(b"".join(sending.archive([("/etc/passwd", "inner")], [])))
+    (root / "from/a.tar").write_bytes(b"".join(copy_in.archive([("/etc/passwd", "inner")], [])))
     for name, mode in {
         "from/tree/locked": 0o444, "from/tree/run": 0o750, "to/old": 0o600, "to/folder/clash": 0o700,
     }.items():  # fmt: skip
@@ -148,7 +150,9 @@ def run(replica: Replica, root: Path, case: list[str], *, into: bool) -> Exit:
     render = Renderer()
     try:
         with contextlib.chdir(root / ("from" if into else "to")):
-            return copy.copy(argparse.Namespace(paths=paths, replica=None), cast("Admin", replica), render)
+            return copy.copy(
+                argparse.Namespace(paths=paths, replica=None), cast("Transport", replica), render
+            )
     except SwarmletError as failure:
         return render.fail(failure)
     finally:

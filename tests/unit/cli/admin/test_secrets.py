@@ -8,16 +8,16 @@ from typing import Any
 
 import pytest
 
-from swarmlet.cli.admin.client import Admin
 from swarmlet.cli.cluster import build
 from swarmlet.cli.parser import parse
 from swarmlet.cli.render import Renderer
+from swarmlet.client.transport import Transport
 from swarmlet.errors import SwarmletError
-from swarmlet.model.bringing import SecretView
 from swarmlet.model.requests import MOST_SECRET, SecretRequest
+from swarmlet.model.uploads import SecretView
 
 
-class Coordinator(Admin):
+class Coordinator(Transport):
     """Keeps what it is given."""
 
     def __init__(self) -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from swarmlet.cli.admin import client
-from swarmlet.cli.admin.polling import show_updates
 from swarmlet.cli.render import Renderer
+from swarmlet.client import transport
+from swarmlet.client.polling import show_updates
 
 
 class EndError(Exception):
@@ -18,7 +18,7 @@ def test_what_stays_the_same_is_shown_once_and_what_changes_again(
 ) -> None:
     values = iter(["one", "one", "two", "two", "two", "one"])
     pauses: list[float] = []
-    monkeypatch.setattr(client.time, "sleep", pauses.append)
+    monkeypatch.setattr(transport.time, "sleep", pauses.append)
 
     def fetch() -> str:
         try:

@@ -14,17 +14,17 @@ import aiohttp
 import msgspec
 import pytest
 
-from swarmlet.config.caller import Caller
-from swarmlet.coordinator.api import accepting, server
-from swarmlet.coordinator.api.call import Nothing, Services
-from swarmlet.coordinator.api.roles import Role, role_of
+from swarmlet.coordinator.api import server
 from swarmlet.coordinator.api.routes import ROUTES, SAFE, Route
 from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.control.access.roles import Role, role_of
+from swarmlet.coordinator.control.call import Nothing, Services
+from swarmlet.coordinator.http import visitors
 from swarmlet.coordinator.joining.pairing import PairingService
 from swarmlet.coordinator.joining.pairings import Pairings
-from swarmlet.coordinator.members.dispatcher import wanted
-from swarmlet.coordinator.members.relay import BrokenStreamError, Stream
-from swarmlet.coordinator.publishing import Publishing
+from swarmlet.coordinator.nodes.dispatcher import wanted
+from swarmlet.coordinator.nodes.relay import BrokenStreamError, Stream
+from swarmlet.coordinator.port_proxy import PortProxy
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.transfers.schedule import Transfers
 from swarmlet.coordinator.transfers.steps import Steps
@@ -38,6 +38,7 @@ from swarmlet.model.membership import NodeState
 from swarmlet.model.mesh import MeshView
 from swarmlet.model.views import API_VERSION, ClusterView, MintedView
 from swarmlet.model.workload import AssignmentState
+from swarmlet.system.caller import Caller
 from tests.fakes.coordinator import CLUSTER_ID, inside
 from tests.fakes.history import twin
 from tests.fakes.mesh import QuietMesh
@@ -123,7 +124,7 @@ def services_of(parts, nodes: Nodes, mesh: QuietMesh) -> Services:
         pairing=pairing,
         keys=parts.keys,
         keep_keys=lambda _: None,
-        publishing=Publishing(parts.cluster, nodes.open_stream, "127.0.0.1", parts.tasks),
+        publishing=PortProxy(parts.cluster, nodes.open_stream, "127.0.0.1", parts.tasks),
         stopping=asyncio.Event(),
         content=content,
         transfers=Transfers(steps, parts.tasks),
@@ -342,7 +343,7 @@ def named(route: Route, name: str) -> str:
 @pytest.mark.parametrize("role", Role)
 @pytest.mark.parametrize("route", ROUTES, ids=lambda route: f"{route.method} {route.path}")
 async def test_each_role_gets_its_routes_and_no_other(tmp_path, monkeypatch, route, role) -> None:
-    monkeypatch.setattr(accepting, "role_of", lambda _uid, _own: role)
+    monkeypatch.setattr(visitors, "role_of", lambda _uid, _own: role)
     path = named(route, "nothing")
     async with api(tmp_path) as client:
         status, body = await client.ask(route.method, path)
@@ -510,7 +511,7 @@ async def test_the_values_of_an_environment_are_for_the_nodes_and_for_an_adminis
         assert one["spec"]["env"] == env
         _, listed = await client.ask("GET", "/v1/workloads")
         assert listed["items"][0]["spec"]["env"] == names
-        monkeypatch.setattr(accepting, "role_of", lambda _uid, _own: Role.OPERATOR)
+        monkeypatch.setattr(visitors, "role_of", lambda _uid, _own: Role.OPERATOR)
         _, one = await client.ask("GET", "/v1/workloads/work")
         assert one["spec"]["env"] == names
         _, stopped = await client.ask("POST", "/v1/workloads/work/stop")
@@ -905,7 +906,7 @@ async def test_a_socket_left_by_a_killed_coordinator_is_replaced_and_a_file_is_n
 async def test_a_workload_of_the_coordinators_own_user_may_do_nothing(tmp_path, monkeypatch) -> None:
     """An agent that is not root runs workloads as its own user, who may run the coordinator too."""
     workload = Caller(4242, os.geteuid(), confined=True)
-    monkeypatch.setattr(accepting, "judge", lambda _connection: workload)
+    monkeypatch.setattr(visitors, "judge", lambda _connection: workload)
     async with api(tmp_path) as client:
         for route in ROUTES:
             path = named(route, "x")

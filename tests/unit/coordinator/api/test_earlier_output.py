@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.api.replica_text import earlier_one
+from swarmlet.coordinator.control.logs.replica_text import earlier_one
 from swarmlet.model.rollout import Rollout
 from swarmlet.model.workload import AssignmentState as State
 from tests.fakes.records import assignment, workload

@@ -7,7 +7,7 @@ import re
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from swarmlet.coordinator.api.metrics import COUNTERS, Disk, Snapshot, Tally, exposition
+from swarmlet.coordinator.views.metrics import COUNTERS, Disk, Snapshot, Tally, exposition
 from swarmlet.model.health import Reading
 from swarmlet.model.membership import NodeState
 from swarmlet.model.mesh import MeshView

@@ -14,11 +14,11 @@ import time
 import aiohttp
 import pytest
 
-from swarmlet.coordinator.api.opening import ApiWish, open_outside
-from swarmlet.coordinator.api.proxies import Proxies
-from swarmlet.coordinator.api.roles import Role
+from swarmlet.coordinator.api.https_setup import ApiWish, open_outside
 from swarmlet.coordinator.api.routes import BEFORE, ROUTES
-from swarmlet.coordinator.host.listening import Flood
+from swarmlet.coordinator.control.access.roles import Role
+from swarmlet.coordinator.host.listeners import Flood
+from swarmlet.coordinator.http.proxies import Proxies
 from swarmlet.coordinator.store.commands import (
     AddCredential,
     AddPrincipal,

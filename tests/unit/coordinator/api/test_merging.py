@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.coordinator.api.workload_lines import Merge
+from swarmlet.coordinator.control.logs.workload_lines import Merge
 from swarmlet.model.lines import Line, LineKind
 
 

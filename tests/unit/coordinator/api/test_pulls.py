@@ -12,14 +12,14 @@ from typing import Any
 import pytest
 
 from swarmlet.clock import SystemClock
-from swarmlet.coordinator.api import image_survey, pull_loop
-from swarmlet.coordinator.api.image_survey import Errand, asked_later, is_confirmed, outcome_of
-from swarmlet.coordinator.api.pull_rules import is_stale
-from swarmlet.coordinator.members.dispatcher import _assignment
-from swarmlet.coordinator.members.image_requests import FetchedImage
+from swarmlet.coordinator.control.images import image_survey, pull_loop
+from swarmlet.coordinator.control.images.image_survey import PullTask, asked_later, is_confirmed, outcome_of
+from swarmlet.coordinator.control.images.pull_rules import is_stale
+from swarmlet.coordinator.nodes.dispatcher import _assignment
+from swarmlet.coordinator.nodes.image_requests import FetchedImage
 from swarmlet.errors import error
-from swarmlet.manifests import compose
-from swarmlet.manifests.deploy_file import parse_workloads
+from swarmlet.manifests.compose import convert
+from swarmlet.manifests.deploy.workloads import parse_workloads
 from swarmlet.manifests.document import read
 from swarmlet.model import features
 from swarmlet.model.pulls import Pulled
@@ -27,7 +27,7 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.workload import AssignmentState, Kind, WorkloadSpec, pinned_image
 from tests.fakes.records import profile
 from tests.unit.coordinator.api.test_api import Client, QuietMesh, api, services_of
-from tests.unit.coordinator.api.test_deploying import deploy
+from tests.unit.coordinator.control.deployments.test_deploy import deploy
 
 ONE, TWO, THREE = ("1" * 64, "2" * 64, "3" * 64)
 WEB = {"name": "web", "kind": "container", "image": "web:latest", "mode": "service"}
@@ -188,7 +188,7 @@ async def test_a_new_image_waits_for_the_window_of_updates(tmp_path, monkeypatch
 
 
 def test_an_image_is_new_by_what_engines_have_and_its_digest_is_the_one_for_all_processors() -> None:
-    errand = Errand(WorkloadSpec(name="web", kind=Kind.CONTAINER, image="web"), {}, anew=True)
+    errand = PullTask(WorkloadSpec(name="web", kind=Kind.CONTAINER, image="web"), {}, anew=True)
     old = FetchedImage(failure=error("SWL-518", node="old", detail="its agent is too old"), may_pass=True)
     answers = {"pi": FetchedImage("arm", (ONE, THREE)), "pc": FetchedImage("amd", (TWO, THREE)), "old": old}
     earlier = {"pi": FetchedImage("arm", (ONE,)), "pc": FetchedImage("amd", (TWO,))}
@@ -206,7 +206,7 @@ def test_an_image_is_new_by_what_engines_have_and_its_digest_is_the_one_for_all_
 )  # fmt: skip
 def test_pull_policy_says_how_old_the_last_question_may_be(policy, fresh_h, stale_h) -> None:
     root, _ = read(f"services: {{web: {{image: web, pull_policy: {policy}}}}}".encode())
-    converted = compose.convert(root, {}, lambda _: {}, "shop")
+    converted = convert.convert(root, {}, lambda _: {}, "shop")
     (request,) = parse_workloads(converted.root)[0].workloads
     assert converted.lost == []
     assert fresh_h is None or not is_stale(request.spec("web"), fresh_h * HOUR_MS)
@@ -215,7 +215,7 @@ def test_pull_policy_says_how_old_the_last_question_may_be(policy, fresh_h, stal
 
 def test_pull_policy_build_builds_a_service_that_names_an_image() -> None:
     root, _ = read(b"services: {web: {image: web, build: ., pull_policy: build}}")
-    converted = compose.convert(root, {}, lambda _: {}, "shop")
+    converted = convert.convert(root, {}, lambda _: {}, "shop")
     assert (list(converted.builds), converted.lost) == (["web"], [])
 
 

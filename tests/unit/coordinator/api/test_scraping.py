@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 
-from swarmlet.coordinator.api.metrics import Tally
+from swarmlet.coordinator.views.metrics import Tally
 from tests.fakes.records import workload
-from tests.unit.coordinator.api.test_lists import crowded
+from tests.unit.coordinator.control.test_lists import crowded
 
 #: Rows after which everybody else has a turn, at the latest.
 MOST = 1000
@@ -32,7 +32,7 @@ class Counting(Tally):
 
 
 async def test_others_have_their_turn_while_nodes_and_replicas_are_counted(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr("swarmlet.coordinator.api.prometheus_handlers.Tally", Counting)
+    monkeypatch.setattr("swarmlet.coordinator.api.prometheus.Tally", Counting)
 
     async def others() -> None:
         while True:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from swarmlet.coordinator.api.group.standby import standby
+from swarmlet.coordinator.peers.standby import standby
 from swarmlet.model.coordinators import CoordinatorRecord
 
 LEADER = CoordinatorRecord(number=2, name="vm-2", api="192.0.2.2:7947", endpoints=(), added_ms=1)

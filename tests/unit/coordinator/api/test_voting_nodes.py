@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from swarmlet.clock import SystemClock
-from swarmlet.coordinator.api.group.voting_nodes import chosen
+from swarmlet.coordinator.peers.voting_nodes import chosen
 from swarmlet.errors import SwarmletError
 from swarmlet.model.features import VOTES
 from swarmlet.model.membership import NodeState

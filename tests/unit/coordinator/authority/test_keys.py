@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from swarmlet.clock import SystemClock
-from swarmlet.coordinator.authority.founding import init_cluster
+from swarmlet.coordinator.authority.bootstrap import init_cluster
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.backups.backup import BackupOptions, write_backup
 from swarmlet.coordinator.backups.restore import restore_backup

@@ -21,7 +21,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swarmlet.clock import SystemClock
-from swarmlet.coordinator.authority.founding import init_cluster
+from swarmlet.coordinator.authority.bootstrap import init_cluster
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.backups import form
 from swarmlet.coordinator.backups.backup import BackupOptions, write_backup

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swarmlet.coordinator.downloads.answers import END, answer
-from swarmlet.coordinator.downloads.shares import Places, Throttle
+from swarmlet.coordinator.downloads.rate_limit import Places, Throttle
 
 SIZES = {"/a": 100}
 

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from swarmlet.coordinator.api.group.others import OtherCoordinators
-from swarmlet.coordinator.api.group.peers import Peer
+from swarmlet.coordinator.peers.connections import Peer
+from swarmlet.coordinator.peers.peer_client import OtherCoordinators
 from swarmlet.errors import SwarmletError
 from swarmlet.model.coordinators import CoordinatorRecord
 

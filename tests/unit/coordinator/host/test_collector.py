@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 
-from swarmlet.coordinator.api.present import node_row, node_view
+from swarmlet.coordinator.views.nodes import node_row, node_view
 from tests.fakes.records import assignment, node, workload
 
 

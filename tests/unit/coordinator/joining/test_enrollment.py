@@ -19,7 +19,7 @@ from swarmlet.coordinator.joining.enrollment import QUEUE, Enrollment
 from swarmlet.coordinator.joining.minter import Minter
 from swarmlet.coordinator.store import commands as c
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.store.apply import decode
+from swarmlet.coordinator.store.apply.dispatch import decode
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link.messages import (

@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.coordinator.fitting.facts import demand_of
-from swarmlet.coordinator.fitting.filters import NodeRefusal
-from swarmlet.coordinator.fitting.groups import NodeRef
-from swarmlet.coordinator.fitting.refusals import Refusals
+from swarmlet.coordinator.feasibility.facts import demand_of
+from swarmlet.coordinator.feasibility.filters import NodeRefusal
+from swarmlet.coordinator.feasibility.groups import NodeRef
+from swarmlet.coordinator.feasibility.refusals import Refusals
 from swarmlet.coordinator.scheduling import node_pool
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.node_pool import NodePool

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.coordinator.api.present_work import current_status
-from swarmlet.coordinator.members.keeping import greeted, volumes_command
+from swarmlet.coordinator.nodes.volume_records import greeted, volumes_command
 from swarmlet.coordinator.state.losses import losses, outdated_with
+from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.link.messages import Hello
 from swarmlet.model import features
 from swarmlet.model.membership import NodeState

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.coordinator.api.present_work import current_status
 from swarmlet.coordinator.scheduling.missing_commands import MOST_NODES
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.model.views import WorkloadState
 from swarmlet.model.workload import AssignmentState, RestartPolicy
 from tests.fakes.judging import apply

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.coordinator.fitting.facts import demand_of, facts_of
-from swarmlet.coordinator.fitting.filters import refuse
+from swarmlet.coordinator.feasibility.facts import demand_of, facts_of
+from swarmlet.coordinator.feasibility.filters import refuse
 from swarmlet.coordinator.scheduling import candidates
 from swarmlet.coordinator.scheduling.planner import Plan, plan
 from swarmlet.coordinator.scheduling.replica_steps import GRACE_S, PlanContext, Step, judge

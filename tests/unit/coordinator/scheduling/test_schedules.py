@@ -8,10 +8,10 @@ import pytest
 from msgspec.structs import replace
 
 from swarmlet.coordinator.host import zones
-from swarmlet.coordinator.members.dispatcher import wanted
+from swarmlet.coordinator.nodes.dispatcher import wanted
 from swarmlet.coordinator.scheduling.planner import Plan, plan
 from swarmlet.coordinator.scheduling.replica_steps import GRACE_S, PlanContext
-from swarmlet.coordinator.scheduling.rollout import Next, advance
+from swarmlet.coordinator.scheduling.updates.rollout import Next, advance
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.workload_status import workload_status
 from swarmlet.errors import SwarmletError

@@ -7,7 +7,7 @@ from itertools import permutations
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.coordinator.api.applications import pool_of
+from swarmlet.coordinator.control.deployments.applications import pool_of
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.scheduling.shared_volumes import why_split

@@ -10,12 +10,12 @@ from hypothesis import strategies as st
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.api.applications import in_application, seat_for
+from swarmlet.coordinator.control.deployments.applications import in_application, seat_for
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.planner import Plan, plan
 from swarmlet.coordinator.scheduling.rebalance import crowded_out
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
-from swarmlet.coordinator.scheduling.rollout import starts_first
+from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.errors import SwarmletError

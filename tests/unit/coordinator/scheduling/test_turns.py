@@ -6,7 +6,7 @@ import random
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.pending import turn_of
+from swarmlet.coordinator.feasibility.pending import turn_of
 from swarmlet.coordinator.scheduling.planner import explain, plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState

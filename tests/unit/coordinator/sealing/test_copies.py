@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.coordinator.fitting.facts import demand_of
+from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.sealing.copies import filled, marked, masked
 from swarmlet.model.spec import BackupPolicy, ContainerOptions, HealthCheck, ReadyCheck, Step, Text
 from swarmlet.model.workload import Kind, WorkloadSpec
-from tests.unit.coordinator.api.test_permissions import structs_in
+from tests.unit.coordinator.control.access.test_permissions import structs_in
 
 TEXTS = st.text("ab/-=^", max_size=9)
 

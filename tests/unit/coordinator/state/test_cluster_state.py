@@ -4,7 +4,7 @@ import random
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.fitting.facts import Usage
+from swarmlet.coordinator.feasibility.facts import Usage
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.health import Health

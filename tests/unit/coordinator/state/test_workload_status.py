@@ -2,10 +2,10 @@ from __future__ import annotations
 
 import pytest
 
-from swarmlet.coordinator.api.present import node_view, token_state
-from swarmlet.coordinator.api.present_work import workload_view
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.workload_status import workload_status
+from swarmlet.coordinator.views.nodes import node_view, token_state
+from swarmlet.coordinator.views.workloads import workload_view
 from swarmlet.model.health import Reading
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.records import TokenRecord

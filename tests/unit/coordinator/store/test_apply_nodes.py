@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from swarmlet.coordinator.store import commands as c
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.store.apply import decode
+from swarmlet.coordinator.store.apply.dispatch import decode
 from swarmlet.model.membership import Availability, NodeState, may_follow
 from tests.fakes.history import (
     T0,

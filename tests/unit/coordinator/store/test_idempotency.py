@@ -8,7 +8,7 @@ import pytest
 from swarmlet.coordinator.store import commands as c
 from swarmlet.coordinator.store import queries, time_limits
 from swarmlet.coordinator.store import work_commands as cw
-from swarmlet.coordinator.store.apply import intent_of
+from swarmlet.coordinator.store.apply.dispatch import intent_of
 from tests.fakes.history import JTI, T0, Bench, admit, mint, remove, submit, uid
 
 REQUESTS = [

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from swarmlet.coordinator.api.audit_words import audit_view
 from swarmlet.coordinator.store import objects, queries
 from swarmlet.coordinator.store import work_commands as cw
+from swarmlet.coordinator.views.audit import audit_view
 from tests.fakes.history import T0, Bench, submit
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swarmlet.coordinator.store import packing, queries
+from swarmlet.coordinator.store import compaction, queries
 from swarmlet.coordinator.store.commands import NodeTransition
 from swarmlet.model.membership import NodeState
 from tests.fakes.history import T0, Bench, admit, init, mint, submit, uid
@@ -42,7 +42,7 @@ def test_a_node_that_comes_and_goes_costs_little_and_the_log_reads_as_before(fla
     log, large = list(queries.log(db)), size(flapping)
     everything = queries.audit(db, before=None, limit=10_000, everything=True)
     page = queries.audit(db, before=900, limit=50, everything=True)
-    while packing.prune(db, 1 << 60):
+    while compaction.prune(db, 1 << 60):
         pass
     assert list(queries.log(db)) == log
     assert queries.audit(db, before=None, limit=10_000, everything=True) == everything
@@ -57,12 +57,12 @@ def test_a_node_that_comes_and_goes_costs_little_and_the_log_reads_as_before(fla
 
 def test_a_packed_record_that_was_edited_or_lost_breaks_the_chain(flapping: Bench) -> None:
     db = flapping.db
-    while packing.prune(db, 1 << 60):
+    while compaction.prune(db, 1 << 60):
         pass
     first, blob = db.execute("SELECT first, records FROM packed ORDER BY first LIMIT 1").fetchone()
-    run = packing._decoder.decode(packing.zlib.decompress(blob))
-    edited = packing._Run(run.previous, (*run.records[:-1], packing._Bare(1, "uid:0", "x", bytes(32))))
-    for damaged in (packing.zlib.compress(packing._encoder.encode(edited)), blob[:-9]):
+    run = compaction._decoder.decode(compaction.zlib.decompress(blob))
+    edited = compaction._Run(run.previous, (*run.records[:-1], compaction._Bare(1, "uid:0", "x", bytes(32))))
+    for damaged in (compaction.zlib.compress(compaction._encoder.encode(edited)), blob[:-9]):
         db.execute("UPDATE packed SET records = ? WHERE first = ?", (damaged, first))
         assert not queries.verify_audit(db, ()).intact
     db.execute("DELETE FROM packed WHERE first = ?", (first,))

@@ -13,7 +13,7 @@ import pytest
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.store.apply import decode
+from swarmlet.coordinator.store.apply.dispatch import decode
 from swarmlet.coordinator.store.unsealed import as_written, holds_sealed, open_sealed
 from swarmlet.errors import SwarmletError
 from tests.fakes.history import Bench, dump, init, submit

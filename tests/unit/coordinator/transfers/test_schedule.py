@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swarmlet.coordinator.members.keeping import volumes_command
+from swarmlet.coordinator.nodes.volume_records import volumes_command
 from swarmlet.coordinator.transfers import schedule
 from swarmlet.coordinator.transfers.applications import application_of
 from swarmlet.coordinator.transfers.schedule import is_due
@@ -13,8 +13,8 @@ from swarmlet.model.volumes import Kept
 from tests.fakes.mesh import QuietMesh
 from tests.fakes.waiting import until
 from tests.unit.coordinator.api.test_api import api, services_of
-from tests.unit.coordinator.api.test_deploying import deploy, placed
-from tests.unit.coordinator.api.test_volumes import DB, ready
+from tests.unit.coordinator.control.deployments.test_deploy import deploy, placed
+from tests.unit.coordinator.control.test_volumes import DB, ready
 
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000
 

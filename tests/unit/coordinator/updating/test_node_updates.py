@@ -13,12 +13,12 @@ from pathlib import Path
 import pytest
 
 from swarmlet.cli.cluster import main
-from swarmlet.coordinator.store.copying import needed_content
+from swarmlet.coordinator.store.backup_copy import needed_content
 from swarmlet.coordinator.updating import node_updates
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link.engine import WINDOW, Connection
+from swarmlet.link.stream_messages import StreamClose, StreamOpen, StreamOpened
 from swarmlet.link.stream_targets import UpdateTarget
-from swarmlet.link.streaming import StreamClose, StreamOpen, StreamOpened
 from swarmlet.model.features import UPDATES
 from swarmlet.model.updates import FailedUpdate, UpdateStatus
 from tests.fakes.joiner import WAIT_S, Joiner

@@ -11,12 +11,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from swarmlet.cli.admin.release_files import release_in
-from swarmlet.config import installation
-from swarmlet.coordinator.downloads.shelf import signing_keys
+from swarmlet.client.release_files import release_in
+from swarmlet.coordinator.downloads.agent_files import signing_keys
 from swarmlet.coordinator.updating.own_program import OwnProgram
 from swarmlet.errors import SwarmletError
 from swarmlet.model.coordinator_updates import ProgramRequest
+from swarmlet.system import installation
 from swarmlet.updates.files import agents_in
 from tests.fakes.releases import Signer
 from tests.unit.coordinator.test_service import cluster

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from swarmlet.coordinator.updating import waves
-from swarmlet.coordinator.updating.showing import view_of
-from swarmlet.coordinator.updating.waves import Errand, Node, Situation, plan, progress_of
+from swarmlet.coordinator.updating.update_view import view_of
+from swarmlet.coordinator.updating.waves import Node, Situation, UpdateRequest, plan, progress_of
 from swarmlet.model.node_updates import (
     NodeUpdateRecord,
     NodeUpdateRequest,
@@ -47,7 +47,7 @@ def situations(draw: st.DrawFn) -> Situation:
         version = NEW if stage is Stage.UPDATED else draw(st.sampled_from([OLD, OLD, OLD, NEW, "0.10.0"]))
         node = Node(uid, uid, version, votes=draw(st.booleans()))
         if draw(st.integers(0, 4)):
-            errand = draw(st.sampled_from([Errand.READY] * 4 + list(Errand)))
+            errand = draw(st.sampled_from([UpdateRequest.READY] * 4 + list(UpdateRequest)))
             node = node._replace(connected_s=draw(st.floats(0, 30)), status=draw(statuses), errand=errand)
         nodes.append(node)
         if stage is not None:
@@ -88,7 +88,7 @@ def test_a_wave_leaves_the_coordinators_their_majority(now: Situation) -> None:
 
 @given(situations())
 def test_only_nodes_are_asked_that_are_there_behind_and_willing(now: Situation) -> None:
-    assert all(node.errand is Errand.READY for node in wave_of(now))
+    assert all(node.errand is UpdateRequest.READY for node in wave_of(now))
     for node in (*wave_of(now), *plan(now).downloads):
         assert node.status is not None
         assert (node.version, node.status.refusal) == (OLD, "")
@@ -110,9 +110,9 @@ def carried_out(nodes: list[Node], broken: frozenset[str] = frozenset(), **reque
         if decided == waves.Plan():
             break
         assert second < 500
-        by_uid |= {node.uid: node._replace(errand=Errand.READY) for node in decided.downloads}
+        by_uid |= {node.uid: node._replace(errand=UpdateRequest.READY) for node in decided.downloads}
         for step in (step for step in decided.steps if step.stage is Stage.SWITCHING):
-            node = by_uid[step.node_uid]._replace(errand=Errand.NONE)
+            node = by_uid[step.node_uid]._replace(errand=UpdateRequest.NONE)
             failed = FailedUpdate(NEW, waves.attempt_of(now.update, step), "it crashed")
             by_uid[node.uid] = (
                 node._replace(status=replace(ABLE, failed=failed))
@@ -131,7 +131,7 @@ def fleet(size: int) -> list[Node]:
 @given(situations())
 def test_every_node_that_is_there_and_willing_is_updated_whatever_the_others_are(start: Situation) -> None:
     nodes = [
-        node._replace(errand=Errand.NONE, status=node.status and replace(node.status, on_trial=False))
+        node._replace(errand=UpdateRequest.NONE, status=node.status and replace(node.status, on_trial=False))
         for node in start.nodes
     ]
     able = {
@@ -163,11 +163,11 @@ TRIED = replace(ABLE, on_trial=True)
 @pytest.mark.parametrize(
     ("node", "step", "now_ms", "stage"),
     [
-        (Node("a", "a", OLD, 99.0, ABLE, Errand.SWITCHING), ASKED, 1000, None),
+        (Node("a", "a", OLD, 99.0, ABLE, UpdateRequest.SWITCHING), ASKED, 1000, None),
         (Node("a", "a", OLD), ASKED, PATIENCE_MS - 1, None),
         (Node("a", "a", OLD), ASKED, PATIENCE_MS, Stage.FAILED),
         (Node("a", "a", NEW), ASKED, PATIENCE_MS, Stage.FAILED),
-        (Node("a", "a", OLD, 999.0, ABLE, Errand.SWITCHING), ASKED, PATIENCE_MS, Stage.FAILED),
+        (Node("a", "a", OLD, 999.0, ABLE, UpdateRequest.SWITCHING), ASKED, PATIENCE_MS, Stage.FAILED),
         (Node("a", "a", NEW, waves.KEPT_AFTER_S - 1, TRIED), ASKED, PATIENCE_MS, None),
         (Node("a", "a", NEW, waves.KEPT_AFTER_S, TRIED), ASKED, 1000, Stage.UPDATED),
         (Node("a", "a", NEW, 0.0, ABLE), ASKED, 1000, Stage.UPDATED),
@@ -192,7 +192,7 @@ def test_silence_while_no_coordinator_led_does_not_count() -> None:
 
 
 def test_after_a_retry_the_node_that_failed_is_the_canary() -> None:
-    nodes = [node._replace(errand=Errand.READY) for node in fleet(12)]
+    nodes = [node._replace(errand=UpdateRequest.READY) for node in fleet(12)]
     nodes[:3] = [node._replace(version=NEW) for node in nodes[:3]]
     steps = {node.uid: Step(node.uid, Stage.UPDATED, 0, 1) for node in nodes[:3]}
     steps["07"] = Step("07", Stage.AGAIN, 5000, 2)

@@ -16,10 +16,10 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.containers.driver import ContainerDriver
 from swarmlet.workloads.containers.engine import Engine
-from swarmlet.workloads.containers.volumes import sizes_of
+from swarmlet.workloads.containers.storage.volumes import sizes_of
 from swarmlet.workloads.driver_protocol import Job, Node, NotYetError
 from swarmlet.workloads.endings import describe
-from swarmlet.workloads.output import LogBuffer
+from swarmlet.workloads.logs.output import LogBuffer
 from tests.fakes.engines import Answer, FakeEngine, fake_engine, refusal
 from tests.fakes.waiting import until
 from tests.unit.workloads.samples import assignment
@@ -161,7 +161,7 @@ def test_an_engine_that_was_updated_is_spoken_to_in_its_new_version(tmp_path: Pa
 def test_a_silent_registry_holds_up_no_other_image_and_is_given_up(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("swarmlet.workloads.containers.pulling.SILENCE_S", 1.0)
+    monkeypatch.setattr("swarmlet.workloads.containers.pull_progress.SILENCE_S", 1.0)
     silent = asyncio.Event()
 
     async def act(one: Bench) -> None:

@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.model.ailments import NODE_FAULTS
+from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.workloads.containers import ends
 from swarmlet.workloads.endings import Exit, describe
-from swarmlet.workloads.granting import HostPath
+from swarmlet.workloads.resources.grants import HostPath
 
 PROGRAM = ends.Program("nope", "pi", "img", "amd64", "amd64")
 

@@ -11,8 +11,8 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model.gpus import NVIDIA, Card
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.containers.gpus import read_ways, request
-from swarmlet.workloads.gpus import Gpus
-from swarmlet.workloads.granting import ResourceProviders
+from swarmlet.workloads.resources.gpus import Gpus
+from swarmlet.workloads.resources.grants import ResourceProviders
 from tests.fakes.engines import refusal
 from tests.unit.workloads.containers.test_driver import Bench, play
 

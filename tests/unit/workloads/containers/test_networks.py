@@ -7,7 +7,7 @@ from ipaddress import ip_network
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.workloads.containers.apart import closed_ways
+from swarmlet.workloads.containers.isolation import closed_ways
 from swarmlet.workloads.containers.networks import PREFIX, address_of, free_subnet
 
 

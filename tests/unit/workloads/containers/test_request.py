@@ -25,10 +25,10 @@ from swarmlet.model.spec import (
 from swarmlet.model.workload import Kind, OnPartition, Resources, RestartPolicy, WorkloadSpec
 from swarmlet.workloads.containers import features, identity, request
 from swarmlet.workloads.containers.end_watcher import _container_of
-from swarmlet.workloads.containers.image_places import Folder, Image, Places, as_asked, unseen, with_root
+from swarmlet.workloads.containers.images.places import Folder, Image, Places, as_asked, unseen, with_root
 from swarmlet.workloads.containers.stream import EngineStreamError, open_stream, read_output
 from swarmlet.workloads.driver_protocol import Job, Node, bad_environment, is_safe_name, variables
-from swarmlet.workloads.granting import Grant, HostPath
+from swarmlet.workloads.resources.grants import Grant, HostPath
 from tests.unit.workloads.samples import assignment
 
 NODE = Node("c" * 32, "11111111-2222-3333-4444-555555555555", "node-1")

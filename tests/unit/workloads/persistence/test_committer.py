@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial
 
+from swarmlet.workloads.lifecycle.replica import Key
 from swarmlet.workloads.persistence.committer import AHEAD_S, GATHER_MOST_S, SHARE, Committer
 from swarmlet.workloads.persistence.journal import JournalState
-from swarmlet.workloads.replica import Key
 
 
 class _SlowJournal:

@@ -8,8 +8,8 @@ from hashlib import sha256
 from pathlib import Path
 
 from swarmlet.link.events import Carried
+from swarmlet.link.stream_messages import ContentWant
 from swarmlet.link.stream_targets import ContentTarget
-from swarmlet.link.streaming import ContentWant
 from swarmlet.workloads.persistence.contents import Contents
 
 TEXT = b"precious" * 1000

@@ -15,10 +15,10 @@ from msgspec.structs import replace
 from swarmlet import _native
 from swarmlet.errors import SwarmletError
 from swarmlet.model.workload import AssignmentState
+from swarmlet.workloads.lifecycle.replica import Ending, Phase
 from swarmlet.workloads.persistence.journal import MAGIC, Journal, JournalState
 from swarmlet.workloads.persistence.reserve import Reserve
 from swarmlet.workloads.persistence.sealed import Sealed
-from swarmlet.workloads.replica import Ending, Phase
 from tests.unit.workloads.samples import replica
 
 STATE = JournalState(

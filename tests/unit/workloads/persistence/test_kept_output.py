@@ -7,7 +7,7 @@ import errno
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
-from swarmlet.workloads.output import STDERR, STDOUT, LogBuffer
+from swarmlet.workloads.logs.output import STDERR, STDOUT, LogBuffer
 from swarmlet.workloads.persistence import kept_output
 from swarmlet.workloads.persistence.kept_output import KeptOutput, _pack, _unpack
 

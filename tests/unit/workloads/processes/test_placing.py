@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from swarmlet.errors import SwarmletError
 from swarmlet.model.spec import File
-from swarmlet.workloads.processes.unpacking import place
+from swarmlet.workloads.processes.initial_files import place
 from swarmlet.workloads.processes.workdirs import WorkDirs
 
 Entry = tuple[str, bytes, str]

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.config import interpreter
 from swarmlet.errors import SwarmletError
 from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.spec import File
 from swarmlet.model.spec import Packages as PackagesOf
 from swarmlet.model.workload import Assignment, Kind
+from swarmlet.system import interpreter
 from swarmlet.workloads.processes import python_packages
 from swarmlet.workloads.processes.python_packages import Packages, variables_of
 from tests.fakes.records import spec

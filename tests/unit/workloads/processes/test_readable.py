@@ -11,7 +11,7 @@ import pytest
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.driver_protocol import Job, Node
 from swarmlet.workloads.limits import Limits
-from swarmlet.workloads.output import LogBuffers
+from swarmlet.workloads.logs.output import LogBuffers
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.processes import readable
 from swarmlet.workloads.processes.driver import ProcessDriver, ProcessRun

@@ -1,0 +1,1 @@
+"""The commands of ``stratoswarm`` that start, show, enter and change workloads."""

@@ -1,0 +1,182 @@
+"""``stratoswarm exec``: runs a command inside a replica on any node, as if it ran here."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import queue
+import signal
+import socket
+import sys
+import termios
+import threading
+import tty
+from collections.abc import Iterator
+from types import FrameType
+
+from swarmlet.cli import habits
+from swarmlet.cli.output import replicas
+from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.render import Renderer
+from swarmlet.cli.words import whole
+from swarmlet.client.transport import Transport, part
+from swarmlet.errors import Code, SwarmletError, error, usage_error
+from swarmlet.model import parts
+from swarmlet.model.parts import Part, Parts, Size
+from swarmlet.model.requests import ExecRequest
+from swarmlet.model.views import WorkloadView
+
+_PIECE = 32 * 1024
+
+
+def add_exec(parser: Parser) -> None:
+    """Add the arguments of ``exec``."""
+    add_common(parser)
+    parser.takes_command = True
+    parser.habits = habits.EXEC
+    parser.add_argument("workload", help="name or id of the workload")
+    parser.add_argument("words", nargs="*", metavar="COMMAND", help="what to run; put it after  --")
+    parser.add_argument(
+        "--interactive", "-i", action="store_true", help="pass on what is typed or piped in here"
+    )
+    parser.add_argument("--tty", "-t", action="store_true", help="give it a terminal, as a shell wants")
+    parser.add_argument("--replica", type=whole, metavar="N", help="which replica (the first that runs)")
+    parser.set_defaults(run=execute)
+
+
+def execute(args: argparse.Namespace, admin: Transport, render: Renderer) -> int:
+    """Run a command and return its exit code."""
+    command = (*args.words, *args.rest)
+    if not command:
+        hint = f"stratoswarm exec -it {args.workload} -- sh"
+        raise usage_error("stratoswarm exec needs a command", hint)
+    if args.tty and not (sys.stdin.isatty() and sys.stdout.isatty()):
+        hint = "leave -t out when input or output is a file or a pipe"
+        raise usage_error("-t needs a terminal here", hint)
+    args.workload, args.replica = replicas.meant(admin, args.workload, args.replica)
+    request = ExecRequest(command=command, terminal=_size() if args.tty else None, replica=args.replica)
+    connection, buffered = admin.join(f"/v1/workloads/{part(args.workload)}/exec", request)
+    with connection, _raw() if args.tty and args.interactive else contextlib.nullcontext():
+        line = PartSender(connection)
+        if args.tty:
+            signal.signal(signal.SIGWINCH, lambda *_: line.send(parts.packed_size(_size())))
+        if args.interactive:
+            threading.Thread(target=_send_input, args=(line,), daemon=True).start()
+        else:
+            line.send(parts.packed(Part.INPUT))
+        return watch(connection, buffered, args.workload, admin, render)
+
+
+class PartSender:
+    """Sends parts to a command, each of them whole."""
+
+    def __init__(self, connection: socket.socket) -> None:
+        """Send parts from a thread of its own, because a signal's handler must not wait."""
+        self._connection = connection
+        self._waiting: queue.SimpleQueue[bytes] = queue.SimpleQueue()
+        #: Holds back input that arrives faster than the command reads it.
+        self._room = threading.Semaphore(4)
+        threading.Thread(target=self._send, daemon=True).start()
+
+    def send(self, data: bytes) -> None:
+        """Queue a part behind earlier ones, and return at once."""
+        self._waiting.put(data)
+
+    def pass_on(self, data: bytes) -> None:
+        """Send input once there is room for it."""
+        self._room.acquire()
+        self._waiting.put(parts.packed(Part.INPUT, data))
+
+    def _send(self) -> None:
+        with contextlib.suppress(OSError):
+            while True:
+                data = self._waiting.get()
+                self._connection.sendall(data)
+                if data[0] == Part.INPUT:
+                    self._room.release()
+
+
+def watch(
+    connection: socket.socket, buffered: bytes, workload: str, admin: Transport, render: Renderer
+) -> int:
+    """Print the output of a command and return its exit code; raises as :func:`received`."""
+    code = 0
+    for kind, data in received(connection, buffered, workload, admin):
+        if kind is Part.OUTPUT:
+            render.raw(data)
+        elif kind is Part.ERRORS:
+            render.raw_aside(data)
+        elif kind is Part.EXIT:
+            code = parts.read_exit(data)
+    return code
+
+
+def received(
+    connection: socket.socket, buffered: bytes, workload: str, admin: Transport
+) -> Iterator[tuple[Part, bytes]]:
+    """Yield the parts that a command sends, up to its exit code.
+
+    Args:
+        connection: The connection to the command.
+        buffered: The bytes that already arrived over it.
+        workload: The workload in which the command runs.
+        admin: Finds out why a connection ended.
+
+    Raises:
+        SwarmletError: The command did not reach its end.
+    """
+    reader = Parts()
+    while True:
+        for kind, data in reader.feed(buffered):
+            if kind is Part.FAILED:
+                raise parts.read_failure(data)
+            yield kind, data
+            if kind is Part.EXIT:
+                return
+        try:
+            buffered = connection.recv(_PIECE)
+        except ConnectionResetError:
+            buffered = b""
+        if not buffered:
+            raise _cut_off(workload, admin)
+
+
+def _cut_off(workload: str, admin: Transport) -> SwarmletError:
+    try:
+        admin.get(WorkloadView, f"/v1/workloads/{part(workload)}")
+    except SwarmletError as failure:
+        return failure  # the coordinator itself has gone
+    return error(Code.EXEC_CUT_OFF, workload=workload, detail="the connection to its node ended")
+
+
+def _send_input(line: PartSender) -> None:
+    """Send standard input to the command, up to its end."""
+    with contextlib.suppress(OSError):
+        while data := os.read(sys.stdin.fileno(), _PIECE):
+            line.pass_on(data)
+    line.pass_on(b"")
+
+
+def _size() -> Size:
+    """Return the size of the terminal here."""
+    size = os.get_terminal_size(sys.stdout.fileno())
+    return Size(size.lines, size.columns)
+
+
+@contextlib.contextmanager
+def _raw() -> Iterator[None]:
+    """Make the terminal pass on every key, and restore it at the end, also after a signal."""
+
+    def leave(number: int, _frame: FrameType | None) -> None:
+        sys.exit(128 + number)
+
+    terminal = sys.stdin.fileno()
+    settings = termios.tcgetattr(terminal)
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, leave)
+    try:
+        tty.setraw(terminal, termios.TCSADRAIN)  # what was typed already is kept
+        yield
+    finally:
+        termios.tcsetattr(terminal, termios.TCSADRAIN, settings)

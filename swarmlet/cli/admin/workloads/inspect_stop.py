@@ -1,0 +1,184 @@
+"""``stratoswarm inspect`` and ``stop``."""
+
+from __future__ import annotations
+
+import argparse
+from functools import partial
+
+from swarmlet.cli.admin.workloads import apps
+from swarmlet.cli.output import legends, tables
+from swarmlet.cli.output.for_each import with_each
+from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.render import Renderer
+from swarmlet.cli.words import instant
+from swarmlet.client import wait
+from swarmlet.client.deploy import ports
+from swarmlet.client.polling import wait_until
+from swarmlet.client.progress import in_window
+from swarmlet.client.transport import Transport, part
+from swarmlet.clock import SystemClock
+from swarmlet.errors import Exit, usage_error
+from swarmlet.model.views import PlacementView, WorkloadState, WorkloadView
+
+
+def add_inspect(parser: Parser) -> None:
+    """Add the options of ``inspect``."""
+    add_common(parser)
+    parser.add_argument("workload", help="name, id or an unambiguous prefix")
+    add_output(parser)
+    parser.set_defaults(run=inspect)
+
+
+def inspect(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Show one workload: where it runs and why there, or why it waits."""
+    item = admin.get(WorkloadView, f"/v1/workloads/{part(args.workload)}")
+    if args.output not in ("table", "wide"):
+        render.emit(item, args.output, table=lambda _wide: ([], []), names=lambda: [item.name])
+        return Exit.DONE
+    for label, value in _facts(item):
+        render.out(f"{label + ':':<10}{value}")
+    if item.remedy:
+        render.advise(f"{'next:':<10}", item.remedy)
+    if item.assignments:
+        render.out("")
+        render.table(*tables.assignments(item, _now_ms()))
+    if any(replica.runs for replica in item.assignments):
+        render.out("")
+        render.table(*tables.runs(item))
+    is_wide = args.output == "wide"
+    if item.placement:
+        render.out("")
+    for decision in item.placement:
+        _show_placement(decision, render, with_points=is_wide)
+    if item.placement_note:
+        render.out("")
+        render.out(item.placement_note)
+    words = tables.words_in(item.reason, *(replica.reason for replica in item.assignments))
+    words += ["EPOCH", "VERSION"] if item.assignments else []
+    legends.explain(render, [*words, "points"] if item.placement and is_wide else words)
+    if not is_wide and any(decision.scores for decision in item.placement):
+        render.say(f"why these nodes:  stratoswarm why {item.name};  the points of each node:  -o wide")
+    return Exit.DONE
+
+
+def _facts(item: WorkloadView) -> list[tuple[str, str]]:
+    runs = item.spec.image or ""
+    command = " ".join(item.spec.command)
+    why = f" ({item.reason})" if item.reason else ""
+    return [
+        ("name", item.name),
+        ("id", item.workload_id),
+        ("runs", f"{item.spec.kind}: {runs} {command}".replace("  ", " ").rstrip()),
+        *_pulls(item),
+        *_backups(item),
+        ("state", f"{item.state} since {instant(item.since_ms)}{why}"),
+        ("replicas", _counts(item)),
+        *([("update", in_window(item.update))] if item.update and item.update.opens_ms else ()),
+        *([("ports", ports.leads(item.spec.ports))] if item.spec.ports else ()),
+        *([("address", item.reached)] if item.reached else ()),
+        ("exit", _exit(item)),
+        ("asked", f"{instant(item.created_ms)} by {item.created_by}"),
+    ]
+
+
+def _backups(item: WorkloadView) -> list[tuple[str, str]]:
+    """Return when and where the workload's volumes are backed up, and what runs before."""
+    policy = item.spec.backup
+    if not policy:
+        return []
+    folder = f"{policy.folder} of {policy.node}" if policy.node else policy.folder
+    times = f"at {policy.schedule} ({policy.timezone}) to the folder {folder}, which keeps {policy.keep}"
+    parts = (policy.schedule and times, policy.command and f"first runs {' '.join(policy.command)}")
+    return [("backups", "; ".join(text for text in parts if text) or "-")]
+
+
+def _pulls(item: WorkloadView) -> list[tuple[str, str]]:
+    """Return the image that the workload's tag meant, and when the cluster asks again."""
+    pulled = item.spec.pulled
+    if not pulled:
+        return []
+    # An adoption and a restore pin an image too, and ask no registry.
+    when = "pinned as of" if pulled.digest else "its registry was asked at"
+    asked = f"{when} {instant(pulled.checked_ms)}" if pulled.checked_ms else ""
+    image = ", ".join(filter(None, (pulled.digest and f"sha256:{pulled.digest[:12]}", asked)))
+    is_waiting = item.update is not None and item.update.opens_ms is not None
+    is_refused = pulled.tried not in {"", pulled.digest} and not is_waiting
+    refused = f"not sha256:{pulled.tried[:12]} again, which was taken back" if is_refused else ""
+    times = "; ".join(filter(None, (f"at {pulled.every} ({pulled.timezone})", refused, pulled.trouble)))
+    return [*([("image", image)] if image else ()), *([("pulls", times)] if pulled.every else ())]
+
+
+def _counts(item: WorkloadView) -> str:
+    succeeded = f", {item.succeeded} succeeded" if item.succeeded else ""
+    return f"{item.running} of {item.wanted} running{succeeded}"
+
+
+def _exit(item: WorkloadView) -> str:
+    if item.exit_code is not None:
+        return str(item.exit_code)
+    never_ran = item.state is WorkloadState.FAILED and not any(
+        replica.restarts for replica in item.assignments
+    )
+    return "none, it failed to start" if never_ran else "-"
+
+
+def _show_placement(decision: PlacementView, render: Renderer, *, with_points: bool) -> None:
+    render.out(
+        f"replica {decision.replica}: {'on ' + decision.node if decision.node else 'waits, no node fits'}"
+    )
+    for score in decision.scores if with_points else ():
+        parts = ", ".join(f"{legends.score_part(key)} {value:+.2f}" for key, value in score.parts.items())
+        render.out(f"  {score.node}: {score.total:.2f} ({parts})")
+    for refusal in decision.refused:
+        render.out(f"  {refusal.node}: no, {refusal.reason} [{refusal.filter}]")
+
+
+def add_stop(parser: Parser) -> None:
+    """Add the options of ``stop``."""
+    add_common(parser)
+    parser.add_argument("workload", nargs="*", help="name, id or an unambiguous prefix")
+    apps.add_app(parser, "stop all workloads of")
+    parser.add_argument(
+        "--no-wait", action="store_true", help="return at once, without waiting until it has ended"
+    )
+    parser.set_defaults(run=stop)
+
+
+def stop(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Stop workloads, and wait until they have ended."""
+    if not args.workload and not args.app:
+        raise usage_error(
+            "nothing says what to stop", "stratoswarm stop NAME,  or  stop --app APP  for all of it"
+        )
+    items = apps.members(args.app, admin)
+    members = [item.workload_id for item in items]
+    for workload_id in members:  # all at once: each may take its whole grace
+        admin.change(WorkloadView, "POST", f"/v1/workloads/{part(workload_id)}/stop")
+    apps.remove_objects({item.spec.app for item in items}, admin)
+    return with_each([*args.workload, *members], lambda name: _stop(name, args, admin, render), render)
+
+
+def _stop(name: str, args: argparse.Namespace, admin: Transport, render: Renderer) -> None:
+    item = admin.change(WorkloadView, "POST", f"/v1/workloads/{part(name)}/stop")
+    if not args.no_wait and not wait.is_over(item):
+        path = f"/v1/workloads/{part(item.workload_id)}"
+        limit = item.spec.stop_grace_s + wait.PLACE_S
+        item = wait_until(
+            lambda: admin.get(WorkloadView, path),
+            wait.is_over,
+            timeout_s=limit,
+            late=partial(wait.late, limit),
+            say=render.say,
+        )
+    render.out(item.name)
+    if item.state is WorkloadState.STOPPING and wait.is_over(item):
+        render.say(
+            f"{item.name} is stopping: {item.reason}, and may go on running there until that node is back;"
+            " next: stratoswarm nodes ls"
+        )
+    else:
+        render.say(f"{item.name} is {item.state}")
+
+
+def _now_ms() -> int:
+    return SystemClock().wall_ms()

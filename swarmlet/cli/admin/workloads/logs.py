@@ -1,0 +1,303 @@
+"""``stratoswarm logs``: the output of a workload, with all replicas together."""
+
+from __future__ import annotations
+
+import argparse
+import queue
+import threading
+import time
+from collections.abc import Iterator
+
+from swarmlet.cli.admin.workloads import apps
+from swarmlet.cli.output import replicas
+from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.render import Renderer
+from swarmlet.cli.words import exact, moment, whole
+from swarmlet.client.log_stream import follow, follow_lines, in_parts
+from swarmlet.client.transport import Transport, part
+from swarmlet.clock import SystemClock
+from swarmlet.errors import Exit, NotFoundError, SwarmletError, usage_error
+from swarmlet.model.lines import PARTS, Line, LineKind, Reader
+from swarmlet.model.text import one_line
+from swarmlet.model.views import FINISHED, WorkloadState, WorkloadView
+from swarmlet.model.workload import TERMINAL
+
+#: Seconds between two checks for the replica that replaces another.
+_LOOK_S = 0.5
+
+
+def add_logs(parser: Parser) -> None:
+    """Add the options of ``logs``."""
+    add_common(parser)
+    parser.add_argument("workload", nargs="?", help="name, id or an unambiguous prefix")
+    apps.add_app(parser, "show the output of all workloads of")
+    add_range(parser)
+    parser.add_argument("--replica", type=whole, metavar="N", help="show only this replica (all of them)")
+    parser.add_argument(
+        "--previous", "-p", action="store_true",
+        help="show what the version wrote that failed and was taken back, or else what ended before",
+    )  # fmt: skip
+    parser.set_defaults(run=logs)
+
+
+def add_range(parser: Parser) -> None:
+    """Add the options that say which part of an output to show."""
+    parser.add_argument("--follow", "-f", action="store_true", help="keep showing new output")
+    parser.add_argument(
+        "--tail", "-n", type=_tail, metavar="N", help="start with the last N lines, of each replica"
+    )
+    parser.add_argument(
+        "--since", metavar="TIME", help="leave out what is older: 10m, or a time such as 2026-08-01T15:30"
+    )
+    parser.add_argument("--timestamps", "-t", action="store_true", help="show when each line was written")
+
+
+def add_node_logs(parser: Parser) -> None:
+    """Add the options of ``nodes logs``."""
+    add_common(parser)
+    parser.add_argument("node", help="name, id or an unambiguous prefix")
+    add_range(parser)
+    parser.set_defaults(run=node_logs)
+
+
+def node_logs(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Show what the agent on a node logged."""
+    writer = Writer(timestamps=args.timestamps, ours=True)
+    if show_lines(admin, f"/v1/nodes/{part(args.node)}/lines", range_of(args), writer, render):
+        render.say(f"the agent on {args.node} has logged nothing of that")
+    return Exit.DONE
+
+
+def logs(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Show what a workload wrote."""
+    if args.app and not (args.workload or args.previous or args.replica is not None):
+        return _of_apps(args, admin, render)
+    if args.app or not args.workload:
+        detail = (
+            "--app takes no name, --replica or --previous"
+            if args.app
+            else "nothing says whose output to show"
+        )
+        raise usage_error(detail, "stratoswarm logs NAME,  or  logs --app APP  for all of it")
+    args.workload, args.replica = replicas.meant(admin, args.workload, args.replica)
+    if args.previous:
+        return _previous(args, admin, render)
+    workload = _known(admin, args.workload)
+    if args.replica is not None or workload is None:
+        _show_replicas(args, admin, workload, render)
+    elif workload.state in FINISHED and not workload.assignments:
+        render.say(f"{workload.name} wrote nothing: it is {workload.state} and never ran")
+    elif _show_replicas(args, admin, workload, render) and args.tail != 0:
+        render.say(_why_silent(workload, args.since))
+    return Exit.DONE
+
+
+def _of_apps(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Show the newest workload of each name in applications: one after the other, or followed together."""
+    by_age = sorted(apps.members(args.app, admin, ended=True), key=lambda item: item.created_ms)
+    items = {item.spec.name: item for item in by_age}.values()
+    query, width = range_of(args), max(len(item.name) for item in items)
+    ends: queue.SimpleQueue[Exit | OSError] = queue.SimpleQueue()
+
+    def show(item: WorkloadView) -> None:
+        writer = Writer(item.name, timestamps=args.timestamps, width=width + len(".0"))
+        end: Exit | OSError = Exit.FAILED
+        try:
+            show_lines(admin, f"/v1/workloads/{part(item.workload_id)}/lines", query, writer, render)
+            end = Exit.DONE
+        except SwarmletError as failure:
+            end = render.fail(failure, about=item.name)
+        except OSError as failure:  # nobody reads the output any more
+            end = failure
+        finally:
+            ends.put(end)
+
+    for item in items:
+        if args.follow:
+            threading.Thread(target=show, args=(item,), daemon=True).start()
+        else:
+            show(item)
+    code = Exit.DONE
+    for _ in items:
+        if isinstance(end := ends.get(), OSError):
+            raise end
+        code = max(code, end)
+    return code
+
+
+def _why_silent(workload: WorkloadView, since: str | None) -> str:
+    """Return the message for a workload without output."""
+    silent = "wrote nothing" if workload.state in FINISHED else "has written nothing so far"
+    since = "" if since is None else f" since {since}"
+    why = f": {workload.reason}" if workload.reason else ""
+    return f"{workload.name} {silent}{since}; it is {workload.state}{why}"
+
+
+def _previous(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Show the output of a replica that has ended."""
+    if args.follow or args.timestamps or args.since is not None:
+        detail = "--previous shows all that an ended replica wrote; it takes no -f, -t or --since"
+        raise usage_error(detail, f"stratoswarm logs --previous {args.workload}")
+    if _show_text(admin, args.workload, {"previous": "true", **_query(args)}, render):
+        render.say(f"it wrote nothing; what became of it: stratoswarm inspect {args.workload}")
+    return Exit.DONE
+
+
+def _show_replicas(
+    args: argparse.Namespace, admin: Transport, workload: WorkloadView | None, render: Renderer
+) -> bool:
+    """Show the output of all replicas, or of ``args.replica``; return whether there was none.
+
+    Output is shown by lines if these have to be told apart, have times, or are kept by the coordinator, which
+    alone may still have them. Other output is shown as it comes, also unfinished lines.
+    """
+    name = _name_before_lines(args, workload)
+    if (
+        workload is None
+        or name
+        or workload.spec.logs is not None
+        or args.timestamps
+        or args.since is not None
+    ):
+        assignments = () if workload is None else workload.assignments
+        last = max((assignment.replica for assignment in assignments), default=0)
+        writer = Writer(name, last, timestamps=args.timestamps)
+        return show_lines(admin, f"/v1/workloads/{part(args.workload)}/lines", _query(args), writer, render)
+    is_silent = _show_text(admin, args.workload, _query(args), render)
+    if args.follow and args.replica is None:
+        _follow_successors(admin, workload, render)
+    return is_silent
+
+
+def _query(args: argparse.Namespace) -> dict[str, str]:
+    return range_of(args) | ({} if args.replica is None else {"replica": str(args.replica)})
+
+
+def _name_before_lines(args: argparse.Namespace, workload: WorkloadView | None) -> str:
+    """Return the name that stands with the replica's number before each line; empty for a single replica."""
+    if args.replica is not None:
+        return ""
+    if workload is None:
+        return str(args.workload)
+    return workload.name if workload.wanted > 1 else ""
+
+
+def _follow_successors(admin: Transport, item: WorkloadView, render: Renderer) -> None:
+    """Follow each replica that replaces an ended one, until the workload is over."""
+    shown = {assignment.assignment_id for assignment in item.assignments}
+    while True:
+        workload = _known(admin, item.workload_id)
+        if workload is None or workload.state in FINISHED or workload.state is WorkloadState.STOPPING:
+            return
+        others = (assignment for assignment in workload.assignments if assignment.assignment_id not in shown)
+        successor = next((assignment for assignment in others if assignment.state not in TERMINAL), None)
+        if successor is None:
+            time.sleep(_LOOK_S)
+            continue
+        shown.add(successor.assignment_id)
+        render.say(f"{item.name} goes on on {successor.node}")
+        _show_text(admin, item.workload_id, {"follow": "true", "replica": str(successor.replica)}, render)
+
+
+def _known(admin: Transport, reference: str) -> WorkloadView | None:
+    """Return a workload, or ``None`` when the cluster no longer stores it; its output may still exist."""
+    try:
+        return admin.get(WorkloadView, f"/v1/workloads/{part(reference)}")
+    except NotFoundError:
+        return None
+
+
+def range_of(args: argparse.Namespace) -> dict[str, str]:
+    """Return the query for the options of :func:`add_range`."""
+    query: dict[str, str] = {}
+    if args.follow:
+        query["follow"] = "true"
+    if args.tail is not None:
+        query["tail"] = str(args.tail)
+    if args.since is not None:
+        query["since"] = str(moment(args.since, SystemClock().wall_ms()))
+    return query
+
+
+def _show_text(admin: Transport, workload: str, query: dict[str, str], render: Renderer) -> bool:
+    """Show the output of one replica as it comes; return whether there was none."""
+    path, silent = f"/v1/workloads/{part(workload)}/logs", True
+    chunks = (
+        follow(lambda parameters: admin.stream(path, **parameters), query, render.say)
+        if "follow" in query
+        else admin.stream(path, **query)
+    )
+    for chunk in chunks:
+        silent = False
+        render.output(chunk)
+    return silent
+
+
+def followed_lines(
+    admin: Transport, path: str, query: dict[str, str], writer: Writer, render: Renderer
+) -> Iterator[list[Line]]:
+    """Yield lines as they come; unfinished ones too, if ``writer`` can continue them."""
+
+    def read(parameters: dict[str, str]) -> Iterator[bytes]:
+        return admin.stream(path, **parameters)
+
+    return follow_lines(in_parts(read) if writer.is_plain else read, query, render.say)
+
+
+def show_lines(admin: Transport, path: str, query: dict[str, str], writer: Writer, render: Renderer) -> bool:
+    """Show output line by line; return whether there was none."""
+    silent = True
+    reader = Reader()
+    batches = (
+        followed_lines(admin, path, query, writer, render)
+        if "follow" in query
+        else (list(reader.feed(chunk)) for chunk in admin.stream(path, **query))
+    )
+    for lines in batches:
+        for line in lines:
+            if line.kind is LineKind.ASIDE:
+                render.say(line.text.decode("utf-8", "replace"))
+        if text := b"".join(writer.text(line, render) for line in lines if line.kind is not LineKind.ASIDE):
+            silent = False
+            render.output(text)
+    return silent
+
+
+class Writer:
+    """Formats lines; the output of several replicas has the replica's name before each line."""
+
+    def __init__(
+        self, name: str = "", last: int = 0, *, timestamps: bool = False, ours: bool = False, width: int = 0
+    ) -> None:
+        """Put the replicas of ``name``, up to ``last``, before lines; ``ours`` makes each text one line."""
+        self._ours = ours
+        self._timestamps = timestamps
+        self._name = name
+        self._width = max(width, len(f"{self._name}.{last}"))
+        self._is_open = False
+        #: Whether it writes the output as it is.
+        self.is_plain = not (name or timestamps or ours)
+
+    def text(self, line: Line, render: Renderer) -> bytes:
+        """Return what to write for a line."""
+        remark = line.kind is LineKind.NOTE
+        text = one_line(line.text.decode("utf-8", "replace")).encode() if self._ours or remark else line.text
+        if remark:
+            text = b"... " + text + b" ..."
+        head = b""
+        if self._name:
+            name = f"{self._name}.{line.replica}"
+            head = render.tinted(f"{name:<{self._width}} |", line.replica).encode() + b" "
+        if self._timestamps:
+            head += f"{exact(line.at_ms)} ".encode()
+        if self._name or self._timestamps:
+            return head + text + b"\n"
+        # The output of a single replica stays as it is: an unfinished line continues in the next part.
+        line_end = b"\n" if remark and self._is_open else b""
+        self._is_open = line.kind in PARTS
+        return line_end + text + (b"" if self._is_open else b"\n")
+
+
+def _tail(text: str) -> int | None:
+    """Return the number of lines for ``--tail``; none for Docker's ``all`` and kubectl's -1."""
+    return None if text in {"all", "-1"} else whole(text)

@@ -1,0 +1,179 @@
+"""``stratoswarm port-forward``: forwards a port of this machine to a port of a replica on any node."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import errno
+import os
+import re
+import socket
+import threading
+
+from swarmlet.cli.output import replicas
+from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.render import Renderer
+from swarmlet.cli.words import whole
+from swarmlet.client.transport import Transport, part
+from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
+from swarmlet.link.here import is_here
+from swarmlet.model.address import Address
+from swarmlet.model.views import NodeView, WorkloadView
+from swarmlet.model.workload import AssignmentState
+from swarmlet.system.port_holders import holder_of
+
+_PORTS = re.compile(r"(?:([0-9]{0,5}):)?([0-9]{1,5})\Z")
+_PIECE = 64 * 1024
+#: Nodes to check for the workload that has a port of this machine.
+_MOST_NODES = 20
+
+
+def add_port_forward(parser: Parser) -> None:
+    """Add the arguments of ``port-forward``."""
+    add_common(parser)
+    parser.add_argument("workload", help="name or id of the workload")
+    parser.add_argument(
+        "ports",
+        nargs="?",
+        metavar="[LOCAL:]PORT",
+        help="port of the workload, and the one here (the same); without any the workload's own",
+    )
+    parser.add_argument("--replica", type=whole, metavar="N", help="which replica (the first that is well)")
+    parser.add_argument("--address", default="127.0.0.1", help="address to listen on here (127.0.0.1)")
+    parser.set_defaults(run=port_forward)
+
+
+def port_forward(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Forward connections until interrupted."""
+    local, port = _ports(args.ports)
+    args.workload, args.replica = replicas.meant(admin, args.workload, args.replica)
+    item = admin.get(WorkloadView, f"/v1/workloads/{part(args.workload)}")
+    port = port or _own_port(item)
+    query = {} if port is None else {"port": str(port)}
+    if args.replica is not None:
+        query["replica"] = str(args.replica)
+    path = f"/v1/workloads/{part(item.workload_id)}/port"
+    try:
+        admin.join(path, **query)[0].close()  # an unreachable port fails before anybody connects
+    except SwarmletError as failure:
+        raise _with_own(failure, item.name, port if local is None else local) from None
+    with _listener_for(args, local, port, item, admin, render) as listener:
+        address = Address(*listener.getsockname()[:2])
+        target = f"port {port}" if port else "the port"
+        render.say(f"{address} leads to {target} of {item.name}; end it with Ctrl+C")
+        while True:
+            client, _ = listener.accept()
+            threading.Thread(target=_forward, args=(client, admin, path, query, render), daemon=True).start()
+
+
+def _ports(text: str | None) -> tuple[int | None, int | None]:
+    """Return the local port, 0 for a free one, and the workload's port."""
+    if text is None:
+        return None, None
+    parsed = _PORTS.match(text)
+    numbers = [] if parsed is None else [int(number) for number in parsed.groups() if number]
+    if parsed is None or any(number > 65535 for number in numbers) or numbers[-1:] == [0]:
+        raise usage_error(f"{text[:40]!r} is no port", "write 8000, or 9000:8000")
+    return (None if parsed[1] is None else int(parsed[1] or 0)), int(parsed[2])
+
+
+def _own_port(item: WorkloadView) -> int | None:
+    """Return the port of a workload, if it names one; a process without a port gets one from its node.
+
+    Raises:
+        SwarmletError: ``SWL-400``: a container has none, or several.
+    """
+    if item.spec.port is not None or not item.spec.kind.has_own_network:
+        return item.spec.port
+    named = sorted({mapping.port for mapping in item.spec.ports if mapping.port})
+    if len(named) == 1:
+        return named[0]
+    problem = f"has the ports {', '.join(map(str, named))}" if named else "names no port of its own"
+    hint = f"stratoswarm port-forward {item.name} {named[0] if named else 'PORT'}"
+    raise usage_error(f"{item.name} {problem}: say which one", hint)
+
+
+def _with_own(failure: SwarmletError, name: str, local: int | None) -> SwarmletError:
+    """Return a refusal with the command for the port that the process has instead."""
+    own = failure.fields.get("own")
+    if failure.code != Code.PORT_CLOSED or not own:
+        return failure
+    command = f"stratoswarm port-forward {name} {local or ''}:{own}"
+    return error(failure.code, **{**failure.fields, "first": f"{command};  or  "})
+
+
+def _listener_for(  # noqa: PLR0913, PLR0917 - what was asked, and whom to ask
+    args: argparse.Namespace,
+    local: int | None,
+    port: int | None,
+    item: WorkloadView,
+    admin: Transport,
+    render: Renderer,
+) -> socket.socket:
+    """Listen on the typed port, or on the workload's; if nobody typed that one, any free port may do."""
+    wanted = port if local is None else local
+    try:
+        return _listener(args.address, wanted)
+    except SwarmletError as failure:
+        if failure.code != Code.PORT_IN_USE or wanted is None:
+            raise
+        itself = wanted == port and _runs_here(item, admin)
+        holder = f" by {item.name} itself" if itself else holder_of(wanted, args.address)
+        if args.ports is None:
+            render.say(f"port {wanted} of this machine is taken{holder}: another one leads there, too")
+            return _listener(args.address, 0)
+        if itself:
+            raise error(Code.PORT_ITSELF, port=str(wanted), workload=item.name) from None
+        key = f" stratoswarm port-forward {item.name} :{port or ''}"
+        raise error(Code.PORT_IN_USE, port=str(wanted), holder=holder, key=key) from None
+
+
+def _runs_here(item: WorkloadView, admin: Transport) -> bool:
+    """Return whether a process of a workload listens on its port of this very machine."""
+    if item.spec.kind.has_own_network:
+        return False
+    node_ids = {replica.node_uid for replica in item.assignments if replica.state is AssignmentState.RUNNING}
+    nodes = (admin.get(NodeView, f"/v1/nodes/{part(uid)}") for uid in sorted(node_ids)[:_MOST_NODES])
+    return any(is_here(node.boot_id, node.seen) for node in nodes)
+
+
+def _listener(address: str, port: int | None) -> socket.socket:
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    listener = socket.socket(family, socket.SOCK_STREAM)
+    try:
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        listener.bind((address, port or 0))
+        listener.listen(128)
+    except OSError as failure:
+        listener.close()
+        if failure.errno == errno.EADDRINUSE:
+            raise error(Code.PORT_IN_USE, port=str(port), holder="", key="LOCAL:PORT") from None
+        detail = f"{address}:{port}: {os.strerror(failure.errno or 0).lower()}"
+        raise usage_error(detail, "--address 127.0.0.1, and a port above 1023") from None
+    return listener
+
+
+def _forward(
+    client: socket.socket, admin: Transport, path: str, query: dict[str, str], render: Renderer
+) -> None:
+    """Forward the bytes of one connection in both directions."""
+    with client:
+        try:
+            remote, buffered = admin.join(path, **query)
+        except SwarmletError as failure:
+            render.say(str(failure))
+            return
+        with remote:
+            answers = threading.Thread(target=_copy, args=(remote, client, buffered), daemon=True)
+            answers.start()
+            _copy(client, remote)
+            answers.join()
+
+
+def _copy(source: socket.socket, sink: socket.socket, buffered: bytes = b"") -> None:
+    with contextlib.suppress(OSError):
+        sink.sendall(buffered)
+        while data := source.recv(_PIECE):
+            sink.sendall(data)
+    with contextlib.suppress(OSError):
+        sink.shutdown(socket.SHUT_WR)

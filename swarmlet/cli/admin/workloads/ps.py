@@ -1,0 +1,54 @@
+"""``stratoswarm ps``: the command that is typed most, so it loads nothing that only others need."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+
+from swarmlet.cli.admin.workloads import apps
+from swarmlet.cli.output import listing, tables
+from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.render import Renderer
+from swarmlet.client.transport import Transport
+from swarmlet.clock import SystemClock
+from swarmlet.errors import Exit
+from swarmlet.model.brief import Page, WorkloadRow
+from swarmlet.model.views import WorkloadList
+
+_WORKLOADS = listing.ItemKind(
+    "/v1/workloads",
+    WorkloadList,
+    Page[WorkloadRow],
+    lambda items, wide: tables.workloads(items, SystemClock().wall_ms(), wide=wide),
+    lambda item: item.name,
+)
+
+
+def add_ps(parser: Parser) -> None:
+    """Add the options of ``ps``."""
+    add_common(parser)
+    parser.add_argument("--all", "-a", action="store_true", help="also show finished workloads")
+    parser.add_argument(
+        "--watch",
+        "-w",
+        action="store_true",
+        help="look every second and print the list again when it has changed",
+    )
+    apps.add_app(parser, "show only the workloads of")
+    add_output(parser)
+    parser.set_defaults(run=ps)
+
+
+def ps(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """List workloads."""
+    query = {"all": "true"} if args.all else {}
+
+    def of_apps(items: Sequence[WorkloadRow]) -> tuple[WorkloadRow, ...]:
+        ids = {item.workload_id for item in apps.members(args.app, admin, ended=True)}
+        return tuple(item for item in items if item.workload_id in ids)
+
+    kind = _WORKLOADS._replace(narrow=of_apps) if args.app else _WORKLOADS
+    has_workloads = listing.show(kind, args, admin, render, **query)
+    if not has_workloads and not args.all and args.output in ("table", "wide"):
+        render.say("no workload is running; to see finished ones: stratoswarm ps --all")
+    return Exit.DONE

@@ -1,0 +1,189 @@
+"""``stratoswarm run``."""
+
+from __future__ import annotations
+
+import argparse
+
+from msgspec.structs import replace
+
+from swarmlet.cli import habits
+from swarmlet.cli.admin.workloads import run_options
+from swarmlet.cli.admin.workloads.run_request import build_request
+from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.render import ReaderGoneError, Renderer
+from swarmlet.client import inputs, wait
+from swarmlet.client.deploy import ports, programs
+from swarmlet.client.shells import unreplaced
+from swarmlet.client.transport import Transport, part
+from swarmlet.errors import Exit, SwarmletError, usage_error
+from swarmlet.model.deployment_view import DeploymentView
+from swarmlet.model.spec import LogsPolicy
+from swarmlet.model.views import WorkloadState, WorkloadView
+from swarmlet.model.workload_requests import SubmitRequest
+from swarmlet.tokens.durations import length_of_time
+
+#: Only kept output is whole, however fast a workload writes and however slowly the user's pipe reads.
+_WHILE_ATTACHED = LogsPolicy(keep_s=600)
+#: Seconds for the output of a workload that was stopped to arrive.
+_LAST_WORDS_S = 10.0
+_NO_INPUT = (
+    "the workload does not get this command's standard input. Bring the data as a file with  --file PATH,"
+    "  or pipe it into a workload that runs:  stratoswarm exec -i NAME -- COMMAND"
+)
+
+
+def add_run(parser: Parser) -> None:
+    """Add the options of ``run``."""
+    add_common(parser)
+    parser.takes_command = True
+    parser.habits = habits.RUN
+    run_options.add_options(parser)
+    parser.add_argument(
+        "--wait", action="store_true", help="wait until it has ended and exit with its exit code"
+    )
+    parser.add_argument(
+        "--attach", "-a", action="store_true",
+        help="as --wait, and show its output meanwhile; Ctrl-C stops it",
+    )  # fmt: skip
+    parser.add_argument(
+        "--timeout",
+        metavar="TIME",
+        help="with --wait or --attach: stop waiting after this time and exit with 7",
+    )
+    parser.add_argument(
+        "--detach", "-d", action="store_true", help="return as soon as the cluster has accepted it"
+    )
+    parser.add_argument(
+        "--dry-run", action="store_true", help="only check the workload, and show on which nodes it would run"
+    )
+    add_output(parser, ("table", "json", "name"))
+    parser.set_defaults(run=run)
+
+
+def run(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit | int:
+    """Submit a workload and follow its placement."""
+    _refuse_contradictions(args)
+    request = programs.with_files(admin, build_request(args, args.rest, render.warn), args, render.say)
+    if literal := unreplaced(request.command, request.env):
+        render.warn(literal)
+    if args.attach and inputs.has_waiting_data():
+        render.warn(_NO_INPUT)
+    request = replace(request, logs=request.logs or _WHILE_ATTACHED) if args.attach else request
+    limit = None if args.timeout is None else float(length_of_time(args.timeout))
+    if args.dry_run:
+        return _dry_run(admin, request, args.output, render)
+    return _submit(args, admin, request, render, limit)
+
+
+def _submit(
+    args: argparse.Namespace, admin: Transport, request: SubmitRequest, render: Renderer, limit: float | None
+) -> Exit | int:
+    """Submit a workload, wait as long as the options ask, and return the exit code."""
+    item = admin.change(WorkloadView, "POST", "/v1/workloads", request)
+    if args.attach or args.wait:  # these end with the exit code of the workload
+        ports.check_open(admin, item, render, is_new=False)
+    if args.attach:
+        item = _attached(admin, item, render, limit)
+    else:
+        item = _followed(
+            args, admin, item, render, limit, may_miss_file=bool(programs.unbrought_file(request))
+        )
+    unstarted = wait.not_started(item)
+    is_program = unstarted is not None
+    if item.state is WorkloadState.FAILED and (
+        file := programs.unbrought_file(request, is_program=is_program)
+    ):
+        render.say(programs.how_to_bring(file, is_program=is_program))
+    if unstarted is not None:
+        raise unstarted
+    if args.attach:
+        if item.state is not WorkloadState.SUCCEEDED:
+            render.say(_outcome(item))
+        return _own_code(item)
+    if args.wait or item.state is WorkloadState.FAILED:
+        then = f"; next: {wait.why_failed(item)}" if item.state is WorkloadState.FAILED else ""
+        render.say(_outcome(item) + then)
+        return _own_code(item) if args.wait else Exit.FAILED
+    return ports.check_open(admin, item, render, is_new=True)
+
+
+def _dry_run(admin: Transport, request: SubmitRequest, output: str, render: Renderer) -> Exit:
+    from swarmlet.cli.admin.workloads.deploy import report_dry_run  # noqa: PLC0415 - for this option alone
+
+    view = admin.change(DeploymentView, "POST", "/v1/workloads/dry-run", request)
+    return report_dry_run(view, output, render)
+
+
+def _followed(  # noqa: PLR0913 - as _attached, with the options
+    args: argparse.Namespace,
+    admin: Transport,
+    item: WorkloadView,
+    render: Renderer,
+    limit_s: float | None,
+    *,
+    may_miss_file: bool,
+) -> WorkloadView:
+    """Wait for a workload as long as the options ask, and print its name whatever ends the wait."""
+    path = f"/v1/workloads/{part(item.workload_id)}"
+    try:
+        if args.wait:
+            item = wait.until_over(admin, path, item, render, limit_s)
+        elif args.detach:
+            wait.delay_reporter(render)(item)
+        else:
+            item = wait.until_placed(admin, path, item, render)
+            item = wait.after_first_moments(admin, path, item) if may_miss_file else item
+    except KeyboardInterrupt:
+        _show_submitted(item, args.output, render)
+        render.say(f"{item.name} keeps running; to stop it, stratoswarm stop {item.name}")
+        raise
+    except SwarmletError:
+        _show_submitted(item, args.output, render)  # the cluster accepted it, so print its name
+        raise
+    _show_submitted(item, args.output, render)
+    return item
+
+
+def _refuse_contradictions(args: argparse.Namespace) -> None:
+    waits = "--attach" if args.attach else "--wait" if args.wait else ""
+    if waits and args.schedule is not None:
+        detail = f"{waits} waits for an end, and a schedule has none"
+        raise usage_error(detail, f"leave {waits} out; stratoswarm ps  shows the next run")
+    if args.attach and (args.detach or args.output != "table"):
+        other = "--detach" if args.detach else "--output"
+        raise usage_error(f"--attach prints the workload's output, and {other} would not", "leave one out")
+
+
+def _attached(admin: Transport, item: WorkloadView, render: Renderer, limit_s: float | None) -> WorkloadView:
+    """Show a workload's output until it ends; stop it when nobody wants the output any more."""
+    from swarmlet.cli.admin.workloads.attach import Attachment  # noqa: PLC0415 - loads threads
+
+    attachment, path = Attachment(admin, render), f"/v1/workloads/{part(item.workload_id)}"
+    try:
+        item = wait.until_over(admin, path, item, render, limit_s, attachment.observe)
+    except (KeyboardInterrupt, ReaderGoneError) as cause:
+        admin.change(WorkloadView, "POST", f"{path}/stop")
+        render.say(f"{item.name} is stopping")
+        if isinstance(cause, KeyboardInterrupt):  # for its last words; another Ctrl-C ends the wait
+            attachment.finish(item.spec.stop_grace_s + _LAST_WORDS_S)
+        raise
+    if wait.not_started(item) is None:
+        attachment.finish()
+    return item
+
+
+def _show_submitted(item: WorkloadView, output: str, render: Renderer) -> None:
+    if output == "json":
+        render.emit(item, "json", table=lambda _wide: ([], []), names=list)
+    else:
+        render.out(item.name)
+
+
+def _outcome(item: WorkloadView) -> str:
+    return f"{item.name} {item.state}" + (f": {item.reason}" if item.reason else "")
+
+
+def _own_code(item: WorkloadView) -> Exit | int:
+    if item.exit_code is not None:
+        return item.exit_code
+    return Exit.DONE if item.state is WorkloadState.SUCCEEDED else Exit.FAILED

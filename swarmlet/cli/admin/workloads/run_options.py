@@ -1,0 +1,422 @@
+"""The options of ``run``, and the types of their values.
+
+An option that sets a field of the request has the path of that field as ``dest``, such as ``health.every_s``.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+from typing import Any, Final
+
+from swarmlet.cli import habits
+from swarmlet.cli.parser import Parser
+from swarmlet.cli.words import number, whole
+from swarmlet.config.parse import SIZES, in_units
+from swarmlet.config.text_decoding import trimmed, unbent
+from swarmlet.errors import usage_error
+from swarmlet.manifests.short_forms import (
+    RESTARTS,
+    folder_of,
+    published,
+    volume_of,
+)
+from swarmlet.model.cron import read
+from swarmlet.model.devices import name_of
+from swarmlet.model.spec import Folder, Isolation, Mode, Network, Overlap, Port, Volume
+from swarmlet.model.workload import OnPartition, RestartPolicy
+from swarmlet.tokens.durations import length_of_time
+
+_MANY: Final[dict[str, Any]] = {"action": "append", "default": []}
+_TIME: Final[dict[str, Any]] = {"type": length_of_time, "metavar": "TIME"}
+_COUNT: Final[dict[str, Any]] = {"type": whole, "metavar": "N"}
+#: Units of ``--memory`` in megabytes.
+_MEGABYTES: Final = {"": 1.0} | {name: size / 10**6 for name, size in SIZES.items() if name[0] in "mg"}
+
+
+def add_options(parser: Parser) -> None:
+    """Add the options that describe a workload."""
+    add = parser.add_argument
+    add(
+        "image",
+        nargs="?",
+        type=_pasted,
+        help="container image; to run a process give  -- COMMAND...  instead",
+    )
+    add(
+        "--python",
+        metavar="SCRIPT",
+        help="run this script, zipapp or folder with a __main__.py on the Python of the nodes; put its "
+        "arguments after  --; - reads it from standard input",
+    )
+    add(
+        "--requirements",
+        **_MANY,
+        metavar="FILE|PACKAGE",
+        help="Python packages for it: a requirements.txt, or one such as smbus2==0.5.0 (repeat for more)",
+    )
+    add("--name", help="name of the workload (without it the cluster makes one up)")
+    add("--replicas", **_COUNT, default=1, help="how many copies to run (1)")
+    add("--node-type", metavar="CLASS", help="run only on nodes of this class")
+    add(
+        "--constraint",
+        dest="constraints",
+        **_MANY,
+        type=_pasted,
+        metavar="EXPR",
+        help="run only on nodes like this: zone==garden, arch!=armv7, 'name==pi-*' (repeat for more)",
+    )
+    add("--cpu", dest="resources.cpu", type=number, metavar="CORES", help="cores each replica may use")
+    add(
+        "--memory",
+        dest="resources.memory_mb",
+        type=parse_memory,
+        metavar="SIZE",
+        help="memory each replica may use: 256m, 1g",
+    )
+    add(
+        "--env",
+        "-e",
+        **_MANY,
+        metavar="KEY[=VALUE]",
+        help="set an environment variable; KEY alone passes on its value here",
+    )
+    add(
+        "--env-file",
+        **_MANY,
+        metavar="FILE",
+        help="set environment variables from a file, one KEY=VALUE a line",
+    )
+    add(
+        "--restart",
+        type=_restart,
+        choices=[str(policy) for policy in RestartPolicy],
+        help="whether to start it again when it ends (never)",
+    )
+    add(
+        "--on-partition",
+        choices=[str(reaction) for reaction in OnPartition],
+        help="what a node does with it that loses the cluster: keep it running or stop it (keep)",
+    )
+    _add_purpose(parser)
+    add(
+        "--source",
+        metavar="PATH",
+        help="a program from this machine: a file, or a folder to run in, as in --source app -- ./start.sh",
+    )
+    add(
+        "--file",
+        **_MANY,
+        metavar="PATH[:TARGET]",
+        help="a file or folder from this machine that it finds in its directory, or at TARGET below it "
+        "(repeat for more)",
+    )
+    add(
+        "--port",
+        type=whole,
+        metavar="PORT",
+        help="the port on which its program listens (SWARM_PORT); to open it to others see --publish",
+    )
+    add(
+        "--publish",
+        "-p",
+        dest="ports",
+        **_MANY,
+        type=_port,
+        metavar="[PUBLISHED:]PORT",
+        help="pass a port of the coordinator on to this port of the replicas that are well (repeat for more);"
+        " a port of the node itself is  host:  in a deploy file",
+    )
+    add(
+        "--entrypoint",
+        dest="container.entrypoint",
+        type=_entrypoint,
+        metavar="PROGRAM",
+        help="the program that a container runs in place of its image's entrypoint and command",
+    )
+    add("--user", "-u", metavar="UID[:GID]", help="the user of a container; root needs a node that allows it")
+    add(
+        "--tmpfs",
+        dest="scratch",
+        **_MANY,
+        metavar="DIR[:size=SIZE]",
+        help="a directory in memory to which a container may write (repeat for more)",
+    )
+    add(
+        "--stop-signal",
+        type=lambda name: name.upper().removeprefix("SIG"),
+        metavar="SIGNAL",
+        help="the signal that asks a container to end (TERM)",
+    )
+    add(
+        "--logs-keep",
+        dest="logs.keep_s",
+        **_TIME,
+        help="keep its output at the coordinator for this time, such as 7d",
+    )
+    add(
+        "--device",
+        dest="devices",
+        **_MANY,
+        type=_device,
+        metavar="NAME",
+        help="a device of its node that it may use: i2c, gpio, serial, what its owner calls it, or its path; "
+        "for a container also PATH:/dev/PATH (repeat for more)",
+    )
+    add(
+        "--gpus",
+        dest="resources.gpus",
+        type=gpus,
+        metavar="N",
+        help="how many GPUs each replica has to itself (0)",
+    )
+    add(
+        "--secret",
+        dest="secrets",
+        **_MANY,
+        metavar="NAME[:PATH]",
+        help="a secret of the cluster that it finds as a file in $SWARM_SECRETS or at PATH (repeat for more)",
+    )
+    add(
+        "--secret-env",
+        **_MANY,
+        metavar="KEY=NAME",
+        help="set an environment variable to the value of a secret of the cluster (repeat for more)",
+    )
+    add(
+        "--before",
+        **_MANY,
+        metavar="COMMAND",
+        help="a shell command that has to end well before each start (repeat for more)",
+    )
+    add(
+        "--volume",
+        "-v",
+        dest="volumes",
+        **_MANY,
+        type=_volume,
+        metavar="NAME:PATH",
+        help="a directory that outlives it and stays on its node (repeat for more)",
+    )
+    add(
+        "--folder",
+        dest="folders",
+        **_MANY,
+        type=_folder,
+        metavar="NAME:PATH",
+        help="a folder of its node that the owner lends, for a container; with :ro it only reads (repeat "
+        "for more)",
+    )
+    _add_times(parser)
+    add(
+        "--isolation",
+        choices=[str(one) for one in Isolation],
+        help="strict: run it only where the kernel enforces all of its sandbox",
+    )
+    add(
+        "--network",
+        type=_network,
+        metavar="none|host",
+        help="none: let it reach nothing but itself; host: give a container the network of its node, if the "
+        "owner allows it",
+    )
+    _add_health(parser)
+    add(
+        "--stop-grace",
+        dest="stop_grace_s",
+        **_TIME,
+        help="how long it has to end when you stop it, before the node kills it (10s)",
+    )
+
+
+def _add_purpose(parser: Parser) -> None:
+    add, mode = parser.add_argument, parser.add_mutually_exclusive_group()
+    mode.add_argument(
+        "--mode",
+        choices=[str(one) for one in Mode],
+        help="how to run it: as a service, a batch of tasks, a daemon (on every node, as --global), a "
+        "singleton that never runs twice, or by a schedule (without it --restart decides)",
+    )
+    mode.add_argument(
+        "--global",
+        dest="mode",
+        action="store_const",
+        const="daemon",
+        help="run one replica on every node that fits, also on nodes that join later",
+    )
+    mode.add_argument(
+        "--count", **_COUNT, help="run a batch of N tasks; each finds its number in SWARM_INDEX"
+    )
+    add("--parallel", **_COUNT, help="how many tasks to run at a time (as many as fit)")
+    add("--retries", **_COUNT, help="how often to run a failed task again (0)")
+    add("--deadline", dest="deadline_s", **_TIME, help="the most time a task may take; then it has failed")
+    add("--priority", **_COUNT, help="waiting work with a higher number starts first (0)")
+
+
+def _add_times(parser: Parser) -> None:
+    add = parser.add_argument
+    add(
+        "--schedule",
+        type=_schedule,
+        metavar="CRON",
+        help="run it at these times, such as '30 4 * * *' for every day at 4:30",
+    )
+    add("--timezone", metavar="ZONE", help="whose clock --schedule and --update-window mean (UTC)")
+    add(
+        "--update-window",
+        dest="update.window",
+        metavar="HOURS",
+        help="exchange replicas for those of a later version in these hours only: 'Mon-Fri 02:00-05:00'",
+    )
+    add(
+        "--overlap",
+        choices=[str(one) for one in Overlap],
+        help="what becomes of a run whose time comes while the last one goes on (skip)",
+    )
+
+
+def _add_health(parser: Parser) -> None:
+    add = parser.add_argument
+    add("--health-http", dest="health.http", metavar="PATH", help="healthy while this path answers")
+    add(
+        "--health-tcp",
+        dest="health.tcp",
+        action="store_true",
+        default=None,
+        help="healthy while its port accepts connections",
+    )
+    add(
+        "--health-grpc",
+        dest="health.grpc",
+        action="store_true",
+        default=None,
+        help="healthy while the gRPC health service at its port answers SERVING",
+    )
+    add(
+        "--health-service",
+        dest="health.service",
+        metavar="NAME",
+        help="the service that --health-grpc asks about",
+    )
+    add(
+        "--health-cmd",
+        dest="health.command",
+        type=lambda text: ("/bin/sh", "-c", text),
+        metavar="COMMAND",
+        help="healthy while this command, run inside it, exits with 0",
+    )
+    add("--health-interval", dest="health.every_s", **_TIME, help="time between two health checks (10s)")
+    add(
+        "--health-timeout",
+        dest="health.timeout_s",
+        **_TIME,
+        help="the most time a health check may take (3s)",
+    )
+    add(
+        "--health-retries",
+        dest="health.retries",
+        **_COUNT,
+        help="failed health checks before it starts again (3)",
+    )
+    add(
+        "--health-start-period",
+        dest="health.start_s",
+        **_TIME,
+        help="time that it may take to become healthy (30s)",
+    )
+
+
+# ---- values
+
+
+def parse_memory(text: str) -> int:
+    """Return a size such as ``256m`` or ``1.5g`` in megabytes.
+
+    Raises:
+        SwarmletError: ``SWL-400`` when the text is no size.
+    """
+    size = in_units(text, _MEGABYTES)
+    if size is None:
+        detail = f"--memory {text[:40]!r} is not a size: digits, then m or g"
+        raise usage_error(detail, "--memory 256m, --memory 1g")
+    return int(size)
+
+
+def gpus(text: str) -> int:
+    """Return the number of GPUs; answer Docker's words with those of this program.
+
+    Raises:
+        argparse.ArgumentTypeError: The text is no number.
+    """
+    if re.match(r"all\Z|\W*(device|count)=", text):
+        raise argparse.ArgumentTypeError(
+            f"{text[:40]!r} is no number. Nodes choose among their free GPUs, so say how many: --gpus 1"
+        )
+    return whole(text)
+
+
+def _schedule(text: str) -> str:
+    """Refuse at once what a shell made of a schedule without quotation marks: names of files."""
+    try:
+        read(text)
+    except ValueError as fault:
+        hint = "--schedule '30 4 * * *'  is every day at 4:30"
+        if len(text.split()) < 2 and not text.startswith("@"):
+            hint = "put it in quotation marks:  --schedule '*/5 * * * *'"
+        raise usage_error(f"--schedule: {fault}", hint) from None
+    return text
+
+
+def _entrypoint(program: str) -> list[str]:
+    if not program:
+        raise usage_error("--entrypoint is empty", "--entrypoint PROGRAM IMAGE -- ARGUMENTS...")
+    return [program]
+
+
+def _restart(text: str) -> str:
+    policy, colon, times = text.lower().partition(":")
+    if colon and policy == "on-failure":
+        raise usage_error(
+            "--restart takes no number of tries", f"--retries {times[:10] or 'N'}  in its place"
+        )
+    return RESTARTS.get(text.lower(), text.lower())
+
+
+def _pasted(text: str) -> str:
+    """Return a name without the blanks and typographic marks that came with it from a web page."""
+    return unbent(trimmed(text))
+
+
+def _device(name: str) -> str:
+    """Return the known name of a device's path; other names and paths are for the coordinator."""
+    return name_of(name) or name
+
+
+def _network(name: str) -> str:
+    if name in {one.value for one in Network}:
+        return name
+    raise usage_error(f"--network {name!r} is none that work can have", habits.PORTS)
+
+
+def _port(text: str) -> Port:
+    try:
+        return published(text)
+    except ValueError as why:
+        raise usage_error(f"--publish {text[:40]}: {why}", "--publish 8080:80") from None
+
+
+def _folder(text: str) -> Folder:
+    try:
+        return folder_of(text)
+    except ValueError as fault:
+        raise usage_error(f"--folder {fault}", "--folder films:/films:ro") from None
+
+
+def _volume(text: str) -> Volume:
+    try:
+        return volume_of(text)
+    except ValueError as fault:
+        hint = (
+            "--file PATH  brings files of here" if text.startswith(("/", ".", "~")) else "--volume data:/data"
+        )
+        raise usage_error(f"--volume {fault}", hint) from None

@@ -1,0 +1,262 @@
+"""``stratoswarm scale``, ``restart``, ``update``, ``trigger`` and ``migrate``: changes of workloads."""
+
+from __future__ import annotations
+
+import argparse
+from functools import partial
+
+from swarmlet.cli.admin.workloads import apps
+from swarmlet.cli.output import replicas
+from swarmlet.cli.output.for_each import with_each
+from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.render import Renderer
+from swarmlet.cli.words import instant, whole
+from swarmlet.client import wait
+from swarmlet.client.polling import wait_until
+from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
+from swarmlet.client.rollout import until_settled
+from swarmlet.client.transport import Transport, part
+from swarmlet.errors import Code, Exit, error, usage_error
+from swarmlet.model.membership import NodeState
+from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
+from swarmlet.model.rollout import Phase
+from swarmlet.model.views import WorkloadView
+from swarmlet.model.workload import TERMINAL, AssignmentState, ends_by_itself
+from swarmlet.tokens.durations import length_of_time
+
+_WORKLOAD = "name, id or an unambiguous prefix"
+
+
+def _add_waiting(parser: Parser) -> None:
+    parser.add_argument(
+        "--detach", "-d", action="store_true", help="return as soon as the cluster has accepted the change"
+    )
+    parser.add_argument("--timeout", metavar="TIME", help="stop waiting after this time; the change goes on")
+
+
+def _follow(item: WorkloadView, args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Follow a change to its end, unless the user detaches."""
+    if not args.detach:
+        limit = None if args.timeout is None else float(length_of_time(args.timeout))
+        item = until_settled(admin, item, render, limit)
+    version = item.update.good if item.update and item.update.opens_ms else item.version
+    render.out(f"{item.name}: {item.running} of {item.wanted} running, version {version}")
+    return Exit.DONE
+
+
+def add_scale(parser: Parser) -> None:
+    """Add the options of ``scale``."""
+    add_common(parser)
+    parser.add_argument(
+        "workload", nargs="+", metavar="WORKLOAD=N", help="the workload and its new number of replicas"
+    )
+    _add_waiting(parser)
+    parser.set_defaults(run=scale)
+
+
+def scale(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Change the number of replicas of workloads; replicas that stay are not touched."""
+    for name, count in _counts(args.workload):
+        path = f"/v1/workloads/{part(name)}/scale"
+        item = admin.change(WorkloadView, "POST", path, ScaleRequest(replicas=count))
+        _follow(item, args, admin, render)
+    return Exit.DONE
+
+
+def _counts(words: list[str]) -> list[tuple[str, int]]:
+    """Return the names and counts of ``web=3 api=2``, or of ``web 3``."""
+    if len(words) == 2 and "=" not in "".join(words):
+        words = ["=".join(words)]
+    counts = []
+    for word in words:
+        name, equals, count = word.rpartition("=")
+        try:
+            counts.append((name, whole(count)))
+        except (ValueError, argparse.ArgumentTypeError):
+            name = ""
+        if not name or not equals:
+            detail = f"{word[:60]!r} is not WORKLOAD=N"
+            raise usage_error(detail, "stratoswarm scale web=3")
+    return counts
+
+
+def add_restart(parser: Parser) -> None:
+    """Add the options of ``restart``."""
+    add_common(parser)
+    parser.add_argument("workload", nargs="*", help=_WORKLOAD)
+    apps.add_app(parser, "restart, one after the other, all services of")
+    _add_waiting(parser)
+    parser.set_defaults(run=restart)
+
+
+def restart(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Replace every replica by a new one, as an update does: a few at a time."""
+    if not args.workload and not args.app:
+        hint = "stratoswarm restart NAME,  or  restart --app APP  for all of it"
+        raise usage_error("nothing says what to restart", hint)
+    services = [item.name for item in apps.members(args.app, admin) if not ends_by_itself(item.spec)]
+    if not args.workload and not services:
+        raise usage_error("all workloads of that application run to their end", "stratoswarm trigger NAME")
+
+    def renew(name: str) -> None:
+        item = admin.change(WorkloadView, "POST", f"/v1/workloads/{part(name)}/restart")
+        _follow(item, args, admin, render)
+
+    return with_each([*args.workload, *services], renew, render)
+
+
+def add_steer(parser: Parser, action: str) -> None:
+    """Add the options of ``update pause|resume|revert``."""
+    add_common(parser)
+    parser.add_argument("workload", help=_WORKLOAD)
+    if action != UpdateAction.PAUSE:
+        _add_waiting(parser)
+    parser.set_defaults(run=partial(steer, UpdateAction(action)))
+
+
+def steer(action: UpdateAction, args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Pause an update, go on with it, or go back to the version before."""
+    path = f"/v1/workloads/{part(args.workload)}/update"
+    item = admin.change(WorkloadView, "POST", path, SteerRequest(action=action))
+    if action is UpdateAction.PAUSE:
+        render.out(_status(item))
+        return Exit.DONE
+    return _follow(item, args, admin, render)
+
+
+def add_status(parser: Parser) -> None:
+    """Add the options of ``update status``."""
+    add_common(parser)
+    parser.add_argument("workload", help=_WORKLOAD)
+    add_output(parser, ("table", "json"))
+    parser.set_defaults(run=status)
+
+
+def status(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Show how the update of a workload goes, or how the last one went."""
+    item = admin.get(WorkloadView, f"/v1/workloads/{part(args.workload)}")
+    if args.output == "json":
+        render.emit(item, "json", table=lambda _wide: ([], []), names=list)
+    else:
+        render.out(_status(item))
+    return Exit.DONE
+
+
+def _status(item: WorkloadView) -> str:
+    """Return the progress of an update in one line."""
+    update, stuck = item.update, f"; {stayed(item)}" if item.stuck else ""
+    if update is None:
+        return f"{item.name} runs its first version{stuck}"
+    if update.opens_ms:
+        begun = f"; {update.updated} of {update.wanted} replicas have it" if update.updated else ""
+        hint = f"stratoswarm update resume {item.name}  begins at once"
+        return f"{item.name}: {in_window(update)}{begun}{stuck}; {hint}"
+    progress = f"{update.updated} of {update.wanted} replicas have version {update.version}"
+    since = f"since {instant(update.since_ms)}"
+    failed = "" if update.failed is None else f"; {why_taken_back(item.name, update)}"
+    words = {
+        Phase.SETTLED: f"{item.name} runs version {update.version} {since}",
+        Phase.CANARY: f"{item.name} tries version {update.version}: {progress}, {since}",
+        Phase.ROLLING: f"{item.name} becomes version {update.version}: {progress}, {since}",
+        Phase.REVERTING: f"{item.name} goes back to version {update.version}: {progress}, {since}",
+        Phase.PAUSED: f"the update of {item.name} is paused: {progress}, {since}",
+    }[update.phase]
+    waits = f"; {why_waiting(update)}" if update.why else ""
+    return f"{words}{failed}{waits}{stuck}"
+
+
+def add_trigger(parser: Parser) -> None:
+    """Add the options of ``trigger``."""
+    add_common(parser)
+    parser.add_argument("workload", nargs="+", help=_WORKLOAD)
+    parser.set_defaults(run=trigger)
+
+
+def trigger(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Run scheduled workloads once outside their schedule, and ended batches again."""
+
+    def trigger_one(name: str) -> None:
+        item = admin.change(WorkloadView, "POST", f"/v1/workloads/{part(name)}/trigger")
+        replica = next((replica for replica in item.assignments if replica.state not in TERMINAL), None)
+        if ends_by_itself(item.spec):
+            when = "runs again"
+        elif replica is None:
+            when = "runs as soon as a node can take it"
+        elif replica.node_state is not NodeState.READY:
+            when = f"runs as soon as {replica.node} is back, which is {replica.node_state}"
+        elif replica.state is AssignmentState.RUNNING:
+            when = f"runs again on {replica.node} when the run that goes on has ended"
+        else:
+            when = f"runs now on {replica.node}"
+        render.out(f"{item.name} {when}")
+        render.say(f"next: stratoswarm logs -f {item.name}")
+
+    return with_each(args.workload, trigger_one, render)
+
+
+def add_migrate(parser: Parser) -> None:
+    """Add the options of ``migrate``."""
+    add_common(parser)
+    parser.add_argument("workload", help=f"{_WORKLOAD}; or an application that runs together")
+    parser.add_argument("--to", required=True, metavar="NODE", help="the node to move the replica to")
+    parser.add_argument(
+        "--replica", type=whole, metavar="N", help="the replica to move (needed if there are several)"
+    )
+    parser.add_argument(
+        "--leave-volumes",
+        action="store_true",
+        help="leave the replica's volumes behind: it begins there with empty ones",
+    )
+    _add_waiting(parser)
+    parser.set_defaults(run=migrate)
+
+
+def migrate(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Move a replica to another node; where possible, the new copy starts before the old one ends."""
+    args.workload, args.replica = replicas.meant(admin, args.workload, args.replica)
+    if not args.leave_volumes and _moves_with_volumes(args, admin, render):
+        return Exit.DONE
+    path = f"/v1/workloads/{part(args.workload)}"
+    request = MigrateRequest(node=args.to, replica=args.replica, leave_volumes=args.leave_volumes)
+    item = admin.change(WorkloadView, "POST", f"{path}/migrate", request)
+    if args.detach:
+        render.out(f"{item.name} moves to {args.to}")
+        return Exit.DONE
+    policy = item.spec.update
+    limit = wait.PLACE_S + policy.deadline_s + policy.healthy_for_s + item.spec.stop_grace_s
+    limit = limit if args.timeout is None else float(length_of_time(args.timeout))
+    item = wait_until(
+        lambda: admin.get(WorkloadView, f"/v1/workloads/{part(item.workload_id)}"),
+        lambda workload: bool(workload.stuck) or _has_moved(workload),
+        timeout_s=limit,
+        late=partial(wait.late, limit),
+        say=render.say,
+    )
+    if item.stuck:
+        raise error(Code.MOVE_FAILED, workload=item.name, reason=item.stuck)
+    live = [replica for replica in item.assignments if replica.state not in TERMINAL]
+    render.out(f"{item.name}: {wait.places(live)}")
+    return Exit.DONE
+
+
+def _moves_with_volumes(args: argparse.Namespace, admin: Transport, render: Renderer) -> bool:
+    """Move an application, or a replica that has volumes; return false for anything else."""
+    from swarmlet.client import transfers  # noqa: PLC0415 - other changes need none of it
+
+    limit_s = None if args.timeout is None else float(length_of_time(args.timeout))
+    job = transfers.begin_move(admin, args.to, args.workload, args.replica)
+    if job is not None and args.detach:
+        render.out(f"{args.workload} moves to {args.to}")
+    elif job is not None:
+        render.out(transfers.follow(admin, render, job, limit_s).stage)
+    return job is not None
+
+
+def _has_moved(item: WorkloadView) -> bool:
+    """Return whether the wanted number of replicas runs, and none is starting or stopping."""
+    live = [replica for replica in item.assignments if replica.state not in TERMINAL]
+    return (
+        not item.leaving
+        and len(live) == item.wanted
+        and all(replica.state is AssignmentState.RUNNING and not replica.stop for replica in live)
+    )

@@ -1,0 +1,131 @@
+"""``stratoswarm why``: why a workload is where it is, or why it waits."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+
+from swarmlet.cli.output import legends, tables
+from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.render import Renderer
+from swarmlet.cli.words import whole
+from swarmlet.client.deploy import ports
+from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
+from swarmlet.client.transport import Transport, part
+from swarmlet.errors import Exit, SwarmletError
+from swarmlet.model.engines import untested
+from swarmlet.model.views import NodeView, PlacementView, ScoreView, WorkloadView
+
+#: Replicas that are explained one by one.
+_ONE_BY_ONE = 4
+#: Nodes that are named for one reason.
+_NAMED = 4
+
+
+def add_why(parser: Parser) -> None:
+    """Add the options of ``why``."""
+    add_common(parser)
+    parser.add_argument("workload", help="name, id or an unambiguous prefix")
+    parser.add_argument("replica", nargs="?", type=whole, help="the replica (without it all)")
+    parser.set_defaults(run=why)
+
+
+def why(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+    """Print why each replica is on its node, and why the others wait."""
+    item = admin.get(WorkloadView, f"/v1/workloads/{part(args.workload)}")
+    render.out(f"{item.name} is {item.state}" + (f": {item.reason}" if item.reason else ""))
+    ports.print_reached(item, render)
+    if item.update is not None and item.update.failed is not None:
+        render.out(why_taken_back(item.name, item.update))
+    if item.update is not None and item.update.opens_ms:
+        render.out(in_window(item.update))
+    if item.update is not None and item.update.why and item.update.why not in item.reason:
+        render.out(why_waiting(item.update))
+    if item.stuck:
+        render.out(stayed(item))
+    wanted = [decision for decision in item.placement if args.replica in {None, decision.replica}]
+    shown = telling(wanted)
+    for decision in shown:
+        for line in explained(decision):
+            render.out(line)
+    _print_untested(admin, render, shown if item.spec.kind.needs_engine else ())
+    if len(shown) < len(wanted):
+        render.out(f"and {len(wanted) - len(shown)} more; to see one, stratoswarm why {item.name} N")
+    if not wanted:
+        render.out(_without_decision(item, args.replica))
+    words = tables.words_in(item.reason, *(no.reason for decision in shown for no in decision.refused))
+    words += ["points"] if any(decision.scores for decision in shown) else []
+    words += ["VERSION"] if item.update is not None and item.update.failed is not None else []
+    legends.explain(render, words)
+    if item.remedy:
+        render.advise("next: ", item.remedy)
+    return Exit.DONE
+
+
+def _print_untested(admin: Transport, render: Renderer, decisions: Iterable[PlacementView]) -> None:
+    """Print a line for each node whose container engine is newer than the tested ones."""
+    for name in sorted({decision.node for decision in decisions if decision.node}):
+        with contextlib.suppress(SwarmletError):  # it was removed since
+            if note := untested(admin.get(NodeView, f"/v1/nodes/{part(name)}").profile.container_engine):
+                render.out(f"on {name} {note}")
+
+
+def telling(decisions: Sequence[PlacementView]) -> list[PlacementView]:
+    """Return the decisions to show: of many replicas, one that waits and the first few."""
+    if len(decisions) <= _ONE_BY_ONE:
+        return list(decisions)
+    waiting = [decision for decision in decisions if decision.node is None][:1]
+    return (
+        waiting
+        + [decision for decision in decisions if decision.node is not None][: _ONE_BY_ONE - len(waiting)]
+    )
+
+
+def explained(decision: PlacementView) -> list[str]:
+    """Return the sentences about one replica."""
+    lines = []
+    if decision.node is None:
+        lines.append(f"replica {decision.replica} waits: no node can take it")
+    elif decision.scores and decision.scores[0].node != decision.node:
+        lines.append(f"replica {decision.replica} is on {decision.node}, with the rest of its application")
+    elif decision.scores:
+        best, *others = decision.scores
+        lines.append(f"replica {decision.replica} is on {decision.node}: {_praise(best)}")
+        if others:
+            runner_up = max(others, key=lambda score: score.total)
+            gap = best.total - runner_up.total
+            lines.append(f"  next best was {runner_up.node} ({gap:.2f} less: {_worse(best, runner_up)})")
+    else:
+        lines.append(f"replica {decision.replica} is on {decision.node}")
+    reasons: defaultdict[str, list[str]] = defaultdict(list)
+    for refusal in decision.refused:
+        reasons[refusal.reason].append(refusal.node)
+    for reason, nodes in reasons.items():
+        more = f" and {len(nodes) - _NAMED} more" if len(nodes) > _NAMED else ""
+        lines.append(f"  not on {', '.join(nodes[:_NAMED])}{more}: {reason}")
+    return lines
+
+
+def _praise(score: ScoreView) -> str:
+    parts = sorted(score.parts.items(), key=lambda item: -item[1])
+    return (
+        ", ".join(f"{legends.score_part(name)} {value:+.2f}" for name, value in parts if value)
+        or "the only one that fits"
+    )
+
+
+def _worse(best: ScoreView, other: ScoreView) -> str:
+    gaps = {name: best.parts.get(name, 0.0) - value for name, value in other.parts.items()}
+    name = max(gaps, key=lambda part: gaps[part], default="")
+    return (
+        legends.score_part(name) if gaps.get(name, 0.0) > 0 else "both are equally good, so the name decides"
+    )
+
+
+def _without_decision(item: WorkloadView, number: int | None) -> str:
+    """Return why there is no decision to show about one replica, or about any."""
+    if number not in {None, *range(item.wanted), *(replica.replica for replica in item.assignments)}:
+        return f"it has no replica {number}"
+    return item.placement_note or "the cluster has not placed a replica yet"

@@ -1,0 +1,1 @@
+"""Turns views into tables and texts, for the commands of ``stratoswarm``."""

@@ -1,0 +1,35 @@
+"""Replicas as ``logs`` and ``top`` print them: ``web.2`` is replica 2 of ``web``."""
+
+from __future__ import annotations
+
+import re
+
+from swarmlet.client.transport import Transport, part
+from swarmlet.errors import NotFoundError
+from swarmlet.model.views import WorkloadView
+
+_REPLICA = re.compile(r"(.+)\.([0-9]{1,9})\Z")
+
+
+def meant(admin: Transport, text: str, replica: int | None) -> tuple[str, int | None]:
+    """Return the workload and the replica that a user names; ``NAME.N`` names both.
+
+    A workload whose own name ends like that comes first.
+
+    Args:
+        admin: The cluster.
+        text: The name that the user typed.
+        replica: The value of ``--replica``.
+    """
+    parsed = _REPLICA.match(text) if replica is None else None
+    if parsed is None or _is_there(admin, text) or not _is_there(admin, parsed[1]):
+        return text, replica
+    return parsed[1], int(parsed[2])
+
+
+def _is_there(admin: Transport, name: str) -> bool:
+    try:
+        admin.get(WorkloadView, f"/v1/workloads/{part(name)}")
+    except NotFoundError:
+        return False
+    return True

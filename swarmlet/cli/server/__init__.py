@@ -1,0 +1,1 @@
+"""The commands of ``stratoswarm`` that act on this machine: they start, stop and restore its coordinator."""

@@ -1,0 +1,189 @@
+"""``stratoswarm cluster backup`` and ``restore``."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import shlex
+import signal
+import sys
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+from swarmlet.cli.admin import contexts
+from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.render import Renderer
+from swarmlet.cli.server.passphrase import take_passphrase
+from swarmlet.cli.server.reexec import become_newest
+from swarmlet.cli.server.up_record import check_directory
+from swarmlet.cli.settings import load_cluster_settings
+from swarmlet.cli.words import instant
+from swarmlet.client.admin_socket import socket_of
+from swarmlet.client.context_files import LOCAL
+from swarmlet.client.transport import Transport
+from swarmlet.clock import SystemClock
+from swarmlet.errors import Exit, SwarmletError, usage_error
+from swarmlet.model.coordinators import CoordinatorList
+from swarmlet.model.views import ClusterView
+from swarmlet.signals import asking_to_end
+
+#: For so long nodes remember a removed node, and tell a coordinator that forgot the removal.
+GOSSIPED_MS = 7 * 86_400_000
+#: Seconds for which a backup waits for the coordinator to name its addresses.
+_ASKING_S = 3.0
+_NODE_MOVES = (
+    "- the node beside the backed up coordinator runs here now, under its old name; an agent that stayed on"
+    " that machine ends with its work (SWL-216), and can join as a new node"
+)
+_TRIAL = "- this is a trial: no node comes here; start it, look at it, end it, and delete the directory"
+
+
+def add_backup(parser: Parser) -> None:
+    """Add the arguments of ``cluster backup``."""
+    add_common(parser)
+    parser.add_argument("file", metavar="FILE", help="the file to write, or - for standard output")
+    parser.add_argument(
+        "--without-content",
+        action="store_true",
+        help="leave out pushed images and the files of workloads, which may be large",
+    )
+    _add_passphrase(parser, "encrypts the keys in the backup")
+    parser.set_defaults(run=backup)
+
+
+def add_restore(parser: Parser) -> None:
+    """Add the arguments of ``cluster restore``."""
+    add_common(parser)
+    parser.add_argument("file", metavar="FILE", help="the backup, or - for standard input")
+    purposes = parser.add_mutually_exclusive_group()
+    purposes.add_argument(
+        "--trial",
+        action="store_true",
+        help="only try the backup: the copy stays off the network, and the living cluster keeps its nodes",
+    )
+    purposes.add_argument("--force", action="store_true", help="restore although the old coordinator answers")
+    _add_passphrase(parser, "decrypts the keys in the backup")
+    parser.set_defaults(run=restore)
+
+
+def _add_passphrase(parser: Parser, purpose: str) -> None:
+    parser.add_argument(
+        "--passphrase-file",
+        metavar="FILE",
+        help=f"a file whose first line {purpose}; without it the command asks you",
+    )
+
+
+def backup(args: argparse.Namespace, render: Renderer) -> Exit:
+    """Write the whole cluster into one file, while its coordinator keeps running."""
+    from swarmlet.coordinator.backups import backup as work  # noqa: PLC0415 - loads cryptography
+
+    name = contexts.meant(args)
+    if name != LOCAL:
+        detail = f"a backup is made on the cluster's own machine, and the context {name} is on another one"
+        raise usage_error(detail, "run it there, or add  --data-dir  for a cluster of this machine")
+    directory = _directory(args)
+    become_newest(load_cluster_settings(args).config)
+    piped = args.file == "-"
+    if piped and sys.stdout.isatty():
+        raise usage_error("a terminal cannot show a backup", f"{_command('backup', args)} > FILE")
+    options = work.BackupOptions(
+        directory,
+        lambda: take_passphrase(args.passphrase_file, render, twice=True),
+        SystemClock(),
+        content=not args.without_content,
+        endpoints=_endpoints(directory),
+    )
+    _end_in_order()
+    manifest = (
+        work.stream_backup(options, sys.stdout.buffer) if piped else work.write_backup(options, args.file)
+    )
+    size = "" if piped else f", {os.stat(args.file).st_size / 1e6:.1f} MB"  # noqa: PTH116
+    render.say(f"backed up the cluster {manifest.cluster_name} as it is at {instant(manifest.made_ms)}{size}")
+    name = "FILE" if piped else shlex.quote(args.file)
+    render.say(f"to restore it on any machine: stratoswarm cluster restore {name}, with the same passphrase")
+    return Exit.DONE
+
+
+def _endpoints(directory: Path) -> tuple[str, ...]:
+    """Return the addresses of the cluster's coordinators for nodes, if the one in ``directory`` runs."""
+    endpoints: list[str] = []
+    with contextlib.suppress(SwarmletError):
+        admin = Transport(socket_of(str(directory)), timeout_s=_ASKING_S)
+        endpoints += admin.get(ClusterView, "/v1/cluster").endpoints
+        for coordinator in admin.get(CoordinatorList, "/v1/coordinators").items:
+            endpoints += coordinator.endpoints
+    return tuple(dict.fromkeys(endpoints))
+
+
+def restore(args: argparse.Namespace, render: Renderer) -> Exit:
+    """Restore a cluster from a backup, on this machine or another."""
+    from swarmlet._native import clock_is_synchronised  # noqa: PLC0415 - only here
+    from swarmlet.cli.server.restore_guard import refuse_living  # noqa: PLC0415 - as above
+    from swarmlet.coordinator.backups.restore import Purpose, restore_backup  # noqa: PLC0415 - slow to load
+    from swarmlet.coordinator.host.timekeeper import Clocks, judge  # noqa: PLC0415 - as above
+
+    directory = _directory(args)
+    _end_in_order()
+    restored = restore_backup(
+        args.file,
+        directory,
+        lambda: take_passphrase(args.passphrase_file, render, twice=False),
+        purpose=Purpose(SystemClock(), args.trial, None if args.force else partial(refuse_living, render)),
+    )
+    manifest, start = restored.manifest, "up" if restored.has_node else "cluster start"
+    render.out(manifest.cluster_id)
+    render.say(
+        f"the cluster {manifest.cluster_name} is back in {directory},"
+        f" as it was at {instant(manifest.made_ms)}"
+    )
+    now_ms = SystemClock().wall_ms()
+    if restored.missing:
+        render.say(
+            f"- {restored.missing} file(s) of images and workloads are not in the backup: push your images"
+            " again (stratoswarm image push), and deploy again what brought files"
+        )
+    for line in (_TRIAL,) if args.trial else _about(manifest.made_ms, now_ms):
+        render.say(line)
+    if restored.is_node_copied:
+        render.say(_NODE_MOVES)
+    if judge(now_ms, manifest.made_ms, clock_is_synchronised) is Clocks.AHEAD:
+        render.say(
+            f"- this machine's clock says {instant(now_ms)}: if that is right, start with --accept-clock"
+        )
+    options = [] if args.data_dir is None else ["--data-dir", os.path.abspath(args.data_dir)]  # noqa: PTH100
+    render.say(f"next: {shlex.join(['stratoswarm', *start.split(), *options])}")
+    return Exit.DONE
+
+
+def _about(made_ms: int, now_ms: int) -> Iterator[str]:
+    """Yield lines that say which data a restored cluster has and which it lacks."""
+    yield "- nodes come back by themselves, with their work, also to another address on their network"
+    yield "- workloads that you started since then end, those that you stopped run again: stratoswarm ps"
+    if now_ms - made_ms > GOSSIPED_MS:
+        forgotten = f"{instant(made_ms)} and {instant(now_ms - GOSSIPED_MS)}"
+        yield f"- nodes that you removed between {forgotten} are members again: stratoswarm nodes rm NAME"
+    else:
+        yield (
+            "- nodes that you removed since then stay removed as soon as a member that knows it is back:"
+            " stratoswarm nodes ls"
+        )
+    yield "- join tokens used or revoked since then may be valid again: stratoswarm cluster token ls"
+
+
+def _directory(args: argparse.Namespace) -> Path:
+    directory = load_cluster_settings(args).config.data_dir
+    check_directory(directory)
+    return Path(directory)
+
+
+def _end_in_order() -> None:
+    """Treat every signal that ends the program as an interruption, so that no half file is left."""
+    for number in asking_to_end():
+        signal.signal(number, signal.default_int_handler)
+
+
+def _command(name: str, args: argparse.Namespace) -> str:
+    return shlex.join(["stratoswarm", "cluster", name, args.file])

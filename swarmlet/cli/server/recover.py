@@ -1,0 +1,99 @@
+"""``stratoswarm cluster recover``: goes on with one coordinator when most of them are lost for good."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from pathlib import Path
+
+from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.render import Renderer
+from swarmlet.cli.server.reexec import become_newest
+from swarmlet.cli.server.up_record import Record
+from swarmlet.cli.settings import load_cluster_settings
+from swarmlet.cli.words import instant
+from swarmlet.client.admin_socket import socket_of
+from swarmlet.client.transport import Transport
+from swarmlet.clock import SystemClock
+from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
+from swarmlet.model import places
+from swarmlet.model.coordinators import CoordinatorList, Part
+
+
+def add_recover(parser: Parser) -> None:
+    """Add the arguments of ``cluster recover``."""
+    add_common(parser)
+    parser.add_argument(
+        "--confirm", metavar="CLUSTER", help="the cluster's name, which the command asks for otherwise"
+    )
+    parser.set_defaults(run=recover)
+
+
+def recover(args: argparse.Namespace, render: Renderer) -> Exit:
+    """Make the coordinator of this machine go on alone."""
+    from swarmlet.coordinator.group.recovery import go_on_alone, summary_of  # noqa: PLC0415 - loads cryptography
+    from swarmlet.identity.store import copied_uid  # noqa: PLC0415 - for this alone
+
+    config = load_cluster_settings(args).config
+    become_newest(config)
+    directory = config.data_dir
+    state = summary_of(Path(directory))
+    _refuse_needless(directory)
+    render.say(
+        f"this machine has the cluster {state.cluster} as it was at {instant(state.recorded_ms)}, with"
+        f" {state.record} records"
+    )
+    if state.outranked_by is not None:
+        later = state.outranked_by
+        render.say(
+            f"- it was restored on {later.machine} at {instant(later.at_ms)}: stop the coordinator there"
+            " first; what that one has recorded since is lost"
+        )
+    if state.others:
+        names = ", ".join(state.others)
+        render.say(
+            f"- if others of {names} are left, run this command there too: go on where most records are"
+        )
+        render.say(f"- never start {names} again: nodes refuse them from now on; delete what they have")
+    _confirm(args.confirm, state.cluster, render)
+    try:
+        go_on_alone(Path(directory), SystemClock(), copied_uid(f"{directory}/{places.NODE}"))
+    except SwarmletError as failure:
+        if failure.code != Code.ALREADY_RUNNING:
+            raise
+        detail = "the coordinator of this machine still runs"
+        hint = "stratoswarm down,  or  systemctl stop stratoswarm,  then the same command again"
+        raise usage_error(detail, hint) from None
+    render.out(f"{state.cluster} has one coordinator, this one")
+    first = "stratoswarm down, " if Record(directory).keeper() else ""  # up  may still run the node
+    render.say(f"next: {first}stratoswarm up, then  stratoswarm cluster members add  for others")
+    return Exit.DONE
+
+
+def _refuse_needless(directory: str) -> None:
+    """Refuse while the cluster has a leader: nothing is lost then.
+
+    Raises:
+        SwarmletError: ``SWL-733``.
+    """
+    try:
+        coordinators = Transport(socket_of(directory)).get(CoordinatorList, "/v1/coordinators").items
+    except SwarmletError:
+        return
+    for member in coordinators:
+        if member.part is Part.LEADS:
+            raise error(Code.NOTHING_LOST, name=member.name)
+
+
+def _confirm(typed: str | None, cluster: str, render: Renderer) -> None:
+    """Ask for the cluster's name as a confirmation.
+
+    Raises:
+        SwarmletError: ``SWL-400``: the answer is another name, or there is no terminal.
+    """
+    if typed is None:
+        if not sys.stdin.isatty():
+            raise usage_error("nobody can be asked", f"--confirm {cluster}")
+        typed = render.ask(f"to go on alone from there, type the cluster's name ({cluster}): ").strip()
+    if typed != cluster:
+        raise usage_error(f"the cluster is called {cluster}", "type its name to go on")

@@ -1,0 +1,1 @@
+"""Uses a cluster from Python; the command line is built on it."""

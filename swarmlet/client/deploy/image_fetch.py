@@ -1,0 +1,134 @@
+"""The part of ``deploy`` that lets nodes fetch images first, and its options ``--pull`` and ``--every``."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import time
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.cli.parser import Parser
+from swarmlet.cli.render import Renderer
+from swarmlet.client.transport import Transport, riding
+from swarmlet.errors import Code, SwarmletError, error, usage_error
+from swarmlet.model import cron
+from swarmlet.model.pulls import Arriving, FetchLine, Finding
+from swarmlet.model.requests import DeployRequest
+
+_ROUTE: Final = "/v1/deployments/images"
+#: Words for ``--every``, as cron has them.
+_TIMES: Final = {**cron.WORDS, "off": ""}
+#: Seconds between two lines about one image.
+_LINE_S: Final = 5.0
+
+
+def add_options(parser: Parser) -> None:
+    """Add the options of ``deploy`` that concern images."""
+    parser.add_argument(
+        "--pull", action="store_true", help="fetch what the tags of images mean now, and update what changed"
+    )
+    parser.add_argument(
+        "--every",
+        metavar="TIME",
+        help="let the cluster pull by itself from now on: night, hour, day, week, a schedule such as "
+        "'30 2 * * sat', or off",
+    )
+    parser.add_argument("--timezone", metavar="ZONE", help="whose clock --every means (this machine's)")
+
+
+def with_options(request: DeployRequest, args: argparse.Namespace) -> DeployRequest:
+    """Return a request with what the options say about pulls.
+
+    Raises:
+        SwarmletError: ``SWL-400``: ``--every`` names no times.
+    """
+    if args.every is None:
+        if args.timezone:
+            raise usage_error("--timezone is for --every", "stratoswarm deploy --pull --every night")
+        return replace(request, pull=args.pull or UNSET)
+    times = _TIMES.get(args.every.lower(), args.every)
+    if args.every.lower() not in _TIMES:
+        try:
+            cron.read(times)
+        except ValueError as fault:
+            detail = f"--every is none of {', '.join(_TIMES)}, and as a schedule it {fault}"
+            raise usage_error(detail, "stratoswarm deploy --pull --every night") from None
+    pull = args.pull or bool(times)
+    return replace(request, pull=pull or UNSET, every=times, timezone=args.timezone or _own_zone())
+
+
+def _own_zone() -> str:
+    """Return the name of this machine's time zone; UTC if it has none by name."""
+    named = os.environ.get("TZ", "").removeprefix(":") or "/etc/localtime"
+    if named.startswith("/"):
+        named = str(Path(named).resolve()).partition("/zoneinfo/")[2].removeprefix("posix/")
+    return named if "/" in named and "," not in named and named != "Etc/UTC" else "UTC"
+
+
+def fetches_first(request: DeployRequest, *, detach: bool) -> bool:
+    """Return whether nodes fetch images before a request is sent; only a pull makes ``--detach`` wait."""
+    if request.pull or request.dry_run:
+        return bool(request.pull)
+    pulls = any(workload.pull and workload.pull != "never" for workload in request.workloads)
+    return pulls or (not detach and any(workload.together for workload in request.workloads))
+
+
+def fetch(
+    admin: Transport, request: DeployRequest, render: Renderer, limit_s: float | None
+) -> tuple[Finding, ...] | None:
+    """Wait until nodes have the images of a request, and return what tags mean; nothing changes meanwhile.
+
+    Returns:
+        ``None`` if the coordinator is too old for that, and no pull is asked for.
+
+    Raises:
+        SwarmletError: ``SWL-529`` an image cannot be used, ``SWL-545`` after ``limit_s``.
+    """
+    began = time.monotonic()
+    try:
+        return riding(lambda: _follow(admin, request, render, began, limit_s), render.say)()
+    except KeyboardInterrupt:
+        render.say("nothing was deployed")
+        raise
+    except SwarmletError as failure:
+        if f"there is no POST {_ROUTE}" in failure.what and not request.pull:  # 83b5fb21
+            return None
+        raise
+
+
+def _follow(
+    admin: Transport, request: DeployRequest, render: Renderer, began: float, limit_s: float | None
+) -> tuple[Finding, ...]:
+    """Print the progress of the nodes up to the last line, and return what that has."""
+    next_line: dict[tuple[str, str], float] = {}
+    for line in _lines(admin.stream(_ROUTE, request)):
+        for warning in line.warnings:
+            render.warn(warning)
+        if line.found is not None:
+            return line.found
+        now = time.monotonic()
+        if limit_s is not None and now - began > limit_s:
+            raise error(Code.IMAGES_LATE, seconds=f"{limit_s:g}")
+        for image in line.arriving:
+            if now >= next_line.get((image.image, image.node), now):
+                next_line[image.image, image.node] = now + _LINE_S
+                render.say(_progress(image))
+    raise error(Code.COORDINATOR_NOT_RUNNING, path=admin.way.shown, detail="it hung up", first="")
+
+
+def _lines(chunks: Iterable[bytes]) -> Iterator[FetchLine]:
+    rest = b""
+    for chunk in chunks:
+        *lines, rest = (rest + chunk).split(b"\n")
+        yield from (msgspec.json.decode(line, type=FetchLine) for line in lines)
+
+
+def _progress(image: Arriving) -> str:
+    size = f": {image.done / 1e6:.0f} of {image.total / 1e6:.0f} MB" if image.total >= 1e6 else ""
+    return f"{image.node} fetches {image.image}{size}"

@@ -1,0 +1,201 @@
+"""Makes the requests of ``deploy`` from manifests of Kubernetes: one for each namespace."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from swarmlet.cli.render import Renderer
+from swarmlet.client import wait
+from swarmlet.client.deploy.manifest_store import ObjectStore
+from swarmlet.client.transport import Transport
+from swarmlet.client.uploads import Uploads
+from swarmlet.errors import SwarmletError, usage_error
+from swarmlet.manifests.document import Fault
+from swarmlet.manifests.kubernetes.convert import Converted, Options, convert_all, deployment
+from swarmlet.manifests.kubernetes.files import Objects
+from swarmlet.manifests.kubernetes.names import Key, pod_of, secret_name, workload_name
+from swarmlet.manifests.kubernetes.objects import data_of
+from swarmlet.manifests.kubernetes.parts import Remark, Wait, part_of
+from swarmlet.model.deployment_view import Change, DeploymentView
+from swarmlet.model.names import few, is_node_name
+from swarmlet.model.objects import ObjectsRequest
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.uploads import SecretList
+from swarmlet.model.views import WorkloadList, WorkloadView
+from swarmlet.model.workload_requests import MOST_WORKLOADS
+
+
+class Manifests:
+    """The requests, files and secrets of some manifests, or their faults.
+
+    Attributes:
+        faults: All that is refused.
+        optional: The words with which ``--without`` leaves out faults; with ``is_all_optional`` all of them.
+        notices: The warnings, each sentence once.
+    """
+
+    def __init__(self, files: Mapping[str, bytes], args: argparse.Namespace, admin: Transport) -> None:
+        """Convert files by name, for the options of ``deploy``.
+
+        Raises:
+            SwarmletError: ``SWL-400`` when the namespace is no name, or the files have nothing to deploy.
+        """
+        if args.namespace is not None and not is_node_name(args.namespace):
+            raise usage_error("--namespace may have a-z, digits and inner hyphens", "--namespace shop")
+        self._objects = objects = Objects(files, args.namespace)
+        self._args = args
+        self._running: list[WorkloadView] = []
+        self._store = ObjectStore(admin, {key.namespace for key in objects.manifests}, prune=args.prune)
+        self._results = results = self._converted(args, admin) if objects.is_whole else {}
+        refusals = [(key, remark) for key, result in results.items() for remark in result.refusals]
+        self.faults = [*objects.faults, *(objects.fault(*pair) for pair in refusals), *self._conflicts()]
+        with_data = {remark.without for _, remark in refusals if remark.has_data}
+        self.optional = sorted({remark.offered for _, remark in refusals} - {"", *with_data})
+        self.is_all_optional = len(self.faults) == sum(
+            remark.offered in self.optional for _, remark in refusals
+        )
+        self.notices = _grouped(
+            objects.fault(key, remark) for key, result in results.items() for remark in result.warnings
+        )
+        self.around = Uploads(".")
+        self.around.secrets = {
+            name: value for item in results.values() for name, value in item.secrets.items()
+        }
+        for content in (content for result in results.values() for content in result.contents.values()):
+            self.around.content(content, "a file of a ConfigMap")
+        self.requests = [
+            replace(request, prune=args.prune, dry_run=args.dry_run) for request in self._requests()
+        ]
+        if not (self.faults or self.requests or self.around.secrets):
+            raise usage_error(
+                "these manifests have nothing that runs, and Services, ConfigMaps and claims are parts of"
+                " their workloads here",
+                "deploy them with the manifests of those:  stratoswarm deploy FOLDER",
+            )
+
+    def _converted(self, args: argparse.Namespace, admin: Transport) -> dict[Key, Converted]:
+        manifests = self._objects.manifests
+        workloads = admin.get(WorkloadList, "/v1/workloads").items
+        self._running = [item for item in workloads if not wait.is_over(item)]
+        named = {(key.namespace, workload_name(key.name)) for key in manifests}
+        others = (item.spec for item in self._running if (item.spec.app, pod_of(item.spec)[0]) not in named)
+        options = Options(
+            together=args.together or (False if args.spread else None),
+            # A workload with further names has a Service, which these files do not show.
+            running_together={
+                spec.app for spec in others if spec.together and spec.together.names[1:] and not args.prune
+            },
+            without=args.without.split(","),
+        )
+        among = {**self._store.manifests, **manifests}
+        results = convert_all(among, options, manifests)
+        if any(
+            key.kind == "Secret" and key not in manifests for item in results.values() for key in item.uses
+        ):
+            return convert_all(among, options._replace(stored_secrets=self._stored_secrets(admin)), manifests)
+        return results
+
+    def _stored_secrets(self, admin: Transport) -> set[str]:
+        """Return the secrets of the cluster for which the files have no key; none if the user may not ask."""
+        try:
+            stored = {item.name for item in admin.get(SecretList, "/v1/secrets").items}
+        except SwarmletError:
+            return set()
+        secrets = ((key, item) for key, item in self._objects.manifests.items() if key.kind == "Secret")
+        return stored - {
+            secret_name(*key[1:], name) for key, item in secrets for name in data_of(part_of(item))
+        }
+
+    def _conflicts(self) -> Iterator[Fault]:
+        """Yield faults for missing objects, ports that are published twice, and too many workloads."""
+        holders: dict[tuple[int, bool], Key] = {}
+        counts: defaultdict[str, int] = defaultdict(int)
+        for key, result in self._results.items():
+            remarks = [_missing(wait) for wait in result.waits]
+            for port in (port for item in result.workloads for port in item.ports if not result.is_idle):
+                if port.publish and (holder := holders.setdefault((port.publish, port.is_udp), key)) != key:
+                    text = (
+                        f"its Service publishes port {port.publish}, as that of {holder} does: choose another"
+                    )
+                    remarks.append(Remark("", text))
+            counts[key.namespace] += len(result.workloads)
+            if counts[key.namespace] - len(result.workloads) <= MOST_WORKLOADS < counts[key.namespace]:
+                remarks.append(
+                    Remark("", f"one deployment has {MOST_WORKLOADS} workloads: deploy fewer files")
+                )
+            yield from (self._objects.fault(key, remark) for remark in remarks)
+
+    def _requests(self) -> Iterator[DeployRequest]:
+        results = sorted(pair for pair in self._results.items() if pair[1].workloads)
+        for namespace in dict.fromkeys(key.namespace for key, _ in results):
+            yield deployment(
+                namespace, (item for key, item in results if key.namespace == namespace and not item.is_idle)
+            )
+
+    def send(self, requests: Sequence[DeployRequest], render: Renderer) -> list[DeploymentView]:
+        """Deploy the prepared :attr:`requests` and store the objects; return the changes of each request."""
+        used = {key for result in self._results.values() for key in result.uses} - self._results.keys()
+        if others := sorted(map(str, used & self._store.manifests.keys())):
+            render.say(f"uses {few(others, 5)} of the cluster; --prune removes what earlier files had")
+        for namespace in sorted({key.namespace for key in self._results} - {item.app for item in requests}):
+            if not self._args.dry_run:
+                self._store.deploy(self._whole(DeployRequest(app=namespace, workloads=())), render.warn)
+        return [self._send(self._whole(request), render) for request in requests]
+
+    def _send(self, request: ObjectsRequest, render: Renderer) -> DeploymentView:
+        """Deploy a namespace; its workloads that come from other files are only named."""
+        view = self._store.deploy(request, render.warn)
+        for key in (key for key, item in self._results.items() if key.namespace == view.app and item.is_idle):
+            render.say(f"{key} has no replicas or is suspended: nothing of it runs")
+        items, others = [], []
+        for item in view.items:
+            if item.change is not Change.GONE:
+                items.append(item)
+            elif item.workload_id in request.stop:
+                items.append(replace(item, change=Change.REMOVE, detail=""))
+            else:
+                others.append(item.name)
+        if others:
+            render.say(f"{view.app} also has {few(others, 5)}; --prune stops what is not in these files")
+        return replace(view, items=tuple(items))
+
+    def _whole(self, request: DeployRequest) -> ObjectsRequest:
+        """Return a request with its objects; idle objects and removed containers stop."""
+        own = {key: item for key, item in self._results.items() if key.namespace == request.app}
+        pods = {workload_name(key.name) for key, item in own.items() if item.workloads}
+        staying = {workload.name for workload in request.workloads}
+        return ObjectsRequest(
+            objects=tuple(map(self._objects.typed, own)),
+            deployment=request,
+            stop=tuple(
+                item.workload_id
+                for item in self._running
+                if item.spec.app == request.app and pod_of(item.spec)[0] in pods
+                if item.spec.own_name not in staying
+            ),
+            together=self._args.together,
+            spread=self._args.spread,
+            without=tuple(filter(None, self._args.without.split(","))),
+        )
+
+
+def _missing(wait: Wait) -> Remark:
+    """Return the refusal for an object that a workload would wait for, and that no file has."""
+    way = f", or run  stratoswarm secret set {wait.secret}  first" if wait.secret else ""
+    return Remark(wait.path, f"{wait.missing} is not in these files: deploy it with them{way}")
+
+
+def _grouped(notices: Iterable[Fault]) -> list[Fault]:
+    """Return the first of the notices that say the same about a field, with the number of the others."""
+    groups: defaultdict[tuple[str, str], list[Fault]] = defaultdict(list)
+    for notice in notices:
+        groups[re.sub(r"\[\d+\]", "", notice.path.partition(" ")[2]), notice.text].append(notice)
+    return [
+        first._replace(path=f"{first.path} (and {len(others)} more)") if others else first
+        for first, *others in groups.values()
+    ]

@@ -1,0 +1,177 @@
+"""Says where the ports of a workload can be reached, and warns of those that lead nowhere."""
+
+from __future__ import annotations
+
+import contextlib
+import select
+import socket
+import time
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.cli.render import Renderer
+from swarmlet.client.transport import Transport, part
+from swarmlet.errors import Code, Exit, SwarmletError, error
+from swarmlet.model.address import parse_address
+from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.spec import Port
+from swarmlet.model.unserved import closed_ports, reached_at
+from swarmlet.model.views import ClusterView, WorkloadView
+
+#: Seconds that the programs of a deployment get to listen, and between two tries.
+_LISTEN_S = 3.0
+_PAUSE_S = 0.25
+#: Seconds that a published port gets to open.
+_OPEN_S = 2.0
+#: How nodes say that nothing listens.
+_REFUSED = "connection refused"
+
+
+def leads(ports: Iterable[Port]) -> str:
+    """Return a text about what leads to the ports of a workload."""
+    texts = []
+    for port in ports:
+        target = "its own port" if port.port is None else f"port {port.port}"
+        target += " (UDP)" if port.is_udp else ""
+        mdns_name = f" ({port.mdns}.local)" if port.mdns else ""
+        sources = [f"{port.publish}{mdns_name} of the coordinator"] if port.publish else []
+        sources += [f"{port.host} of its node"] if port.host else []
+        texts.append(f"{' and '.join(sources) or 'nothing'} to {target}")
+    return ", ".join(texts)
+
+
+def check_open(admin: Transport, item: WorkloadView, render: Renderer, *, is_new: bool) -> Exit:
+    """Report the published ports of a workload that did not open; of a new one also the addresses."""
+    if not any(port.publish for port in item.spec.ports):
+        return Exit.DONE
+    item = _opened(admin, item.workload_id)  # the answer to a request is from before the ports were tried
+    if item.agent_moved_to:
+        render.say(
+            f"the agent on the coordinator's machine gave its port up to {item.name};"
+            f" its local API moved to 127.0.0.1:{item.agent_moved_to}"
+        )
+    # A coordinator of 83b5fb21 does not name the addresses.
+    if is_new and (addresses := item.reached or reached_at(item.spec.ports, item.unserved, _hosts(admin))):
+        render.say(f"{item.name} can be reached at {addresses}{'' if item.running else ' once it runs'}")
+    if item.unserved:
+        return render.fail(error(Code.PORT_NOT_OPEN, workload=item.name, ports=closed_ports(item.unserved)))
+    return Exit.DONE
+
+
+def check_accepted(admin: Transport, changes: Iterable[ChangeView], render: Renderer) -> Exit:
+    """Report the published ports that did not open, for a deployment that is not followed."""
+    kept = (change for change in changes if change.change not in {Change.GONE, Change.REMOVE})
+    items = (admin.get(WorkloadView, f"/v1/workloads/{part(change.workload_id)}") for change in kept)
+    return max((check_open(admin, item, render, is_new=False) for item in items), default=Exit.DONE)
+
+
+def _opened(admin: Transport, workload_id: str) -> WorkloadView:
+    """Return a workload once its published ports are open, or after a moment: an agent may give one up."""
+    until = time.monotonic() + _OPEN_S
+    while True:
+        item = admin.get(WorkloadView, f"/v1/workloads/{part(workload_id)}")
+        if not item.unserved or time.monotonic() >= until:
+            return item
+        time.sleep(_PAUSE_S)
+
+
+def print_reached(item: WorkloadView, render: Renderer) -> None:
+    """Print the addresses of a workload that runs, if it has published ports."""
+    if item.reached and item.running:
+        render.out(f"it can be reached at {item.reached}")
+
+
+def _hosts(admin: Transport) -> list[str]:
+    return [parse_address(text).host for text in admin.get(ClusterView, "/v1/cluster").endpoints]
+
+
+# ---- before a deployment
+
+
+def warn_taken(changes: Iterable[ChangeView], render: Renderer) -> None:
+    """Warn of the published ports that a dry run could not open."""
+    for change in changes:
+        if change.unserved:
+            reasons = closed_ports(change.unserved)
+            render.warn(f"{change.name} will not be reached as asked: {reasons}; free it, or publish another")
+
+
+def check_free(admin: Transport, request: DeployRequest, render: Renderer) -> None:
+    """Warn of the published ports of a request that will not open; leave refusals to the deployment."""
+    if any(port.publish for workload in request.workloads for port in workload.ports):
+        trial = replace(request, dry_run=True, pull=UNSET)
+        with contextlib.suppress(SwarmletError):
+            changes = admin.change(DeploymentView, "POST", "/v1/deployments", trial).items
+            warn_taken((change for change in changes if change.change is not Change.UNCHANGED), render)
+
+
+# ---- after a deployment
+
+
+class _Target(NamedTuple):
+    """A port of a workload that a published one leads to; ``None`` for the only port of a process."""
+
+    workload_id: str
+    name: str
+    port: int | None
+
+
+def check_listening(admin: Transport, items: Iterable[WorkloadView], render: Renderer) -> None:
+    """Warn of published TCP ports behind which nothing accepts connections within a few seconds."""
+    targets = (
+        _Target(item.workload_id, item.name, port.port if item.spec.kind.has_own_network else None)
+        for item in items
+        for port in item.spec.ports
+        if item.running and port.publish and not port.is_udp
+    )
+    until = time.monotonic() + _LISTEN_S
+    closed = _closed(admin, list(dict.fromkeys(targets)))
+    while closed and time.monotonic() < until:
+        time.sleep(_PAUSE_S)
+        closed = _closed(admin, list(closed))
+    grouped: dict[tuple[str, str], list[str]] = {}
+    for target, why in closed.items():
+        grouped.setdefault((target.name, why), []).append(str(target.port or ""))
+    for (name, why), numbers in grouped.items():
+        ports = f"port{'s' * (len(numbers) > 1)} {', '.join(numbers)}" if any(numbers) else "the port"
+        if why == _REFUSED:
+            render.warn(f"nothing listens on {ports} of {name} yet; its output:  stratoswarm logs {name}")
+        else:
+            render.warn(f"{ports} of {name} cannot be reached: {why}")
+
+
+def _closed(admin: Transport, targets: Sequence[_Target]) -> dict[_Target, str]:
+    """Return the ports that accept no connection, with the reasons; none where the user may not try."""
+    closed: dict[_Target, str] = {}
+    with contextlib.ExitStack() as stack:
+        silent: dict[socket.socket, _Target] = {}
+        for target in targets:
+            query = {} if target.port is None else {"port": str(target.port)}
+            try:
+                connection, greeting = admin.join(f"/v1/workloads/{part(target.workload_id)}/port", **query)
+            except SwarmletError as failure:
+                if failure.code == Code.PORT_CLOSED:
+                    closed[target] = str(failure.fields.get("detail", _REFUSED))
+                continue
+            stack.enter_context(connection)
+            if not greeting:
+                silent[connection] = target
+        if silent:
+            # A rootless engine accepts every connection, and closes it when nothing listens.
+            time.sleep(_PAUSE_S)
+            readable = select.select(silent, (), (), 0)[0]
+            closed |= {silent[connection]: _REFUSED for connection in readable if _has_ended(connection)}
+    return closed
+
+
+def _has_ended(connection: socket.socket) -> bool:
+    """Return whether the other side has closed a connection without sending anything."""
+    connection.setblocking(False)  # noqa: FBT003 - the parameter has no name
+    try:
+        return not connection.recv(1)
+    except OSError as failure:
+        return isinstance(failure, ConnectionError)

@@ -1,0 +1,105 @@
+"""Uploads programs and files of this machine for nodes, and the packages that Python needs."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shlex
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from swarmlet.client.inputs import descriptor_of, open_input
+from swarmlet.client.transport import Transport
+from swarmlet.client.uploads import Local, bring, brought, from_bytes, look
+from swarmlet.errors import usage_error
+from swarmlet.model.workload_requests import SubmitRequest
+
+#: Most bytes of a script from a pipe, which is kept in memory.
+_MOST_PIPED = 64 * 1024 * 1024
+
+
+def with_files(
+    admin: Transport, request: SubmitRequest, args: argparse.Namespace, say: Callable[[str], None]
+) -> SubmitRequest:
+    """Upload the program and the files that the options name, and return the request with them.
+
+    A dry run reads them, and uploads nothing.
+
+    Raises:
+        SwarmletError: A file cannot be uploaded.
+    """
+    if args.file or args.source:
+        request, uploads = brought(request, args.source, args.file)
+        for upload in () if args.dry_run else uploads:
+            bring(admin, upload)
+    if args.python is not None:
+        request = with_script(admin, request, args.python, args.requirements, say, send=not args.dry_run)
+    return request
+
+
+def unbrought_file(request: SubmitRequest, *, is_program: bool = False) -> str:
+    """Return the argument of a process, or its program, that names a user's file which stays here."""
+    if request.image or request.files:
+        return ""
+    homes = ("/home/", "/Users/", f"{os.path.expanduser('~').rstrip('/') or '/root'}/")  # noqa: PTH111 - never fails
+    words = request.command[:1] if is_program else request.command[1:]
+    named = (word for word in words if word.startswith(homes) or not word.startswith("/"))
+    return next((word for word in named if os.path.isfile(word)), "")  # noqa: PTH113 - never fails
+
+
+def how_to_bring(file: str, *, is_program: bool = False) -> str:
+    """Return the advice for a command that failed without a file of this machine."""
+    option = "--python" if file.endswith(".py") else "--source" if is_program else "--file"
+    way = f"{option} {shlex.quote(file)}"
+    return f"{file} is a file of this machine; to bring it to the node, into the workload's directory:  {way}"
+
+
+def with_script(  # noqa: PLR0913 - as packages()
+    admin: Transport,
+    request: SubmitRequest,
+    script: str,
+    requirements: Sequence[str],
+    say: Callable[[str], None],
+    *,
+    send: bool = True,
+) -> SubmitRequest:
+    """Return a request that runs a script, whose arguments are the command so far; with ``send``, upload it.
+
+    Raises:
+        SwarmletError: ``SWL-400`` when it cannot run, ``SWL-406`` when a package is missing, or the
+            coordinator's refusal.
+    """
+    from swarmlet.client.deploy.packages import packages  # noqa: PLC0415 - loads what runs pip
+
+    local = _script_at(script) if descriptor_of(script) is None else _piped_script(script)
+    program = local.request.path
+    request = replace(request, command=(program, *request.command), files=(*request.files, local.request))
+    request = packages(admin, request, requirements, Path(), say, send=send)
+    if send:
+        bring(admin, local)
+    return request
+
+
+def _script_at(name: str) -> Local:
+    path = Path(name)
+    if path.is_dir() and not (path / "__main__.py").is_file():
+        hint = f"name a script in it, or add {path / '__main__.py'}"
+        raise usage_error(f"the folder {name} has no __main__.py to run", hint)
+    return look(path, "." if path.is_dir() else path.name)
+
+
+def _piped_script(name: str) -> Local:
+    hint = "stratoswarm run --python SCRIPT.py"
+    try:
+        with open_input(name) as file:
+            script = file.read(_MOST_PIPED + 1)
+    except OSError as failure:
+        raise usage_error(
+            f"--python {name} cannot be read: {(failure.strerror or '?').lower()}", hint
+        ) from None
+    if not script.strip() or len(script) > _MOST_PIPED:
+        size = f"more than {_MOST_PIPED} bytes" if script.strip() else "nothing"
+        raise usage_error(f"--python {name} reads a script from a pipe, and {size} came", hint)
+    return from_bytes(script, "main.py")

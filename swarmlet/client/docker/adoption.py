@@ -1,0 +1,177 @@
+"""``stratoswarm deploy --adopt``: takes an application over from Docker Compose, with its data.
+
+The data goes ahead while the project runs. The project is then stopped, and the rest follows. Nothing of the
+project is changed or removed, so it can always be started again.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from functools import partial
+
+from msgspec.structs import replace
+
+from swarmlet.cli.admin.workloads import apps
+from swarmlet.cli.render import Renderer
+from swarmlet.client import transfers, wait
+from swarmlet.client.docker.compose_engine import ComposeEngine
+from swarmlet.client.docker.local_engine import engine_socket
+from swarmlet.client.polling import wait_until
+from swarmlet.client.transport import Transport, part
+from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
+from swarmlet.manifests.compose.containers import PROJECT, Container, adopted, containers_of
+from swarmlet.model.backups import RestoreRequest
+from swarmlet.model.deployment_view import ChangeView
+from swarmlet.model.names import few
+from swarmlet.model.oci import short_name
+from swarmlet.model.pulls import Finding
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.views import WorkloadList, WorkloadView
+from swarmlet.model.workload import WorkloadSpec
+from swarmlet.transfer.messages import Tree
+from swarmlet.transfer.tree_reader import Item
+
+
+class Adoption:
+    """The move of one project into the cluster."""
+
+    def __init__(
+        self,
+        admin: Transport,
+        render: Renderer,
+        request: DeployRequest,
+        *,
+        replaces: bool,
+        built: Collection[str],
+    ) -> None:
+        """Find the project of ``request`` and the nodes for its data; change nothing.
+
+        The workloads in ``built`` get the images that this deployment builds.
+
+        Raises:
+            SwarmletError: There is no such project, the cluster would refuse it, or run another image.
+        """
+        self._admin, self._render, self._app = admin, render, request.app
+        self._engine = ComposeEngine(engine_socket())
+        every = self._engine.containers()
+        self._containers = containers_of(request.app, every)
+        if not self._containers:
+            raise _no_project(request.app, every)
+        specs = [workload.spec(workload.name, request.app) for workload in request.workloads]
+        self._found = tuple(self._images(spec for spec in specs if spec.name not in built))
+        self._volumes = adopted(specs, self._containers)
+        trees = tuple(volume.tree for volume in self._volumes)
+        self._request = RestoreRequest(deployment=request, trees=trees, replace=replaces)
+        self._plan = transfers.plan_restore(
+            admin, self._request, "--replace  puts that of Compose in its place"
+        )
+        for volume in self._volumes:
+            _, workload, _, name = volume.tree.split("/")
+            where = f"{volume.path} of {volume.container.service}"
+            render.say(f"{where} becomes the volume {workload}/{name} on {self._plan.nodes[volume.tree]}")
+        if others := sorted({one.service for one in self._running} - {spec.name for spec in specs}):
+            render.warn(
+                f"{few(others, 5)} of the project will be stopped too, and is not in what is deployed"
+            )
+
+    @property
+    def _running(self) -> list[Container]:
+        return [container for container in self._containers if container.is_up]
+
+    def run(self, request: DeployRequest, follow: Callable[[Iterable[ChangeView]], Exit]) -> Exit:
+        """Deploy ``request`` with the project's data; go back to Compose unless ``follow`` ends well."""
+        restore = replace(self._request, deployment=replace(request, found=self._found))
+        with contextlib.ExitStack() as copying:
+            readers = copying.enter_context(self._engine.readers(self._app, self._volumes))
+            if self._running:
+                self._render.say(f"the data of {self._app} is copied while Compose runs it")
+                self._send(readers, ahead=True)
+            try:
+                self._render.say(f"Compose's {self._app} is stopped; what changed follows")
+                for container in reversed(self._running):
+                    self._engine.stop(container)
+                self._send(readers, ahead=False)
+                copying.close()
+                code = follow(
+                    transfers.finish_restore(self._admin, self._render, restore, self._plan).changes
+                )
+            except (SwarmletError, KeyboardInterrupt):
+                self._go_back()
+                raise
+        if code is not Exit.DONE:
+            self._go_back()
+            return code
+        if waking := [one.service for one in self._containers if not self._engine.keep_stopped(one)]:
+            self._render.warn(
+                f"the engine may start Compose's {few(waking, 5)} at the next boot: remove them"
+            )
+        self._render.say(
+            f"{self._app} runs in the cluster now. Compose's containers stay stopped, with their data;"
+            "  docker compose down  removes them"
+        )
+        return code
+
+    def _images(self, specs: Iterable[WorkloadSpec]) -> Iterator[Finding]:
+        """Yield the images that wrote the data: their tags may mean newer ones by now."""
+        containers = {container.service: container for container in self._containers}
+        unsure = []
+        for spec in specs:
+            container, image = containers.get(spec.name), spec.image
+            if container is None or image is None:
+                continue
+            ran = self._engine.ran(container, image)
+            if ran.digest and spec.pull != "never" and "@" not in image:
+                unsure += [image] if ran.may_be_built else []
+                yield Finding(spec.name, image, ran.digest, is_new=True)
+            elif not ran.is_meant and short_name(ran.name) != short_name(image):
+                self._render.warn(f"Compose ran {spec.name} with {ran.name}; its data goes to {image}")
+            elif not ran.is_meant and "@" not in image:
+                raise error(Code.COMPOSE_IMAGE_MOVED, name=spec.name, image=image)
+        if unsure:
+            self._render.say(
+                f"the images that ran are pinned by their digests: {few(sorted(set(unsure)), 3)}."
+                " Later builds of one that you made yourself need  stratoswarm image push IMAGE  and a deploy"
+            )
+
+    def _send(self, readers: Sequence[Callable[..., Iterator[Item]]], *, ahead: bool) -> None:
+        sources = [
+            transfers.Source(Tree(volume.tree, in_engine=True), 0, partial(read, in_use=ahead))
+            for volume, read in zip(self._volumes, readers, strict=True)
+        ]
+        with self._engine.reading():
+            transfers.send_volumes(self._admin, self._render, self._plan, sources, ahead=ahead)
+
+    def _go_back(self) -> None:
+        """Stop what the cluster runs of the application, which has its ports, and start the project again."""
+        try:
+            self._stop_ours()
+        except SwarmletError as failure:
+            self._render.warn(f"{failure.what}; next: stratoswarm stop --app {self._app}")
+        for container in self._running:
+            self._engine.start(container)
+        self._render.say(f"Compose runs {self._app} again, with its data as it was")
+        self._render.say(
+            "to try again, deploy with  --adopt --replace : a plain deploy would miss what Compose writes"
+        )
+
+    def _stop_ours(self) -> None:
+        def ours() -> list[WorkloadView]:
+            workloads = self._admin.get(WorkloadList, "/v1/workloads").items
+            return [item for item in workloads if item.spec.app == self._app and not wait.is_over(item)]
+
+        stopping = apps.members([self._app], self._admin) if ours() else []
+        for item in stopping:
+            self._admin.change(WorkloadView, "POST", f"/v1/workloads/{part(item.workload_id)}/stop")
+        limit_s = wait.PLACE_S + max((item.spec.stop_grace_s for item in stopping), default=0)
+        wait_until(
+            ours, lambda left: not left, timeout_s=limit_s, late=lambda left: wait.late(limit_s, left[0])
+        )
+
+
+def _no_project(app: str, containers: Sequence[Container]) -> SwarmletError:
+    others = sorted({container.labels[PROJECT] for container in containers})
+    hint = "docker compose up -d  makes its containers, which say where its data is"
+    if others:
+        hint = f"if it is one of {few(others, 5)}, set  COMPOSE_PROJECT_NAME  to that. Else  {hint}"
+    return usage_error(f"Docker Compose has no containers of a project {app} on this machine", hint)

@@ -1,0 +1,200 @@
+"""Builds the images of a Compose file with the engine of this machine, and brings them into the cluster."""
+
+from __future__ import annotations
+
+import os
+import platform
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from swarmlet.cli.admin.images import upload
+from swarmlet.cli.render import Renderer
+from swarmlet.client.docker.local_engine import started_socket
+from swarmlet.client.transport import Transport, part
+from swarmlet.errors import Code, error
+from swarmlet.hardware.engine import find_engine
+from swarmlet.manifests.compose.build import Build
+from swarmlet.model.constraints import architecture
+from swarmlet.model.digest import sha256_hex
+from swarmlet.model.engines import PLATFORMS
+from swarmlet.model.names import to_node_name
+from swarmlet.model.profile import container_architecture
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.uploads import ImageList, ImageView
+from swarmlet.model.views import NodeList
+
+#: Seconds for an engine to name its processor.
+_ANSWER_S: Final = 10.0
+#: Lines of a failed build that are shown.
+_LINES: Final = 20
+#: What a kernel says to a program for another processor.
+_FOREIGN: Final = "exec format error"
+_EMULATE: Final = "apt install qemu-user-static binfmt-support  lets this machine build for other processors"
+
+
+class Builder(NamedTuple):
+    """The program that builds images, and the socket of its engine."""
+
+    program: str
+    socket: str
+
+    def run(self, *words: str) -> subprocess.CompletedProcess[str]:
+        """Run the program, and return its output as one text."""
+        address = f"unix://{self.socket}"
+        remote = ["--remote", "--url", address] if self.program.endswith("podman") else []
+        return subprocess.run(
+            [self.program, *remote, *words],
+            # Notes about a build have its time in them, and would make each build another image.
+            env={**os.environ, "DOCKER_HOST": address, "BUILDX_NO_DEFAULT_ATTESTATIONS": "1"},
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            errors="replace",
+            check=False,
+        )
+
+    def is_classic(self) -> bool:
+        """Return whether this is Docker without BuildKit, whose cache mixes up platforms."""
+        return not self.program.endswith("podman") and self.run("buildx", "version").returncode != 0
+
+    def own_platform(self) -> str:
+        """Return the platform that the engine builds for by itself, which may not be the kernel's."""
+        own = find_engine(self.socket, _ANSWER_S).architecture or architecture(platform.machine())
+        return PLATFORMS.get(own, "linux/amd64")
+
+    def platform_of(self, image: str) -> str:
+        """Return the platform of an image, such as ``linux/arm64``."""
+        shown = self.run("image", "inspect", "--format", "{{.Os}}/{{.Architecture}}", image).stdout
+        return shown.strip()
+
+    def take_id(self, tag: str) -> str:
+        """Remove one of several tags of an image, and return the image's id; empty without such an image."""
+        shown = self.run("image", "inspect", "--format", "{{.Id}}", tag)
+        if shown.returncode:
+            return ""
+        self.run("image", "rm", tag)
+        return f"sha256:{shown.stdout.split()[-1].removeprefix('sha256:')}"
+
+
+def find_builder() -> Builder | None:
+    """Return what builds images on this machine, if an engine runs here."""
+    path = started_socket()
+    program = shutil.which("podman" if "podman" in path else "docker")
+    return Builder(program, path) if program and os.access(path, os.F_OK) else None
+
+
+def with_images(
+    admin: Transport, render: Renderer, request: DeployRequest, builds: Mapping[str, Build], folder: Path
+) -> DeployRequest:
+    """Return a request with the names of built images; a dry run builds none and counts with earlier ones.
+
+    Args:
+        admin: The cluster.
+        render: Shows the progress.
+        request: The request.
+        builds: How images are built, by workload.
+        folder: Where relative paths begin.
+
+    Raises:
+        SwarmletError: ``SWL-539`` when an image cannot be built, or as :func:`upload`.
+    """
+    pushed = admin.get(ImageList, "/v1/images").items
+    workloads = []
+    for workload in request.workloads:
+        if build := builds.get(workload.name):
+            name = "-".join(filter(None, (to_node_name(request.app), workload.name)))
+            earlier = {image.name: image for image in pushed if image.name.startswith(f"{name}:")}
+            if request.dry_run:
+                note = "  (not built now: a changed image makes it an update)" if earlier else ""
+                render.say(f"{workload.name} would be built from {build.context}{note}")
+                newest = max(earlier.values(), key=lambda image: image.pushed_ms, default=None)
+                image = newest.name if newest else f"{name}:new"
+            else:
+                render.say(f"builds {name} from {build.context}")
+                builder, ids = _build_for_all(render, name, build, folder, _platforms(admin))
+                image = f"{name}:{_tag(ids)}"
+                if image in earlier:
+                    render.say(f"{image} is in the cluster already")
+                else:
+                    upload(admin, render, builder.socket, ids, image)
+                _remove(admin, (other for other in earlier.values() if other.name != image))
+            workload = replace(workload, image=image)  # noqa: PLW2901 - the same with its image
+        workloads.append(workload)
+    return replace(request, workloads=tuple(workloads))
+
+
+def _remove(admin: Transport, images: Iterable[ImageView]) -> None:
+    """Remove earlier images that no workload needs."""
+    for image in images:
+        if not image.used_by:
+            admin.change(ImageView, "DELETE", f"/v1/images/{part(image.name)}")
+
+
+def _tag(ids: Sequence[str]) -> str:
+    """Return a tag that only the same images have."""
+    return (ids[0].removeprefix("sha256:") if len(ids) == 1 else sha256_hex("".join(ids).encode()))[:12]
+
+
+def _build_for_all(
+    render: Renderer, name: str, build: Build, folder: Path, platforms: Sequence[str]
+) -> tuple[Builder, list[str]]:
+    """Build an image for all platforms that this engine can build for; return the ids of the images."""
+    builder = find_builder()
+    if builder is None:
+        raise error(
+            Code.BUILD_FAILED, name=name, detail="no engine runs here any more", hint="start it again"
+        )
+    own = builder.own_platform()
+    images, failed, wanted = dict[str, str](), dict[str, str](), build.platforms or platforms or [own]
+    separate = len(wanted) > 1 and builder.is_classic()
+    for platform_name in wanted:
+        # Under a name, an engine keeps the image when it removes what nobody needs.
+        local = name if platform_name == own else f"{name}:{platform_name.replace('/', '-')}"
+        options = ["--tag", local, *(("--cache-from", local) if separate else ())]
+        if len(wanted) > 1 or platform_name != own:
+            options += ["--platform", platform_name]
+        image, output = _build(builder, build, folder, options)
+        if image and not f"{platform_name}/".startswith(f"{(made := builder.platform_of(image))}/"):
+            image, output = "", f"the image that it begins with is for {made}"
+        (images if image else failed)[platform_name] = image or output
+    if not images:
+        output = next(iter(failed.values()))
+        render.pass_on("\n".join(output.splitlines()[-_LINES:]))
+        hint = _EMULATE if _FOREIGN in output else "correct that and deploy again"
+        detail = f"{Path(builder.program).name} build  ended with the lines above"
+        raise error(Code.BUILD_FAILED, name=name, detail=detail, hint=hint)
+    for platform_name, output in failed.items():
+        reason = _EMULATE if _FOREIGN in output else (output.splitlines() or ["it does not say why"])[-1]
+        render.warn(f"{name} was not built for {platform_name}: {reason}")
+    return builder, list(dict.fromkeys(images.values()))
+
+
+def _platforms(admin: Transport) -> Sequence[str]:
+    """Return the platforms of the nodes that run containers."""
+    profiles = (node.profile for node in admin.get(NodeList, "/v1/nodes").items)
+    found = {container_architecture(profile) for profile in profiles if profile.container_engine is not None}
+    return sorted(PLATFORMS[name] for name in PLATFORMS if name in found)
+
+
+def _build(builder: Builder, build: Build, folder: Path, options: Sequence[str]) -> tuple[str, str]:
+    """Build an image; return its id, which is empty after a failure, and the output."""
+    is_address = "://" in build.context or build.context.startswith("git@")
+    context = build.context if is_address else str(folder / Path(build.context).expanduser())
+    dockerfile = build.dockerfile and (
+        build.dockerfile if is_address else str(Path(context, build.dockerfile))
+    )
+    with tempfile.TemporaryDirectory() as made:
+        if build.inline:
+            dockerfile = str(Path(made, "Dockerfile"))
+            Path(dockerfile).write_text(build.inline)
+        named = ["--file", dockerfile] if dockerfile else []
+        # Only this build has this tag. ``--iidfile`` has an id that the containerd image store does not know.
+        tag = f"swarmlet-build:{os.urandom(8).hex()}"
+        done = builder.run("build", "--tag", tag, *options, *build.options, *named, "--", context)
+        return "" if done.returncode else builder.take_id(tag), done.stdout

@@ -1,0 +1,56 @@
+"""Warns of a deployment that begins without the data that Docker Compose has of it on this machine."""
+
+from __future__ import annotations
+
+import contextlib
+
+from swarmlet.cli.render import Renderer
+from swarmlet.client import wait
+from swarmlet.client.docker.compose_engine import ComposeEngine
+from swarmlet.client.docker.local_engine import engine_socket
+from swarmlet.client.transport import Transport
+from swarmlet.errors import SwarmletError
+from swarmlet.manifests.compose.containers import containers_of
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.views import WorkloadList
+from swarmlet.model.volume_list import VolumeList
+
+#: Seconds for each answer of the engine: a deployment does not need it.
+_PATIENCE_S = 2.0
+
+
+def warn(admin: Transport, request: DeployRequest, render: Renderer) -> None:
+    """Warn if an application does not run yet, and Compose has newer data of it than the cluster."""
+    with contextlib.suppress(SwarmletError):
+        if notice := _notice(admin, request, ComposeEngine(engine_socket(), _PATIENCE_S)):
+            render.warn(notice)
+
+
+def _notice(admin: Transport, request: DeployRequest, engine: ComposeEngine) -> str:
+    app = request.app
+    containers = [one for one in containers_of(app, engine.containers()) if one.mounts]
+    if not containers and not engine.has_volumes(app):
+        return ""
+    workloads = admin.get(WorkloadList, "/v1/workloads").items
+    if any(item.spec.app == app and not wait.is_over(item) for item in workloads):
+        return ""
+    names = {workload.name for workload in request.workloads}
+    uses_ms = [
+        volume.used_ms
+        for volume in admin.get(VolumeList, "/v1/volumes").items
+        if volume.app == app or (not volume.app and volume.workload in names)
+    ]
+    if not uses_ms:
+        first = "" if containers else "docker compose up --no-start  and then  "
+        return (
+            f"Docker Compose has data of {app} on this machine, and this deployment begins without it."
+            f"  {first}deploy --adopt --replace  takes it along, in place of what is written until then"
+        )
+    # After an adoption that went well, the containers ended before the cluster first used the data.
+    if any(one.is_up or engine.ended_ms(one) > max(uses_ms) for one in containers):
+        return (
+            f"Docker Compose has run {app} on this machine since the cluster last started it, and this "
+            "deployment uses the cluster's older data.  deploy --adopt --replace  puts that of Compose in "
+            "its place"
+        )
+    return ""

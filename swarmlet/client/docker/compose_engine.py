@@ -1,0 +1,161 @@
+"""Reads, stops and starts the containers that Docker Compose runs on this machine."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import os
+from collections.abc import Callable, Iterator, Sequence
+from datetime import datetime
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+from urllib.parse import quote
+
+import msgspec
+
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.manifests.compose.containers import PROJECT, Adopted, Container, Ran, image_that_ran
+from swarmlet.model.image_stores import is_containerd
+from swarmlet.model.names import to_node_name
+from swarmlet.model.paths import from_root
+from swarmlet.system.engine_connection import EngineConnection, message_of
+
+if TYPE_CHECKING:
+    from swarmlet.transfer.copier import Copier, Mount
+    from swarmlet.transfer.tree_reader import Item
+
+#: Seconds that the engine may be silent: a container may take an hour to end.
+_PATIENCE_S: Final = 3700.0
+_Answer = TypeVar("_Answer")
+
+
+class ComposeEngine:
+    """The engine behind a socket. Its methods raise ``SWL-580`` when it fails."""
+
+    def __init__(self, path: str, patience_s: float = _PATIENCE_S) -> None:
+        self._path, self._patience_s = path, patience_s
+
+    def containers(self) -> list[Container]:
+        """Return the containers of all Compose projects."""
+        filters = quote(msgspec.json.encode({"label": [PROJECT]}))
+        return self._get(f"/containers/json?all=1&filters={filters}", list[Container])
+
+    def has_volumes(self, app: str) -> bool:
+        """Return whether the project of an application has named volumes, which outlive its containers."""
+        filters = quote(msgspec.json.encode({"label": [PROJECT]}))
+        volumes = self._get(f"/volumes?filters={filters}", dict[str, Any]).get("Volumes") or ()
+        return any(to_node_name(volume["Labels"][PROJECT]) == app for volume in volumes)
+
+    def ended_ms(self, container: Container) -> float:
+        """Return the last end of a container in Unix milliseconds; before 1970 if it has never run."""
+        ended = self._get(f"/containers/{container.id}/json", dict[str, Any])["State"]["FinishedAt"]
+        return msgspec.convert(ended, datetime).timestamp() * 1000
+
+    def ran(self, container: Container, image: str) -> Ran:
+        """Return the image that a container ran, for a service that names ``image`` now."""
+        name = self._get(f"/containers/{container.id}/json", dict[str, Any])["Config"]["Image"]
+        containerd = is_containerd(self._get("/info", dict[str, Any]))
+        return image_that_ran(
+            name, self._image(container.image_id), image, self._image(image), containerd=containerd
+        )
+
+    def _image(self, name: str) -> dict[str, Any]:
+        """Return the inspection of an image; empty if the engine has none of this name."""
+        with self._answer("GET", f"/images/{quote(name, safe='/:@')}/json", may_lack=True) as answer:
+            found = answer.status == http.client.OK
+            return msgspec.json.decode(answer.read(), type=dict[str, Any]) if found else {}
+
+    @contextlib.contextmanager
+    def readers(self, app: str, volumes: Sequence[Adopted]) -> Iterator[list[Callable[..., Iterator[Item]]]]:
+        """Yield for each volume the function that reads it, which takes ``in_use``."""
+        from swarmlet.transfer.copier import copier  # noqa: PLC0415 - other deployments only look
+
+        if not volumes:
+            yield []
+            return
+        mounts, paths = zip(*map(self._mount_of, volumes), strict=True)
+        with copier(self._path, f"swarmlet-{app}-adopting", mounts, writes=False) as running:
+            yield [
+                partial(self._items, running, number, volume, paths[number])
+                for number, volume in enumerate(volumes)
+            ]
+
+    def _mount_of(self, volume: Adopted) -> tuple[Mount, str]:
+        """Return what a container mounts at the path of a volume, and the part of it that it gets."""
+        from swarmlet.transfer.copier import Mount, mount_to_read  # noqa: PLC0415 - as above
+
+        inspected = self._get(f"/containers/{volume.container.id}/json", dict[str, Any])
+        mounted = next(one for one in inspected["Mounts"] if from_root(one["Destination"]) == volume.path)
+        if mounted["Type"] == "bind":
+            return Mount("bind", mounted["Source"]), ""
+        asked = {from_root(one["Target"]): one for one in inspected["HostConfig"].get("Mounts") or ()}
+        options = asked.get(volume.path, {}).get("VolumeOptions") or {}
+        part = options.get("Subpath") or mounted.get("SubPath") or ""
+        podman = "podman" in str(self._get("/version", dict[str, Any]).get("Components")).lower()
+        return mount_to_read(
+            self._get(f"/volumes/{quote(mounted['Name'])}", dict[str, Any]), podman=podman
+        ), part
+
+    def _items(
+        self, running: Copier, number: int, volume: Adopted, part: str, *, in_use: bool
+    ) -> Iterator[Item]:
+        covered, name = map(os.fsencode, volume.below), os.fsencode(volume.file)
+        return running.items(number, in_use=in_use, below=part, covered=covered, name=name)
+
+    @contextlib.contextmanager
+    def reading(self) -> Iterator[None]:
+        """Turn the failures of reading volumes during a block into errors."""
+        from swarmlet.transfer.tree_reader import ChangedError  # noqa: PLC0415 - as above
+
+        try:
+            yield
+        except ChangedError as changed:
+            raise self._failed(f"{changed} changed while it was read: another program writes there") from None
+        except RecursionError:
+            raise self._failed("a volume has folders within hundreds of folders") from None
+        except OSError as failure:
+            where, why = failure.filename or "a volume", (failure.strerror or str(failure)).lower()
+            raise self._failed(f"{where} cannot be read: {why}") from failure
+
+    def stop(self, container: Container) -> None:
+        """Stop a container within its own grace."""
+        self._post(container, "stop")
+
+    def start(self, container: Container) -> None:
+        """Start a container."""
+        self._post(container, "start")
+
+    def keep_stopped(self, container: Container) -> bool:
+        """Keep the engine from starting a container again at the next boot; Podman 4 cannot."""
+        settings = self._get(f"/containers/{container.id}/json", dict[str, Any])["HostConfig"]
+        if (settings.get("RestartPolicy") or {}).get("Name") in {None, "", "no"}:
+            return True
+        body = b'{"RestartPolicy": {"Name": "no"}}'
+        with self._answer("POST", f"/containers/{container.id}/update", body, may_lack=True) as answer:
+            return answer.status != http.client.NOT_FOUND
+
+    def _post(self, container: Container, action: str) -> None:
+        with self._answer("POST", f"/containers/{container.id}/{action}"):
+            pass
+
+    def _get(self, target: str, kind: type[_Answer]) -> _Answer:
+        with self._answer("GET", target) as answer:
+            return msgspec.json.decode(answer.read(), type=kind)
+
+    @contextlib.contextmanager
+    def _answer(
+        self, method: str, target: str, body: bytes | None = None, *, may_lack: bool = False
+    ) -> Iterator[http.client.HTTPResponse]:
+        try:
+            with contextlib.closing(EngineConnection(self._path, self._patience_s)) as connection:
+                connection.request(method, target, body, {"Content-Type": "application/json"})
+                with connection.getresponse() as answer:
+                    lacks = may_lack and answer.status == http.client.NOT_FOUND
+                    if answer.status >= http.client.BAD_REQUEST and not lacks:
+                        raise self._failed(message_of(answer.read(4096)))
+                    yield answer
+        except (OSError, http.client.HTTPException, msgspec.MsgspecError, UnicodeDecodeError) as failure:
+            raise self._failed((getattr(failure, "strerror", None) or str(failure)).lower()) from failure
+
+    def _failed(self, detail: str) -> SwarmletError:
+        return error(Code.COMPOSE_ENGINE_FAILED, path=self._path, detail=detail)

@@ -1,0 +1,78 @@
+"""Fetches from the cluster again and again: for users who watch, and until a condition holds."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import TypeVar
+
+from swarmlet.cli.render import OutputLine, Renderer
+from swarmlet.client.transport import RESTART_S, riding
+from swarmlet.errors import Code, SwarmletError, error
+
+T = TypeVar("T")
+
+#: Seconds in which pauses stay short, so that a user who waits sees a change at once.
+_SOON_S = 10.0
+
+
+def show_updates(fetch: Callable[[], T], show: Callable[[T], None], *, again: bool, render: Renderer) -> T:
+    """Fetch and show once; with ``again`` fetch every second and show changes, until interrupted.
+
+    Returns:
+        The value that was fetched last.
+    """
+    previous: list[OutputLine] | None = None
+    while True:
+        value = fetch()
+        if previous is None and again:
+            fetch = riding(fetch, render.say)
+        with render.hold_back() as lines:
+            show(value)
+        if lines != previous:
+            if again:
+                render.clear()
+            render.write(lines)
+            previous = lines
+        if not again:
+            return value
+        time.sleep(1)
+
+
+def wait_until(
+    fetch: Callable[[], T],
+    done: Callable[[T], bool],
+    *,
+    timeout_s: float | None,
+    late: Callable[[T], SwarmletError],
+    say: Callable[[str], None] | None = None,
+) -> T:
+    """Fetch until ``done``, at most every half second, also while the coordinator restarts.
+
+    Args:
+        fetch: Returns the newest value.
+        done: Returns whether a value ends the wait.
+        timeout_s: Seconds to wait; ``None`` for ever.
+        late: Returns the error to raise after that, for the last value.
+        say: Called with a message when the wait for the coordinator begins.
+
+    Raises:
+        SwarmletError: ``late`` after ``timeout_s``; ``SWL-703`` when the coordinator went away for good.
+    """
+    started = time.monotonic()
+    pause = 0.02
+    most_s = RESTART_S if timeout_s is None else timeout_s
+    fetch_with_retries = riding(fetch, say, most_s=most_s)
+    while True:
+        try:
+            value = fetch_with_retries()
+        except SwarmletError as failure:
+            if failure.code != Code.COORDINATOR_NOT_RUNNING:
+                raise
+            raise error(Code.COORDINATOR_AWAY, **{**failure.fields, "seconds": f"{most_s:g}"}) from None
+        if done(value):
+            return value
+        if timeout_s is not None and time.monotonic() - started > timeout_s:
+            raise late(value)
+        time.sleep(pause)
+        pause = min(pause * 1.5, 0.1 if time.monotonic() - started < _SOON_S else 0.5)

@@ -1,0 +1,270 @@
+"""The progress of one workload of a deployment: its status text, and how it ended. Pure."""
+
+from __future__ import annotations
+
+import enum
+from typing import NamedTuple
+
+from swarmlet.client import wait
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.deployment_view import Change, ChangeView
+from swarmlet.model.rollout import Obstacle, Phase, UpdateView
+from swarmlet.model.spec import Mode
+from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadState, WorkloadView
+from swarmlet.model.workload import TERMINAL, AssignmentState, ends_by_itself
+
+#: A replica that restarted so often does not recover by itself.
+_MOST_RESTARTS = 3
+#: Seconds for which an update has to wait before the command ends: longer where the cluster tries again.
+_PATIENCE_S = {Obstacle.NO_FIT: 2.0, Obstacle.AWAY: 5.0, Obstacle.TROUBLE: 20.0}
+
+
+class End(enum.Enum):
+    """The outcome of a workload's change."""
+
+    THROUGH = enum.auto()
+    FAILED = enum.auto()
+    PAUSED = enum.auto()  # a user paused it; nothing failed
+    OVERTAKEN = enum.auto()  # another change replaced this one
+    HOMELESS = enum.auto()  # no node accepts it at present
+    WAITS = enum.auto()  # the update cannot go on at present, and the earlier version does
+
+
+class ChangeStatus(NamedTuple):
+    """The status of a workload.
+
+    Attributes:
+        said: The status text, which is printed whenever it changes.
+        end: How the change ended; ``None`` while it goes on.
+        well_s: Seconds that ``end`` must last before it counts.
+    """
+
+    said: str
+    end: End | None = None
+    well_s: float = 0.0
+
+
+def change_status(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
+    """Return the status of a workload.
+
+    Args:
+        expected: The change that the deployment made.
+        item: The workload as it is now.
+    """
+    if expected.change is Change.REMOVE:
+        over = wait.is_over(item)
+        return ChangeStatus("has ended" if over else "is ending", End.THROUGH if over else None)
+    if item.state in {WorkloadState.STOPPING, WorkloadState.STOPPED}:
+        return ChangeStatus("was stopped by somebody", End.FAILED)
+    if item.version > expected.version:
+        return ChangeStatus(f"has version {item.version} by now", End.OVERTAKEN)
+    update_status = None if item.update is None else _update_status(expected, item, item.update)
+    if update_status is not None:
+        return update_status
+    if item.spec.mode is Mode.CRON and item.state in {WorkloadState.SCHEDULED, WorkloadState.RUNNING}:
+        return ChangeStatus(f"is {item.state}{_because(item.reason)}", End.THROUGH)
+    return _tasks(item) if ends_by_itself(item.spec) else _replicas(expected, item)
+
+
+def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> SwarmletError | None:
+    """Return the error of a workload that ended as ``status`` says; ``None`` after a success."""
+    if status.end is End.THROUGH:
+        return None
+    if status.end is End.HOMELESS:
+        return wait.no_node_fits(item)
+    if status.end in {End.PAUSED, End.WAITS}:
+        return _standstill(expected, item, status.end)
+    if status.end is End.OVERTAKEN:
+        return error(
+            Code.OVERTAKEN, workload=item.name, version=str(expected.version), theirs=str(item.version)
+        )
+    unstarted = wait.not_started(item)
+    if unstarted is not None and item.version == expected.version:
+        return unstarted
+    serves, look = f"{item.running} of {item.wanted} replicas run", wait.why_failed(item)
+    if item.version != expected.version:
+        serves = f"version {item.version} {'serves' if item.running else 'does not run either'}"
+        serves += f" (with {item.spec.image}; versions count deployments)" if item.spec.image else ""
+        look = f"stratoswarm logs --previous {item.name}"
+    elif item.update is not None and item.update.phase is Phase.PAUSED:
+        serves = "the update is paused, and earlier replicas go on"
+    fields = {"workload": item.name, "version": str(expected.version), "reason": status.said}
+    return error(Code.UPDATE_FAILED, **fields, serves=serves, look=look)
+
+
+def _standstill(expected: ChangeView, item: WorkloadView, end: End) -> SwarmletError:
+    """Return the error of an update that is paused, or waits."""
+    fields = {"workload": item.name, "version": str(expected.version)}
+    if end is End.PAUSED or item.update is None:
+        return error(Code.UPDATE_PAUSED, **fields)
+    serves = f"{item.running} of {item.wanted} replicas run"
+    first = f"{item.remedy};  or  " if item.remedy else ""
+    return error(Code.UPDATE_WAITS, **fields, reason=item.update.why, serves=serves, first=first)
+
+
+def why_waiting(update: UpdateView) -> str:
+    """Return what an update waits for."""
+    return f"version {update.version} waits: {update.why}"
+
+
+def why_taken_back(name: str, update: UpdateView) -> str:
+    """Return why a version failed, and the command that shows its output."""
+    why = f"version {update.failed} failed: {update.reason}"
+    return f"{why}; what it wrote: stratoswarm logs --previous {name}"
+
+
+def stayed(item: WorkloadView) -> str:
+    """Return why a replica did not move."""
+    return f"a replica was to move and stays where it is: {item.stuck}"
+
+
+def in_window(update: UpdateView) -> str:
+    """Return which version waits for its window, and until when."""
+    return f"version {update.version} {update.reason}"
+
+
+def _waits_for_window(expected: ChangeView, item: WorkloadView, update: UpdateView) -> ChangeStatus:
+    """Return the status of the previous version, which goes on; nobody has to wait for the new one."""
+    status = _replicas(expected, item)
+    if item.leaving:
+        return ChangeStatus(f"{len(item.leaving)} replicas are yet to move")
+    if status.end is not End.THROUGH:
+        return status
+    return ChangeStatus(f"{in_window(update)}; version {update.good} goes on", End.THROUGH)
+
+
+def _update_status(expected: ChangeView, item: WorkloadView, update: UpdateView) -> ChangeStatus | None:
+    """Return the status of an update that goes on or waits; ``None`` once it is through."""
+    waits = bool(update.opens_ms)
+    return (
+        _waits_for_window(expected, item, update)
+        if waits
+        else _rollout_status(expected.version, item, update)
+    )
+
+
+def _rollout_status(version: int, item: WorkloadView, update: UpdateView) -> ChangeStatus | None:
+    """Return the status of an update, or of the version that came back; ``None`` once it is through."""
+    failed = update.failed == version
+    if item.version < version:
+        return _revert_status(version, item, update)
+    if update.phase is Phase.SETTLED:
+        return None
+    if update.phase is Phase.PAUSED:
+        return ChangeStatus(update.reason, End.FAILED) if failed else ChangeStatus("is paused", End.PAUSED)
+    return _exchange_status(item, update)
+
+
+def _revert_status(version: int, item: WorkloadView, update: UpdateView) -> ChangeStatus:
+    """Return the status of a version that was taken back."""
+    failed = update.failed == version
+    why = f"version {version} failed: {update.reason}" if failed else f"version {version} was taken back"
+    if update.phase is not Phase.SETTLED:
+        crashing = _crashing(item, told_new=False)
+        if crashing:
+            return ChangeStatus(
+                f"{why}; version {update.version} does not run either: {crashing}", End.FAILED
+            )
+        if update.obstacle not in _PATIENCE_S:
+            return ChangeStatus(f"{why}; version {update.version} comes back")
+        if update.obstacle is not Obstacle.AWAY:
+            said = f"{update.reason if failed else why}; {why_waiting(update)}"
+            return ChangeStatus(said, End.FAILED, _PATIENCE_S[update.obstacle])
+    return ChangeStatus(update.reason, End.FAILED if failed else End.OVERTAKEN)
+
+
+def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
+    """Return the status of an update that goes on; nobody has to wait for nodes that are off."""
+    runs = f"version {update.version} runs on {update.updated} of {update.wanted}"
+    if update.obstacle is None:
+        watched = " and is watched there first" if update.phase is Phase.CANARY else ""
+        waits = "" if item.state is WorkloadState.RUNNING else _because(item.reason)
+        if item.spec.health and item.spec.health.readiness.only_tells and "health check failed" in waits:
+            revert = f"stratoswarm update revert {item.name}  ends it now"
+            waits += f"; it may be migrating data and has until its deadline;  {revert}"
+        return ChangeStatus(f"{runs}{watched}{waits}")
+    if update.obstacle is Obstacle.IMAGE:
+        return ChangeStatus(f"{runs}: {update.why}")
+    patience_s = _PATIENCE_S[update.obstacle]
+    if update.obstacle is Obstacle.AWAY and (update.updated or update.phase is Phase.REVERTING):
+        said = f"{runs}, and the others follow when their nodes are back: {update.why}"
+        return ChangeStatus(said, End.THROUGH, patience_s)
+    return ChangeStatus(f"{runs} and waits: {update.why}", End.WAITS, patience_s)
+
+
+def _tasks(item: WorkloadView) -> ChangeStatus:
+    """Return the status of tasks; once they began, nobody has to wait for their end."""
+    if item.state is WorkloadState.FAILED:
+        return ChangeStatus(item.reason or "it failed", End.FAILED)
+    if item.state is WorkloadState.SUCCEEDED:
+        return ChangeStatus("is done", End.THROUGH)
+    if item.state is WorkloadState.RUNNING:
+        return ChangeStatus(f"has begun, {item.running} of {item.wanted} run", End.THROUGH)
+    return _waits(item) or ChangeStatus(f"is starting{_because(item.reason)}")
+
+
+def _replicas(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
+    """Return the status of replicas, which is through when all run and are healthy."""
+    if item.state is WorkloadState.FAILED:
+        return ChangeStatus(item.reason or "it failed", End.FAILED)
+    if item.state is WorkloadState.SUCCEEDED:
+        return ChangeStatus("has ended well", End.THROUGH)
+    crashing = _crashing(item, told_new=expected.change in {Change.CREATE, Change.REPLACE})
+    if crashing:
+        return ChangeStatus(crashing, End.FAILED)
+    live = _live(item)
+    healthy = [
+        replica
+        for replica in live
+        if replica.state is AssignmentState.RUNNING and replica.healthy is not False
+    ]
+    if len(healthy) + item.succeeded >= item.wanted and item.state is not WorkloadState.PENDING:
+        # The cluster has watched these changes for that time already.
+        settled = expected.change in {Change.UPDATE, Change.UNCHANGED, Change.ADJUST}
+        return ChangeStatus(
+            _where(item, healthy), End.THROUGH, 0 if settled else item.spec.update.healthy_for_s
+        )
+    unhealthy = [replica for replica in live if replica.healthy is False]
+    answer = f", {len(unhealthy)} not answering well yet" if unhealthy else ""
+    return _waits(item) or ChangeStatus(f"{len(healthy)} of {item.wanted} run{answer}{_because(item.reason)}")
+
+
+def _live(item: WorkloadView) -> list[AssignmentView]:
+    return [replica for replica in item.assignments if replica.state not in TERMINAL and not replica.stop]
+
+
+def _crashing(item: WorkloadView, *, told_new: bool) -> str:
+    """Return which replica restarts again and again, and why; empty when none does.
+
+    A running replica may have restarted long ago, so it counts only when all are new.
+    """
+    suspects = (
+        replica for replica in _live(item) if told_new or replica.state is not AssignmentState.RUNNING
+    )
+    crashing = next((replica for replica in suspects if replica.restarts >= _MOST_RESTARTS), None)
+    if crashing is None:
+        return ""
+    return f"replica {crashing.replica} on {crashing.node}: {crashing.reason or 'it does not go on running'}"
+
+
+def _where(item: WorkloadView, healthy: list[AssignmentView]) -> str:
+    if not healthy and item.spec.mode is Mode.DAEMON:
+        return "has no node so far, and begins on each that fits"
+    version = f"version {item.version} " if item.version > 1 else ""
+    return f"{version}runs: {wait.places(healthy)}"
+
+
+def _waits(item: WorkloadView) -> ChangeStatus | None:
+    """Return the status of a workload that waits for a node; ``None`` when it does not wait."""
+    if item.state is not WorkloadState.PENDING or not item.reason:
+        return None
+    if item.waits_for is WaitsFor.ROOM:
+        then = f"{item.reason}{wait.remedy_of(item)}"
+        return ChangeStatus(f"waits for room and then begins by itself: {then}", End.THROUGH)
+    if item.waits_for is WaitsFor.NODE:
+        return ChangeStatus(f"waits for a node that is away: {item.reason}")
+    return ChangeStatus(f"fits no node: {item.reason}", End.HOMELESS)
+
+
+def _because(reason: str) -> str:
+    return f": {reason}" if reason else ""

@@ -1,0 +1,122 @@
+"""Follows changed workloads until each change succeeded or failed; ``progress.py`` decides that."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Iterator
+from functools import partial
+from typing import NamedTuple
+
+from swarmlet.cli.render import Renderer
+from swarmlet.client import wait
+from swarmlet.client.progress import ChangeStatus, End, change_status, failure
+from swarmlet.client.transport import Transport, part, riding
+from swarmlet.errors import SwarmletError
+from swarmlet.model.deployment_view import Change, ChangeView
+from swarmlet.model.rollout import Obstacle, Phase
+from swarmlet.model.views import WorkloadView
+from swarmlet.model.volumes import LOST
+
+_PAUSE_S = 0.3
+#: Seconds that a step of an update may take beyond what its own policy allows.
+_MORE_S = 60.0
+
+
+class Ended(NamedTuple):
+    """The outcome of a change of one workload: ``failure`` says why the change did not succeed."""
+
+    told: ChangeView
+    item: WorkloadView
+    said: str
+    failure: SwarmletError | None
+
+
+def until_settled(
+    admin: Transport, item: WorkloadView, render: Renderer, limit_s: float | None = None
+) -> WorkloadView:
+    """Wait until all replicas of a workload are as ``item`` has them, and return the workload.
+
+    Args:
+        admin: The coordinator.
+        item: The workload as the change left it.
+        render: Prints the progress.
+        limit_s: Seconds to wait at most; without it, the time that the update may take.
+
+    Raises:
+        SwarmletError: ``SWL-515`` the version failed, ``SWL-516`` another user changed the workload,
+            ``SWL-500`` no node fits, ``SWL-588`` the update waits, ``SWL-511`` after ``limit_s``.
+    """
+    settled = item.update is None or item.update.phase is Phase.SETTLED
+    change = Change.SCALE if settled else Change.UPDATE
+    expected = ChangeView(name=item.name, change=change, workload_id=item.workload_id, version=item.version)
+    (outcome,) = follow(admin, [expected], render, limit_s)
+    if outcome.failure is not None:
+        raise outcome.failure
+    return outcome.item
+
+
+def follow(
+    admin: Transport, changes: Iterable[ChangeView], render: Renderer, limit_s: float | None = None
+) -> Iterator[Ended]:
+    """Check all workloads in turn, print their progress, and yield each when it succeeded or failed.
+
+    Raises:
+        SwarmletError: ``SWL-511`` after ``limit_s``, or the coordinator's refusal.
+    """
+    began = time.monotonic()
+    pending = [_Followed(change) for change in changes]
+    advise = wait.push_adviser(render)
+    while pending:
+        for followed in list(pending):
+            path = f"/v1/workloads/{part(followed.told.workload_id)}"
+            item = riding(partial(admin.get, WorkloadView, path), render.say)()
+            status, now = followed.poll(item, time.monotonic(), render), time.monotonic()
+            advise(item)
+            if limit_s is None and item.update is not None and item.update.obstacle is Obstacle.IMAGE:
+                began = now  # an image may take as long as the line needs
+            # The room that an update waits for may come from the others.
+            if status is not None and (status.end is not End.WAITS or all(other.waits for other in pending)):
+                pending.remove(followed)
+                wait.warn_of_volumes(item, render)
+                yield Ended(followed.told, item, status.said, failure(followed.told, item, status))
+                if pending and status.end is End.HOMELESS and LOST in item.reason:
+                    # Those that need it would wait for as long as a person takes to decide.
+                    render.say("the rest goes on without being watched; look: stratoswarm ps")
+                    return
+            elif now - began > (limit := limit_s or _longest_s(item)):
+                raise wait.late(limit, item)
+        time.sleep(_PAUSE_S if pending else 0)
+
+
+def _longest_s(item: WorkloadView) -> float:
+    return item.spec.update.deadline_s * (item.wanted + 1) + _MORE_S
+
+
+class _Followed:
+    """A workload whose change is followed."""
+
+    def __init__(self, told: ChangeView) -> None:
+        self.told = told
+        #: Whether its update could not go on at the last check.
+        self.waits = False
+        self._printed: str | None = None
+        self._well_since: float | None = None
+
+    def poll(self, item: WorkloadView, moment_s: float, render: Renderer) -> ChangeStatus | None:
+        """Return the status once the change has ended; until then print new progress."""
+        status = change_status(self.told, item)
+        if status.end is None or self.waits != (status.end is End.WAITS):
+            self._well_since = None
+        self.waits = status.end is End.WAITS
+        if status.end is not None:
+            self._well_since = moment_s if self._well_since is None else self._well_since
+            # Of fewer replicas than before none is new.
+            fewer = self._printed is None and self.told.change is Change.SCALE
+            if fewer or moment_s - self._well_since >= status.well_s:
+                return status
+            if item.update is None or item.update.obstacle is None:
+                status = status._replace(said=f"{status.said}; watched for {status.well_s:g} s")
+        if status.said != self._printed:
+            render.say(f"{item.name} {status.said}")
+        self._printed = status.said
+        return None

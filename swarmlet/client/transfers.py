@@ -1,0 +1,193 @@
+"""What the commands that copy volumes share: streams that go on after a cut, and the coordinator's jobs."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from msgspec.structs import replace
+
+from swarmlet.cli.render import Renderer
+from swarmlet.client.polling import wait_until
+from swarmlet.client.transport import AWAY, Transport, part
+from swarmlet.errors import Code, SwarmletError, error, retold
+from swarmlet.model.backups import (
+    INTERRUPTED,
+    VOLUMES,
+    MoveRequest,
+    RestorePlan,
+    RestoreRequest,
+    TransferList,
+    TransferView,
+)
+from swarmlet.model.sizes import amount
+
+if TYPE_CHECKING:
+    from swarmlet.transfer.channel import Channel
+    from swarmlet.transfer.messages import Tree
+    from swarmlet.transfer.tree_reader import Item
+
+#: Seconds for which a transfer waits for a connection, between two tries, and between two lines of progress.
+_PATIENCE_S, _RETRY_S, _PROGRESS_S = 300.0, 1.0, 5.0
+#: Refusals of moves by a coordinator that is older, or to a user of a part of the cluster.
+_NO_MOVES: Final = (Code.OUTSIDE_THE_SCOPE, "there is no POST /v1/moves")
+
+
+class Progress:
+    """Says how far a copy is, every few seconds."""
+
+    def __init__(self, what: str, render: Renderer) -> None:
+        self._what = what
+        self._render = render
+        self._next = time.monotonic() + _PROGRESS_S
+
+    def __call__(self, done: int, size: int) -> None:
+        """Take the bytes that are copied, of about ``size``."""
+        if time.monotonic() >= self._next:
+            self._next = time.monotonic() + _PROGRESS_S
+            self._render.say(f"{self._what}: {amount(done)} of {amount(max(done, size))}")
+
+
+def converse(
+    admin: Transport, render: Renderer, path: str, body: object, work: Callable[[Channel], None]
+) -> None:
+    """Run one end of a transfer with the stream at ``path``, again after each interruption.
+
+    Raises:
+        SwarmletError: The failure of either end; also if they find no contact for five minutes.
+    """
+    from swarmlet.transfer.channel import Channel  # noqa: PLC0415 - moves need none of it
+
+    until, is_announced = time.monotonic() + _PATIENCE_S, False
+    while True:
+        began = time.monotonic()
+        try:
+            connection, received = admin.join(path, body)
+            with connection:
+                is_announced, channel = False, Channel(connection, received)
+                with channel.reporting():
+                    return work(channel)
+        except SwarmletError as failure:
+            until += max(0.0, time.monotonic() - began - _RETRY_S)
+            if failure.code not in AWAY | INTERRUPTED or time.monotonic() >= until:
+                raise
+            if not is_announced:
+                render.say(f"{failure.what}; goes on as soon as it can")
+            is_announced = True
+        time.sleep(_RETRY_S)
+
+
+def follow(
+    admin: Transport, render: Renderer, job: TransferView, limit_s: float | None = None
+) -> TransferView:
+    """Say the stages of a job of the coordinator, and return it once it has ended well.
+
+    Raises:
+        SwarmletError: Its failure; ``SWL-582``: the coordinator has restarted; ``SWL-579`` after ``limit_s``.
+    """
+    said = [job.stage]
+
+    def fetch() -> TransferView:
+        now = next(
+            (item for item in admin.get(TransferList, "/v1/transfers").items if item.id == job.id), None
+        )
+        if now is None:
+            raise error(Code.TRANSFER_FORGOTTEN, name=job.name)
+        if now.stage != said[-1] and not now.ended:
+            said.append(now.stage)
+            render.say(now.stage)
+        return now
+
+    def late(now: TransferView) -> SwarmletError:
+        return error(Code.TRANSFER_TIMEOUT, name=now.name, seconds=f"{limit_s:g}", stage=now.stage)
+
+    try:
+        ended = wait_until(fetch, lambda now: now.ended, timeout_s=limit_s, late=late, say=render.say)
+    except KeyboardInterrupt:
+        render.say(f"{job.name} goes on without being watched")
+        raise
+    for warning in ended.warnings:
+        render.warn(warning)
+    if ended.code:
+        raise retold(ended.code, ended.fields)
+    return ended
+
+
+def begin_move(
+    admin: Transport, node: str, workload: str = "", replica: int | None = None
+) -> TransferView | None:
+    """Begin a move as ``MoveRequest`` says; return ``None`` if it has no volumes, or this cluster cannot."""
+    request = MoveRequest(node=node, workload=workload, replica=replica)
+    try:
+        return next(iter(admin.change(TransferList, "POST", "/v1/moves", request).items), None)
+    except SwarmletError as refusal:
+        if not any(words in str(refusal) for words in _NO_MOVES):
+            raise
+        return None
+
+
+class Source(NamedTuple):
+    """A volume of a restore: its tree, about its bytes, and a function that reads its entries."""
+
+    tree: Tree
+    size: int
+    items: Callable[[], Iterable[Item]]
+
+
+def plan_restore(
+    admin: Transport, request: RestoreRequest, over_data: str | Callable[[Mapping[str, str]], str]
+) -> RestorePlan:
+    """Return the nodes for a restore, or raise its refusal.
+
+    ``over_data`` is the advice if data is there, or makes it of the refusal's fields.
+    """
+    trial = replace(request, deployment=replace(request.deployment, dry_run=True))
+    try:
+        return admin.change(RestorePlan, "POST", "/v1/restores", trial)
+    except SwarmletError as refusal:
+        if refusal.code == Code.RESTORE_OVER_DATA:
+            refusal.fields["hint"] = over_data if isinstance(over_data, str) else over_data(refusal.fields)
+        raise
+
+
+def send_volumes(
+    admin: Transport, render: Renderer, plan: RestorePlan, sources: Sequence[Source], *, ahead: bool = False
+) -> None:
+    """Send volumes to their nodes; with ``ahead`` only their content, as they are still in use."""
+    by_node: dict[str, list[Source]] = {}
+    for source in sources:
+        if source.tree.name in plan.nodes:
+            by_node.setdefault(plan.nodes[source.tree.name], []).append(source)
+    for node, on_node in by_node.items():
+        path, progress = f"/v1/nodes/{part(node)}/transfers/{plan.name}", Progress(f"to {node}", render)
+        converse(admin, render, path, _NOTHING, _sending(on_node, progress, ahead=ahead))
+
+
+_NOTHING: Final[Mapping[str, str]] = {}
+
+
+def _sending(sources: Sequence[Source], progress: Progress, *, ahead: bool) -> Callable[[Channel], None]:
+    from swarmlet.transfer.sender import Sender  # noqa: PLC0415 - as above
+
+    size = sum(source.size for source in sources)
+
+    def send(channel: Channel) -> None:
+        sender = Sender(channel, VOLUMES, on_read=lambda read: progress(read, size))
+        sender.begin_pass(size)
+        for source in sources:
+            if ahead:
+                sender.send_ahead(source.items())
+            else:
+                sender.send_tree(source.tree, source.items())
+        sender.finish(whole=not ahead)
+
+    return send
+
+
+def finish_restore(
+    admin: Transport, render: Renderer, request: RestoreRequest, plan: RestorePlan
+) -> TransferView:
+    """Put the sent volumes in place and deploy; return the ended job, which has the changes."""
+    (job,) = admin.change(TransferList, "POST", "/v1/restores", replace(request, nodes=plan.nodes)).items
+    return follow(admin, render, job)

@@ -1,0 +1,324 @@
+"""Uploads files and folders to the coordinator in parts; parts that it already has are not sent again."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import posixpath
+import shlex
+import weakref
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import IO, TYPE_CHECKING, Final, NamedTuple
+
+from msgspec.structs import replace
+
+from swarmlet.client import folder_archive
+from swarmlet.client.transport import Transport, riding
+from swarmlet.errors import SwarmletError, usage_error
+from swarmlet.model.spec import File
+from swarmlet.model.uploads import ContentView
+from swarmlet.model.workload_requests import SubmitRequest
+
+if TYPE_CHECKING:
+    from swarmlet.manifests.compose.build import Build
+
+#: Bytes of a part.
+_PART: Final = 1024 * 1024
+
+
+class Local(NamedTuple):
+    """A file or folder of this machine that nodes need.
+
+    Attributes:
+        request: Its digest and size, and its path on the node.
+        name: The name that the user gave.
+        read: Yields its bytes from the start.
+    """
+
+    request: File
+    name: str
+    read: Callable[[], Iterator[bytes]]
+
+
+class Brought(NamedTuple):
+    """A file that the coordinator has; ``sent`` is the number of bytes that it lacked."""
+
+    digest: str
+    size: int
+    sent: int
+
+
+class Uploads:
+    """Files that a deploy file names (``deploy/sources.py``): read when named, uploaded when it is valid."""
+
+    def __init__(self, folder: str, *, in_use: bool = False) -> None:
+        """Resolve relative paths from ``folder``; programs may be writing to files that are ``in_use``."""
+        self._in_use = in_use
+        self.folder = Path(folder)
+        self._files: dict[str, Local] = {}
+        #: The files and folders that were read.
+        self.paths: list[Path] = []
+        #: Secrets of the application, by their names in the cluster (``deploy/kept_secrets.py``).
+        self.secrets: Mapping[str, bytes] = {}
+        #: How images are built, by workload (``docker/builds.py``).
+        self.builds: Mapping[str, Build] = {}
+
+    def path(self, name: str, target: str) -> File:
+        """Return the request for a file or folder; without a target it keeps its name.
+
+        Raises:
+            ValueError: It cannot be read, with the reason.
+        """
+        full_path = self.folder / Path(name).expanduser()
+        local = self._files.get(str(full_path))
+        if local is None:
+            try:
+                local = self._files[str(full_path)] = (
+                    _copied(full_path) if self._in_use else look(full_path, ".")
+                )
+            except SwarmletError as failure:
+                raise ValueError(str(failure.fields["detail"])) from None
+            self.paths.append(full_path)
+        return replace(local.request, path=target or own_name(full_path))
+
+    def has(self, name: str) -> bool:
+        """Return whether a path exists; a path that ends in ``/.`` must be a folder."""
+        return os.path.exists(os.path.join(self.folder, os.path.expanduser(name)))  # noqa: PTH110, PTH111, PTH118 - a text
+
+    def text(self, content: str, target: str) -> File:
+        """Return the request for a file with this text."""
+        return self.content(content.encode(), target)
+
+    def content(self, data: bytes, target: str) -> File:
+        """Return the request for a file with these bytes."""
+        local = from_bytes(data, target)
+        self._files[f"text {local.request.digest}"] = local
+        return local.request
+
+    def bring(self, admin: Transport) -> None:
+        """Upload all files that the deploy file names.
+
+        Raises:
+            SwarmletError: As :func:`bring`.
+        """
+        for local in {local.request.digest: local for local in self._files.values()}.values():
+            bring(admin, local)
+
+
+def from_bytes(data: bytes, target: str) -> Local:
+    """Return a file with these bytes, for the path ``target`` on the node."""
+    digest, size = _measure(iter((data,)))
+    return Local(File(path=target, digest=digest, size=size), target, lambda: iter((data,)))
+
+
+def own_name(path: Path) -> str:
+    """Return the name of a file or folder, also of ``.``."""
+    return path.name or path.resolve().name
+
+
+def brought(
+    request: SubmitRequest, source: str | None, files: Sequence[str]
+) -> tuple[SubmitRequest, list[Local]]:
+    """Return a request with its program and its files, and the files to upload before it.
+
+    Args:
+        request: The request without them.
+        source: A file or folder that is the program.
+        files: Further files, as ``PATH`` or ``PATH:TARGET``.
+
+    Raises:
+        SwarmletError: As :func:`look`; ``SWL-400`` when no command says what to run in a folder.
+    """
+    uploads = []
+    if source is not None:
+        local = look(Path(source), ".")
+        if not local.request.unpack:
+            local = local._replace(request=replace(local.request, path=own_name(Path(source))))
+        if not request.command:
+            request = replace(request, command=_program(local))
+        uploads.append(local)
+    for word in files:
+        name, _, target = word.partition(":")
+        if request.image is not None:
+            target = target.lstrip("/")
+        uploads.append(look(Path(name), target or own_name(Path(name))))
+    if request.image is None and request.command:
+        _refuse_unexecutable(request.command[0], uploads)
+    return replace(request, files=tuple(upload.request for upload in uploads)), uploads
+
+
+def _refuse_unexecutable(program: str, uploads: Sequence[Local]) -> None:
+    """Refuse an uploaded program without the permission to execute, while its owner can give it here."""
+    if "/" not in program:
+        return
+    wanted = posixpath.normpath(program)
+    for upload in reversed(uploads):  # single files take the place of a folder's
+        target, source = upload.request.path, Path(upload.name)
+        if upload.request.unpack:
+            source /= posixpath.relpath(wanted, target)
+            if ".." in source.parts[len(Path(upload.name).parts) :] or not source.is_file():
+                continue
+        elif posixpath.normpath(target) != wanted:
+            continue
+        if not source.stat().st_mode & 0o111:
+            hint = f"chmod +x {shlex.quote(str(source))}"
+            raise usage_error(f"{source} is not executable, and it is what runs", hint)
+        return
+
+
+def _program(local: Local) -> tuple[str, ...]:
+    if local.request.executable:
+        return (f"./{local.request.path}",)
+    what = "a folder" if local.request.unpack else "no program, as it is not executable"
+    named = f"stratoswarm run --source {shlex.quote(local.name)} --"
+    hint = f"{named} ./start.sh"
+    if not local.request.unpack:
+        file = shlex.quote(local.request.path)
+        hint = f"chmod +x {shlex.quote(local.name)}, or say what runs it:  {named} sh {file}"
+    raise usage_error(f"{local.name} is {what}, and nothing says what runs there", hint)
+
+
+def look(path: Path, target: str) -> Local:
+    """Read a file or a folder, and send nothing.
+
+    Args:
+        path: Its path on this machine.
+        target: Its path on the node; the content of a folder lies below that.
+
+    Raises:
+        SwarmletError: ``SWL-400`` when it cannot be read or uploaded.
+    """
+    try:
+        folder_archive.refuse_special(path)
+        if path.is_dir():
+            entries = folder_archive.entries(path)
+            content_size = sum(entry.size for entry in entries)
+
+            def read() -> Iterator[bytes]:
+                return folder_archive.archive(path, entries)
+
+            digest, size = _measure(read())
+            request = File(
+                path=target,
+                digest=digest,
+                size=size,
+                unpack=True,
+                most_bytes=content_size,
+                most_files=len(entries),
+            )
+            return Local(request, str(path), read)
+        digest, size = _measure(_parts_of(path))
+        request = File(path=target, digest=digest, size=size, executable=os.access(path, os.X_OK))
+        return Local(request, str(path), lambda: _parts_of(path))
+    except OSError as failure:
+        raise _unreadable(path, failure) from failure
+
+
+def _copied(path: Path) -> Local:
+    """Read as :func:`look` does; keep a copy of a file, which may change before it is sent."""
+    if not path.is_file():
+        return look(path, ".")
+    import tempfile  # noqa: PLC0415 - for adoption alone
+
+    try:
+        copy = tempfile.TemporaryFile()  # noqa: SIM115 - it is closed with the function below
+        copy.writelines(_parts_of(path))
+    except OSError as failure:
+        raise _unreadable(path, failure) from failure
+    read = partial(_parts_from_start, copy)
+    weakref.finalize(read, copy.close)
+    digest, size = _measure(read())
+    return Local(
+        File(path=".", digest=digest, size=size, executable=os.access(path, os.X_OK)), str(path), read
+    )
+
+
+def _parts_from_start(file: IO[bytes]) -> Iterator[bytes]:
+    file.seek(0)
+    yield from iter(partial(file.read, _PART), b"")
+
+
+def bring_open(admin: Transport, file: IO[bytes], name: str) -> Brought:
+    """Upload an open file, and return its digest and size; ``name`` is its name in errors.
+
+    Raises:
+        SwarmletError: As :func:`bring`.
+    """
+    read = partial(_parts_from_start, file)
+    digest, size = _measure(read())
+    request = File(path=name, digest=digest, size=size)
+    return Brought(digest, size, bring(admin, Local(request, name, read)))
+
+
+def bring(admin: Transport, local: Local) -> int:
+    """Upload a file or folder, and return how many bytes were sent.
+
+    Raises:
+        SwarmletError: ``SWL-400`` when it cannot be read any more, or the coordinator's refusal.
+    """
+    digest, size = local.request.digest, local.request.size
+    route = f"/v1/content/{digest}"
+    sent = 0
+
+    def send_missing() -> ContentView:
+        """Send the missing bytes, or as many as the coordinator accepts at a time."""
+        nonlocal sent
+        content = admin.get(ContentView, route)
+        if content.whole:
+            return content
+        count = min(size - content.held, content.takes)
+        sent += count
+        query = {"offset": str(content.held), "size": str(size)}
+        return admin.send(ContentView, route, _from(local, content.held, count), count, **query)
+
+    try:
+        while not riding(send_missing, None)().whole:
+            pass
+    except OSError as failure:
+        raise _unreadable(Path(local.name), failure) from failure
+    return sent
+
+
+# ---- small parts
+
+
+def _measure(pieces: Iterator[bytes]) -> tuple[str, int]:
+    digest, size = hashlib.sha256(), 0
+    for piece in pieces:
+        digest.update(piece)
+        size += len(piece)
+    return digest.hexdigest(), size
+
+
+def _parts_of(path: Path) -> Iterator[bytes]:
+    with path.open("rb") as file:
+        while part := file.read(_PART):
+            yield part
+
+
+def _from(local: Local, offset: int, count: int) -> Iterator[bytes]:
+    """Yield ``count`` bytes from ``offset`` on.
+
+    Raises:
+        SwarmletError: ``SWL-400`` when the file has become shorter.
+    """
+    for piece in local.read():
+        if offset >= len(piece):
+            offset -= len(piece)
+            continue
+        part = piece[offset : offset + count]
+        offset = 0
+        count -= len(part)
+        yield part
+        if not count:
+            return
+    if count:
+        detail = f"{local.name} changed while it was read"
+        raise usage_error(detail, "run the same command again")
+
+
+def _unreadable(path: Path, failure: OSError) -> SwarmletError:
+    detail = f"{failure.filename or path}: {(failure.strerror or str(failure)).lower()}"
+    return usage_error(detail, "name a file or a folder that can be read")

@@ -1,0 +1,259 @@
+"""Follows a workload that was submitted until it is placed, or to its end."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections import Counter
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from swarmlet.cli.render import Renderer
+from swarmlet.client.polling import wait_until
+from swarmlet.client.shells import in_a_shell
+from swarmlet.client.transport import Transport
+from swarmlet.errors import CATALOGUE, CatalogueEntry, Code, SwarmletError, WorkError, error
+from swarmlet.model.rollout import Phase
+from swarmlet.model.views import FINISHED, AssignmentView, WaitsFor, WorkloadState, WorkloadView
+from swarmlet.model.volume_paths import DATA_ELSEWHERE, FILE_KEPT
+from swarmlet.model.workload import TERMINAL
+
+#: Seconds for a workload to be placed and started when the user does not wait for its end.
+PLACE_S = 30.0
+#: Seconds in which a program that misses a file has ended.
+_FIRST_S = 1.5
+#: Replicas, or nodes, that a message names one by one.
+_ONE_BY_ONE = 4
+
+
+def until_placed(admin: Transport, path: str, item: WorkloadView, render: Renderer) -> WorkloadView:
+    """Wait until every replica runs or has ended, or waits only for room.
+
+    Raises:
+        SwarmletError: ``SWL-500`` when no present node could take it, ``SWL-511`` after :data:`PLACE_S`.
+    """
+    report_delay = delay_reporter(render)
+    try:
+        item = wait_until(
+            lambda: report_delay(admin.get(WorkloadView, path)),
+            _is_settled,
+            timeout_s=PLACE_S,
+            late=partial(late, PLACE_S),
+            say=render.say,
+        )
+    except Exception:
+        render.say(f"the cluster accepted {item.name}, which goes on: stratoswarm inspect {item.name}")
+        raise
+    if item.state is not WorkloadState.PENDING:
+        when = f"; {item.reason}" if item.state is WorkloadState.SCHEDULED and item.reason else ""
+        render.say(_placement(item) + when)
+        warn_of_volumes(item, render)
+    elif item.waits_for is WaitsFor.ROOM:
+        render.say(_waiting(item))
+    else:
+        raise no_node_fits(item)
+    return item
+
+
+def after_first_moments(admin: Transport, path: str, item: WorkloadView) -> WorkloadView:
+    """Return a workload after the moments in which a program that misses its file fails."""
+    until = time.monotonic() + _FIRST_S
+    while item.state is WorkloadState.RUNNING and time.monotonic() < until:
+        time.sleep(_FIRST_S / 10)
+        item = admin.get(WorkloadView, path)
+    return item
+
+
+def until_over(  # noqa: PLR0913, PLR0917 - as until_placed, with a limit and an observer
+    admin: Transport,
+    path: str,
+    item: WorkloadView,
+    render: Renderer,
+    limit_s: float | None,
+    observe: Callable[[WorkloadView], None] | None = None,
+) -> WorkloadView:
+    """Wait until a workload ends, however long it waits for a node; print when it waits and where it runs.
+
+    ``observe`` is called with each state that is fetched.
+
+    Raises:
+        SwarmletError: ``SWL-500`` when nothing of it runs and no node will ever fit, ``SWL-511`` after
+            ``limit_s`` seconds.
+    """
+    report_state, report_delay = _state_reporter(render), delay_reporter(render)
+
+    def fetch() -> WorkloadView:
+        workload = report_delay(admin.get(WorkloadView, path))
+        report_state(workload)
+        if observe is not None:
+            observe(workload)
+        return workload
+
+    item = wait_until(
+        fetch,
+        lambda workload: is_over(workload) or _is_hopeless(workload),
+        timeout_s=limit_s,
+        late=partial(late, limit_s),
+        say=render.say,
+    )
+    if not is_over(item):
+        raise no_node_fits(item)
+    return item
+
+
+def is_over(item: WorkloadView) -> bool:
+    """Return whether a workload ended, or only nodes that are away have not reported its end."""
+    all_ended = all(replica.state in TERMINAL for replica in item.assignments)
+    return item.state in FINISHED or (item.state is WorkloadState.STOPPING and all_ended)
+
+
+def _is_settled(item: WorkloadView) -> bool:
+    # A workload without a reason was not scheduled yet.
+    return item.state is not WorkloadState.STARTING and not _is_new(item)
+
+
+def _is_new(item: WorkloadView) -> bool:
+    return item.state is WorkloadState.PENDING and not item.reason
+
+
+def _is_hopeless(item: WorkloadView) -> bool:
+    """Return whether no replica runs, and no node accepts one at present."""
+    if item.state is not WorkloadState.PENDING or not item.reason:
+        return False
+    # A coordinator of an earlier version does not say what it waits for.
+    never = item.waits_for not in {WaitsFor.ROOM, WaitsFor.NODE}
+    return never and all(replica.state in TERMINAL for replica in item.assignments)
+
+
+def _state_reporter(render: Renderer) -> Callable[[WorkloadView], None]:
+    """Return a function that prints once that a workload waits, and once where it runs."""
+    reported: set[bool] = set()
+
+    def report(item: WorkloadView) -> None:
+        waits = item.state is WorkloadState.PENDING
+        if not _is_settled(item) or waits in reported or _is_hopeless(item):
+            return
+        reported.add(waits)
+        render.say(_waiting(item) if waits else _placement(item))
+
+    return report
+
+
+def delay_reporter(render: Renderer) -> Callable[[WorkloadView], WorkloadView]:
+    """Return a function that prints once why a workload is still starting, such as a pull that fails."""
+    reported: list[str] = []
+    advise = push_adviser(render)
+
+    def report(item: WorkloadView) -> WorkloadView:
+        if item.state is WorkloadState.STARTING and item.reason and not reported:
+            reported.append(item.reason)
+            has_run = any(replica.exit_code is not None for replica in item.assignments)
+            render.say(f"{item.name} {'has ended' if has_run else 'is starting'}: {item.reason}")
+        advise(item)
+        return item
+
+    return report
+
+
+def _placement(item: WorkloadView) -> str:
+    verb = "has" if item.state in {WorkloadState.FAILED, WorkloadState.SUCCEEDED} else "is"
+    newest = {replica.replica: replica for replica in sorted(item.assignments, key=lambda one: one.epoch)}
+    return f"{item.name} {verb} {item.state}: {places([newest[number] for number in sorted(newest)])}"
+
+
+def push_adviser(render: Renderer) -> Callable[[WorkloadView], None]:
+    """Return a function that advises a push once, when nodes try in vain to pull a local image."""
+    asked: set[str] = set()
+
+    def advise(item: WorkloadView) -> None:
+        image = item.spec.image
+        waiting = (replica.reason for replica in item.assignments if replica.state not in TERMINAL)
+        if (
+            not image
+            or image in asked
+            or not any(reason.startswith(Code.IMAGE_NOT_FOUND) for reason in waiting)
+        ):
+            return
+        from swarmlet.client.docker.local_engine import has_image  # noqa: PLC0415 - rarely needed
+
+        asked.add(image)
+        if has_image(image):
+            render.say(
+                f"this machine has {image}; next: stratoswarm image push {image}, then start {item.name} anew"
+            )
+
+    return advise
+
+
+def warn_of_volumes(item: WorkloadView, render: Renderer) -> None:
+    """Warn if the volume of a workload is not where its image keeps data, or a file stays as it was."""
+    for reason in {replica.reason for replica in item.assignments}:
+        if DATA_ELSEWHERE in reason or FILE_KEPT in reason:
+            render.warn(f"{item.name}: {reason}")
+
+
+def _waiting(item: WorkloadView) -> str:
+    missing = "a node that is away" if item.waits_for is WaitsFor.NODE else "room"
+    return f"{item.name} waits for {missing} and starts by itself then: {item.reason}{remedy_of(item)}"
+
+
+def remedy_of(item: WorkloadView) -> str:
+    """Return the advice for a waiting workload, as the end of a sentence."""
+    return f"; next: {item.remedy}" if item.remedy else ""
+
+
+def no_node_fits(item: WorkloadView) -> SwarmletError:
+    """Return the error of a workload that no node will accept unless something changes."""
+    more = {"first": f"{item.remedy};  or  "} if item.remedy else {}
+    return error(Code.NO_NODE_FITS, workload=item.name, reasons=item.reason, **more)
+
+
+def not_started(item: WorkloadView) -> SwarmletError | None:
+    """Return the error of a workload that failed without having run: its command or image is missing."""
+    if item.state is not WorkloadState.FAILED:
+        return None
+    for replica in item.assignments:
+        entry = CATALOGUE.get(replica.reason.partition(":")[0])
+        if replica.exit_code is None and entry is not None and issubclass(entry.kind, WorkError):
+            shell = in_a_shell(item.spec.command) if replica.reason.startswith(Code.COMMAND_NOT_FOUND) else ""
+            hint = shell or _next_of(entry, replica)
+            return error(Code.NOT_STARTED, workload=item.name, reason=replica.reason, hint=hint)
+    return None
+
+
+def _next_of(entry: CatalogueEntry, replica: AssignmentView) -> str:
+    """Return the advice for the error in a replica's reason, with the values that the reason names."""
+    pattern = re.sub(r"\\{(\w+)\\}", r"(?P<\1>.+?)", re.escape(entry.what))
+    found = re.match(rf"SWL-\d+: {pattern}(; |\Z)", replica.reason)
+    values = {**(found.groupdict() if found else {}), "node": replica.node}
+    needed = set(re.findall(r"\{(\w+)\}", entry.next))
+    return entry.next.format(**values) if needed <= set(values) else f"on {replica.node} run  swarmlet doctor"
+
+
+def late(seconds: float | None, item: WorkloadView) -> SwarmletError:
+    """Return the error of a workload that did not get ready in time."""
+    state = f"{item.state} ({item.reason})" if item.reason else str(item.state)
+    fields = {"workload": item.name, "seconds": f"{seconds or 0:g}", "state": state}
+    if item.update is None:
+        return error(Code.WAIT_OVER, **fields, command="stop")
+    # There is a version that works, which no advice may end.
+    is_new = item.update.phase in {Phase.CANARY, Phase.ROLLING}
+    return error(Code.WAIT_OVER, **fields, command="update revert" if is_new else "why")
+
+
+def why_failed(item: WorkloadView) -> str:
+    """Return the command that shows why a workload failed: its logs, if it ran."""
+    failed = next((replica for replica in item.assignments if replica.exit_code), None)
+    if failed is None:
+        return f"stratoswarm inspect {item.name}"
+    return f"stratoswarm logs {item.name}" + (f" --replica {failed.replica}" if failed.replica else "")
+
+
+def places(replicas: Sequence[AssignmentView]) -> str:
+    """Return the nodes of replicas: one by one, or counted by node when there are many."""
+    if len(replicas) <= _ONE_BY_ONE:
+        return ", ".join(f"replica {replica.replica} on {replica.node}" for replica in replicas)
+    counts = Counter(replica.node for replica in replicas).most_common()
+    shown = ", ".join(f"{count} on {node}" for node, count in counts[:_ONE_BY_ONE])
+    more = f" and {len(counts) - _ONE_BY_ONE} more nodes" if len(counts) > _ONE_BY_ONE else ""
+    return f"{len(replicas)} replicas, {shown}{more}"

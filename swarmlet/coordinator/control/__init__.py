@@ -1,0 +1,1 @@
+"""The operations of a cluster, which the admin API, kubectl and background loops call."""

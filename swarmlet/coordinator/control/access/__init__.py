@@ -1,0 +1,1 @@
+"""Decides who may use which operation, and which names."""

@@ -1,0 +1,167 @@
+"""Decides whether somebody who is limited to a part of the cluster may use a name. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from swarmlet.coordinator.control.access.references import Class, Reference
+from swarmlet.coordinator.feasibility.user_scopes import contradiction, has_workload
+from swarmlet.coordinator.state.backup_folders import leads_to
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.model.names import to_node_name
+from swarmlet.model.records import WorkloadRecord
+
+#: The id of an image or its beginning, and the names that agents give to images in their engines.
+_OF_ENGINE: Final = re.compile(
+    r"\A@?(sha256:)?[0-9a-f]+\Z|(\A|/)swarmlet/[^/]+[:@](sha256:)?[0-9a-f]{64}|(\A|/)swarmlet-files\b|:swarmlet-"
+)
+_ASK: Final = "ask an administrator to deploy it"
+
+
+class Objection(NamedTuple):
+    """What a request would do, as the rest of a sentence about it, and what to do instead."""
+
+    reason: str
+    hint: str
+
+
+@dataclass(frozen=True)
+class Part:
+    """The part of a cluster with the label ``scope``; ``backup_folders`` get backups, or have got some."""
+
+    section: ClusterState
+    scope: str
+    backup_folders: Collection[str] = ()
+
+    @cached_property
+    def newest(self) -> Mapping[str, Mapping[tuple[str, str], WorkloadRecord]]:
+        """The newest workload with each name, by its application as commands spell that."""
+        newest: defaultdict[str, dict[tuple[str, str], WorkloadRecord]] = defaultdict(dict)
+        rows = self.section.whole.workloads.values()
+        for row in sorted(rows, key=lambda row: (not row.stopping, row.created_ms)):
+            app, name = row.spec.app, row.spec.own_name
+            newest[to_node_name(app) or app or name][app, name] = row
+        return newest
+
+    def hides(self, row: WorkloadRecord) -> bool:
+        """Return whether a workload is outside the part."""
+        return row.workload_id not in self.section.workloads
+
+
+def _application(part: Part, reference: Reference) -> Objection | None:
+    """Refuse to join an application with hidden workloads, or to enter their network.
+
+    Stopped workloads count until the part has one there: they may be deployed again.
+    """
+    spec = reference.spec
+    app = reference.name if spec is None else spec.app
+    # Commands take the name of an application also for that of a workload without one.
+    rows = part.newest.get(to_node_name(app) or app, {}).values() if app else ()
+    hidden = [row for row in rows if part.hides(row) and (row.spec.app or not row.stopping)]
+    present = {
+        row.spec.own_name for row in rows if row.spec.app == app and not (row.stopping or part.hides(row))
+    }
+    if present:
+        enters = spec is not None and (bool(spec.together) or spec.own_name not in present)
+        hidden = [row for row in hidden if enters and row.spec.app and not row.stopping]
+    hint = "give the application another name:  app: NAME  in a deploy file,  name: NAME  in a Compose file"
+    return Objection(f"would join {app}, which has workloads of others", hint) if hidden else None
+
+
+def _neighbour(part: Part, reference: Reference) -> Objection | None:
+    """Refuse a name in an application that has hidden workloads: it leads to no other application."""
+    return None if reference.spec is None else _application(part, reference)
+
+
+def _own_name(part: Part, reference: Reference) -> Objection | None:
+    """Refuse a workload without an application that commands would find in place of a hidden one."""
+    whole, name = part.section.whole, reference.name
+    if reference.spec is None or reference.spec.app or part.section.names.named(name):
+        return None
+    rows = (whole.workloads[item] for item in whole.names.elsewhere("", name))
+    # The store refuses a name that another workload has in the whole cluster.
+    if any(part.hides(row) and not row.stopping and row.spec.name != name for row in rows):
+        return Objection("would have the name of a workload of others", "choose another name")
+    return None
+
+
+def _volume(part: Part, reference: Reference) -> Objection | None:
+    return _volume_owner(part, reference._replace(name=reference.spec.name) if reference.spec else reference)
+
+
+def _volume_owner(part: Part, reference: Reference) -> Objection | None:
+    """Refuse volumes that are kept under the name of a hidden workload, or of one that is forgotten."""
+    whole = part.section.whole
+    specs = [whole.workloads[item].spec for item in whole.names.named(reference.name)]
+    is_known = any(spec.keeps_volumes for spec in specs) or not whole.homes.has_any(reference.name)
+    if is_known and all(has_workload(part.scope, spec) for spec in specs):
+        return None
+    return Objection("would find volumes of that name that others may have left", "choose another name")
+
+
+def _folder(part: Part, reference: Reference) -> Objection | None:
+    if leads_to(part.section.whole, reference.name, part.backup_folders):
+        return Objection(f"uses the folder {reference.name}, which gets backups", "use another folder")
+    return None
+
+
+def _image(_part: Part, reference: Reference) -> Objection | None:
+    if _OF_ENGINE.search(reference.name):
+        reason = f"names the image {reference.name[:80]} as only the engine of a node knows it"
+        return Objection(reason, "name an image of a registry with its tag, as  busybox:latest")
+    return None
+
+
+def _constraint(part: Part, reference: Reference) -> Objection | None:
+    conflict = reference.spec and contradiction(part.scope, reference.spec)
+    return Objection(f"asks for {conflict}", f"leave {conflict} out") if conflict else None
+
+
+def _secret(_part: Part, reference: Reference) -> Objection:
+    return Objection(f"uses the secret {reference.name}", _ASK)
+
+
+def _published(_part: Part, reference: Reference) -> Objection:
+    hint = "stratoswarm port-forward  reaches it from one machine"
+    return Objection(f"publishes port {reference.name} on the coordinator", hint)
+
+
+def _backup(_part: Part, reference: Reference) -> Objection | None:
+    if reference.spec and reference.spec.backup and not reference.spec.backup.schedule:
+        return None
+    return Objection(f"is backed up to the folder {reference.name}", _ASK)
+
+
+def _of_cluster(_part: Part, reference: Reference) -> Objection:
+    return Objection(f"names {reference.name[:63]}, which belongs to the whole cluster", _ASK)
+
+
+def _free(_part: Part, _reference: Reference) -> None:
+    return None
+
+
+RULES: Final[Mapping[Class, Callable[[Part, Reference], Objection | None]]] = {
+    Class.APPLICATION: _application,
+    Class.NEIGHBOUR: _neighbour,
+    Class.OWN_NAME: _own_name,
+    Class.VOLUME: _volume,
+    Class.VOLUME_OWNER: _volume_owner,
+    Class.SECRET: _secret,
+    Class.FOLDER: _folder,
+    Class.IMAGE: _image,
+    Class.CONSTRAINT: _constraint,
+    Class.PUBLISHED: _published,
+    Class.BACKUP: _backup,
+    Class.CLUSTER: _of_cluster,
+    # Handlers look these up in the section, where a hidden one is missing like one that never existed.
+    Class.WORKLOAD: _free,
+    Class.NODE: _free,
+    # Only somebody who has a file, or sees its workload, knows its digest.
+    Class.CONTENT: _free,
+    Class.LENT: _free,
+}

@@ -1,0 +1,181 @@
+"""Limits users who may use the nodes with one label to their section of the cluster.
+
+Handlers need no code for such users. A handler finds the section in ``services.cluster``, and each command is
+checked once more before it is recorded. A service that has no section is missing: using it fails.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final, cast
+
+from msgspec.structs import replace as changed
+
+from swarmlet.coordinator.control.call import Services
+from swarmlet.coordinator.feasibility.user_scopes import has_workload, kept_within
+from swarmlet.coordinator.mesh.hub import Hub
+from swarmlet.coordinator.scheduling.explanations import SectionPlanning
+from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
+from swarmlet.coordinator.state.section import Section
+from swarmlet.coordinator.state.state_writer import StateWriter
+from swarmlet.coordinator.store import backup_records, queries
+from swarmlet.coordinator.store.commands import AnyCommand
+from swarmlet.coordinator.store.results import Result
+from swarmlet.coordinator.store.sqlite import Store
+from swarmlet.coordinator.store.work_commands import (
+    Deploy,
+    EnterReplica,
+    Steer,
+    SteerWorkload,
+    StopWorkload,
+    SubmitWorkload,
+)
+from swarmlet.coordinator.views.overview import counts
+from swarmlet.errors import Code, error
+from swarmlet.model.mesh import MeshView
+from swarmlet.model.views import ClusterView
+from swarmlet.model.workload import WorkloadSpec
+
+#: Stands for a service that a section does not have.
+_MISSING: Final[Any] = None
+
+
+class Sections:
+    """The services of handlers for each label that a user is limited to."""
+
+    def __init__(self, services: Services) -> None:
+        #: The services for users of the whole cluster.
+        self.whole = services
+        self._sections: dict[str, tuple[Section, Services]] = {}
+        services.state_writer.on_changed(self._follow)
+
+    def services(self, scope: str) -> Services:
+        """Return the services for a user with this scope, or for the whole cluster without one."""
+        if not scope:
+            return self.whole
+        if scope not in self._sections:
+            section = Section(self.whole.cluster, scope)
+            self._sections[scope] = section, _services(self.whole, section, scope)
+        return self._sections[scope][1]
+
+    def _follow(self, _command: AnyCommand, result: Result) -> None:
+        if result.people:
+            scopes = {principal.scope for principal in self.whole.cluster.people.everybody()}
+            self._sections = {scope: entry for scope, entry in self._sections.items() if scope in scopes}
+        for section, _ in self._sections.values():
+            section.follow(result)
+
+
+def _services(whole: Services, section: Section, scope: str) -> Services:
+    async def overview() -> ClusterView:
+        nodes, workloads = await counts(section)
+        return changed(
+            await whole.overview(), nodes=nodes, workloads=workloads, endpoints=(), listeners=(), notes=(),
+            directory="", stats={}, pairing=False, reassignment_suspended=None,
+        )  # fmt: skip
+
+    return replace(
+        whole,
+        cluster=section,
+        planning=cast("SchedulerLoop", SectionPlanning(whole.planning, section)),
+        overview=overview,
+        store=cast("Store", _EmptyStore(whole.store)),
+        state_writer=cast("StateWriter", _Guarded(whole.state_writer, section, scope)),
+        mesh=cast("Hub", _Silent()),
+        allowed=lambda spec: kept_within(scope, spec),
+        mint=_MISSING,
+        pairing=_MISSING,
+        transfers=_MISSING,
+        program=_MISSING,
+        collecting=None,
+        group=None,
+        troubles=tuple,
+        hosts=tuple,
+    )
+
+
+class _Guarded:
+    """Accepts only commands that change workloads of a section."""
+
+    def __init__(self, state_writer: StateWriter, section: Section, scope: str) -> None:
+        self._state_writer = state_writer
+        self._section = section
+        self._scope = scope
+        self.on_changed = state_writer.on_changed
+
+    async def apply(self, command: AnyCommand) -> Result:
+        """Apply a command, as :meth:`StateWriter.apply` does.
+
+        Raises:
+            SwarmletError: As there, and ``SWL-716`` for a command that reaches beyond the section.
+        """
+        ids, specs = _changed_workloads(command, self._section)
+        is_inside = all(name in self._section.workloads for name in ids)
+        if not is_inside or not all(has_workload(self._scope, spec) for spec in specs):
+            raise error(Code.OUTSIDE_THE_SCOPE, user=command.actor.partition(":")[2], scope=self._scope)
+        return await self._state_writer.apply(command)
+
+
+def _changed_workloads(command: AnyCommand, section: Section) -> tuple[list[str], list[WorkloadSpec]]:
+    """Return the workloads that a command changes, and their specifications after it."""
+    match command:
+        case SubmitWorkload():
+            return [], [command.spec]
+        case StopWorkload() | EnterReplica():
+            return [command.workload_id], []
+        case SteerWorkload():
+            steer = command.steer
+            return [steer.workload_id], _versions([steer], section)
+        case Deploy():
+            ids = [
+                *command.stop,
+                *(part.workload_id for part in command.update),
+                *(part.workload_id for part in command.adjust),
+                *(part.workload_id for part in command.steer),
+            ]
+            submitted = [part.spec for part in (*command.submit, *command.update)]
+            adjusted = [part.spec for part in command.adjust]
+            return ids, [*submitted, *adjusted, *_versions(command.steer, section)]
+        case _:
+            return [""], []
+
+
+def _versions(steers: Sequence[Steer], section: Section) -> list[WorkloadSpec]:
+    return [
+        section.version(steer.workload_id, steer.version).spec
+        for steer in steers
+        if steer.workload_id in section.workloads
+    ]
+
+
+# ---- parts that only the whole cluster has
+
+
+#: Results of the reads that handlers also make for users with a scope.
+_EMPTY: Final[dict[object, object]] = {
+    queries.image: None,
+    queries.images: (),
+    queries.past_nodes: (),
+    queries.secret: None,
+}
+
+
+class _EmptyStore:
+    """Stands for the store, and has no image, no secret and no past node for users with a scope."""
+
+    def __init__(self, whole: Store) -> None:
+        self._whole = whole
+
+    async def read(self, query: object, *_given: object, **_options: object) -> object:
+        if query is backup_records.folders:  # for ``permissions.py``
+            return await self._whole.read(backup_records.folders)
+        return _EMPTY[query]
+
+
+class _Silent:
+    """Stands for the mesh, and has no reports of members for users with a scope."""
+
+    @staticmethod
+    def members(_nodes: Sequence[str] | None = None) -> Mapping[str, MeshView]:
+        return {}

@@ -1,0 +1,89 @@
+"""Handlers for files that users upload for nodes, in parts of any size and by their digest."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Sequence
+
+from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.control.call import Call, Services
+from swarmlet.errors import invalid_request
+from swarmlet.model.names import is_digest
+from swarmlet.model.uploads import ContentView
+from swarmlet.model.workload import WorkloadSpec, content_of, pushed_images
+
+#: The largest file.
+MOST_BYTES = 1 << 40
+#: Most missing files in a refusal.
+_NAMED = 5
+
+
+async def content(call: Call) -> ContentView:
+    """``GET /v1/content/{digest}``: how much of a file is stored."""
+    digest = _digest(call)
+    held, whole = await asyncio.to_thread(call.services.content.progress_of, digest)
+    return ContentView(digest=digest, held=held, whole=whole, takes=MOST_BYTES)
+
+
+async def add(call: Call) -> ContentView:
+    """``PUT /v1/content/{digest}``: add a part while it arrives, if it follows the stored one."""
+    digest, body = _digest(call), call.body
+    offset, size = call.number("offset", 0, MOST_BYTES) or 0, call.number("size", 0, MOST_BYTES)
+    if size is None or body.length is None or offset + body.length > size:
+        raise invalid_request("size is missing, or less than what was sent", "size=1048576")
+    tap, held = body.tap(), offset
+    try:
+        while True:
+            await tap.ready()
+            sent = body.length - tap.left
+            held = await asyncio.to_thread(
+                call.services.content.add, digest, offset + sent, size, tap.pieces()
+            )
+            if not tap.left or tap.is_cut or held != offset + body.length - tap.left:
+                break  # another client uploads the same file, or the file was stored already
+    finally:
+        tap.close()
+    if held == size and call.services.group is not None:
+        call.services.group.files.offer(digest)
+    return ContentView(digest=digest, held=held, whole=held == size, takes=MOST_BYTES)
+
+
+async def refuse_missing(services: Services, specs: Sequence[WorkloadSpec]) -> None:
+    """Refuse workloads with files that nobody uploaded: their nodes would ask for the files in vain.
+
+    Other coordinators have the files too when this function returns.
+
+    Raises:
+        SwarmletError: ``SWL-608``, with the path of each; ``SWL-727``.
+    """
+    content = services.content
+    faults = await asyncio.to_thread(
+        lambda: [fault for spec in specs for fault in _content_faults(content, spec)]
+    )
+    if faults:
+        more = f", and {len(faults) - _NAMED} more" if len(faults) > _NAMED else ""
+        hint = "bring files with  PUT /v1/content/DIGEST  first, as the command line does; push images again"
+        raise invalid_request("; ".join(faults[:_NAMED]) + more, hint)
+    if services.group is not None:
+        await services.group.files.spread(frozenset().union(*map(content_of, specs)))
+
+
+def _content_faults(content: Content, spec: WorkloadSpec) -> Iterator[str]:
+    """Yield a fault for each file of a workload that is missing or incomplete."""
+    for file in (*spec.files, *(file for package in spec.packages for file in package.files)):
+        held, whole = content.progress_of(file.digest)
+        path = "its folder" if file.path == "." else file.path
+        if not whole:
+            yield f"{spec.name}: nobody brought {path} (SHA-256 {file.digest[:12]})"
+        elif held != file.size:
+            yield f"{spec.name}: {path} has {held} bytes, not {file.size}"
+    for name, image in pushed_images(spec).items():
+        if not content.progress_of(image.digest)[1]:
+            yield f"{spec.name}: the content of the image {name} is gone"
+
+
+def _digest(call: Call) -> str:
+    digest = call.params["digest"]
+    if not is_digest(digest):
+        raise invalid_request("the digest is no SHA-256 in hex", "sha256sum FILE")
+    return digest

@@ -1,0 +1,1 @@
+"""Compares a deployment with the cluster, and applies the difference."""

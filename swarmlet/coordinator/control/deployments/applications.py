@@ -1,0 +1,174 @@
+"""Completes the workloads of a deployment: their names in the cluster, and the node that they share. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control.deployments import project_volumes
+from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.scheduling.pending_reasons import remedy
+from swarmlet.coordinator.scheduling.together import (
+    AppPlacement,
+    best_node,
+    best_place,
+    current_seat,
+    members_of,
+    runs_on,
+)
+from swarmlet.coordinator.scheduling.volume_affinity import home_of
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import unique_name
+from swarmlet.errors import Code, error, invalid_request
+from swarmlet.manifests.shared_volumes import with_owners
+from swarmlet.model.names import few
+from swarmlet.model.workload import WorkloadSpec
+
+_SPREAD: Final = (
+    "ask for less, or let it spread over nodes, where they do not find each other:  x-together: false"
+    "  (for manifests:  --without limits  or  --spread)"
+)
+
+
+def in_application(
+    cluster: ClusterState, app: str, specs: Iterable[WorkloadSpec], volumes: Collection[str] = ()
+) -> list[WorkloadSpec]:
+    """Return the workloads of an application with names that are unique in the cluster.
+
+    They do not run together if earlier versions left their data on several nodes: no data moves by itself.
+    ``volumes`` belong to the whole application, and keep their data whichever workloads mount them.
+    """
+    if not app:
+        return list(specs)
+    requested = _with_replicas_of_mains(cluster, app, list(specs))
+    names = {spec.name: unique_name(cluster.whole, app, spec.name) for spec in requested}
+    named = _named(cluster, app, requested, names)
+    if taken := project_volumes.heirs(cluster.whole, named, volumes):
+        named = _named(cluster, app, requested, names | taken)
+    project_volumes.refuse_orphans(cluster.whole, named, volumes)
+    project_volumes.refuse_running(cluster.whole, names, taken)
+    return named
+
+
+def _with_replicas_of_mains(
+    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]
+) -> list[WorkloadSpec]:
+    """Return workloads in which each sidecar has as many replicas as its main workload.
+
+    Raises:
+        SwarmletError: ``SWL-608``: neither the application nor ``specs`` have that workload.
+    """
+    running = (replace(row.spec, replicas=row.wanted) for row in members_of(cluster.whole, app))
+    known = {spec.own_name: spec for spec in (*running, *specs)}
+    counts = {name: spec.replicas for name, spec in known.items() if spec.together and not spec.sidecar_of}
+    for spec in specs:
+        if spec.sidecar_of and spec.sidecar_of not in counts:
+            detail = f"{spec.name} is a sidecar of {spec.sidecar_of}, and {app} has no such main workload"
+            raise invalid_request(
+                detail, "name a workload in sidecar_of that runs together, and is no sidecar"
+            )
+    return [replace(spec, replicas=counts.get(spec.sidecar_of, spec.replicas)) for spec in specs]
+
+
+def _named(
+    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], names: Mapping[str, str]
+) -> list[WorkloadSpec]:
+    """Return workloads under their unique ``names``, with the owners that their shared volumes had."""
+    is_spread = bool(why_spread(cluster, app, [spec.name for spec in specs if spec.together]))
+    rows = (cluster.workloads[item] for item in cluster.names.of_app(app))
+    before = [row.spec for row in sorted(rows, key=lambda row: row.created_ms)]
+    own = {spec.name: spec.own_name for spec in before} | {unique: name for name, unique in names.items()}
+    complete = with_owners(specs, [_renamed(spec, own) for spec in before])
+    return [_placed(spec, names, is_spread=is_spread) for spec in complete]
+
+
+def _renamed(spec: WorkloadSpec, names: Mapping[str, str]) -> WorkloadSpec:
+    """Return a workload with other names for itself and for the owners of its volumes."""
+    volumes = tuple(
+        replace(volume, of=names.get(volume.of, volume.of)) if volume.of else volume
+        for volume in spec.volumes
+    )
+    return replace(spec, name=names[spec.name], volumes=volumes)
+
+
+def _placed(spec: WorkloadSpec, names: Mapping[str, str], *, is_spread: bool) -> WorkloadSpec:
+    together, service = spec.together, spec.name if names[spec.name] != spec.name else UNSET
+    if together:
+        found_as = tuple(dict.fromkeys((spec.name, *together.names)))
+        together = UNSET if is_spread else replace(together, names=found_as)
+    return replace(_renamed(spec, names), service=service, together=together)
+
+
+def why_spread(cluster: ClusterState, app: str, joining: Collection[str]) -> str:
+    """Return why workloads, by own names, cannot run together with their application; empty if they can."""
+    rows = (cluster.workloads[item] for item in cluster.names.of_app(app) if joining)
+    members = [row for row in rows if row.spec.together or row.spec.own_name in joining]
+    homes = sorted(
+        (home.node_uid, row.spec.own_name, number)
+        for row in members
+        for number in (() if row.stopping else row.numbers)
+        if (home := home_of(cluster, row, number)) is not None
+    )
+    nodes = list(dict.fromkeys(cluster.nodes[uid].name for uid, _, _ in homes))
+    if not nodes[1:]:
+        return ""
+    _, name, number = homes[-1]
+    return (
+        f"no names lead to or from {few(sorted(joining), 5)}: names need one node, and the data is on"
+        f" {few(sorted(nodes), 5)}; bring it together, as by  stratoswarm migrate {app}/{name} --replica"
+        f" {number} --to {nodes[0]}  and deploy again (with kubectl: delete the Service, and apply it again)"
+    )
+
+
+def limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[str]) -> Iterator[str]:
+    """Yield a warning for each further workload of an application that a limited person has made."""
+    for row in (cluster.workloads[item] for item in sorted(cluster.names.of_app(app)) if app):
+        name = row.spec.own_name
+        if not row.stopping and name not in own_names and cluster.people.is_limited(row.created_by):
+            yield (
+                f"{name} of {row.created_by.partition(':')[2]}, who may use only a part of the cluster, is in"
+                f" {app} too and reaches its workloads:  stratoswarm stop {app}/{name}  ends that"
+            )
+
+
+def pool_of(cluster: ClusterState) -> NodePool:
+    """Return the nodes of a cluster, to try placements on."""
+    return NodePool(cluster.groups, cluster.nodes, cluster.loads, (), cluster.conditions)
+
+
+def seat_for(
+    cluster: ClusterState, pool: NodePool, app: str, specs: Sequence[WorkloadSpec]
+) -> AppPlacement | None:
+    """Return the node for an application that is deployed; ``None`` if its workloads may run anywhere.
+
+    Raises:
+        SwarmletError: ``SWL-528``: no node has room for all of it, and no absent one may return with room; or
+            its own node never has.
+    """
+    together = [spec for spec in specs if spec.together]
+    if not together:
+        return None
+    wanted = [(spec, spec.replicas) for spec in together]
+    names = few([spec.own_name for spec in together], 5)
+    if seat := current_seat(cluster, app, list(members_of(cluster, app))):
+        refusal = seat.never_fits(cluster, wanted)
+        if refusal is not None:
+            raise error(
+                Code.NO_NODE_FOR_APPLICATION,
+                app=app,
+                workloads=names,
+                reasons=refusal.reason,
+                hint="ask for less",
+            )
+        return seat
+    best = best_place(cluster, pool, wanted)
+    if best.pick is not None:
+        return AppPlacement(cluster.nodes[best.pick.node_uid], runs_on(app))
+    if best.may_come:
+        return AppPlacement(None, best.reason)
+    each_fits = len(together) > 1 and all(best_node(pool, [(spec, 1)]).pick for spec in together)
+    advice = _SPREAD if each_fits else remedy(cluster, best.demand) or "stratoswarm nodes ls"
+    raise error(Code.NO_NODE_FOR_APPLICATION, app=app, workloads=names, reasons=best.reason, hint=advice)

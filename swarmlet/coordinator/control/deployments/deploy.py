@@ -1,0 +1,416 @@
+"""Handlers that deploy several workloads at once."""
+
+from __future__ import annotations
+
+import secrets
+from collections import Counter
+from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
+from contextlib import aclosing
+from typing import NamedTuple
+
+import msgspec
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control.access.permissions import permitted
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.changes import submitted_spec
+from swarmlet.coordinator.control.contents import refuse_missing
+from swarmlet.coordinator.control.deployments import file_volumes, volume_users
+from swarmlet.coordinator.control.deployments.applications import (
+    in_application,
+    limited_neighbours,
+    pool_of,
+    seat_for,
+    why_spread,
+)
+from swarmlet.coordinator.control.deployments.compose_placement import Fitted, fitted
+from swarmlet.coordinator.control.deployments.differences import Difference, differences
+from swarmlet.coordinator.control.deployments.stored_specs import (
+    Sealer,
+    for_coordinators,
+    sealer_for,
+    unsealed_warnings,
+)
+from swarmlet.coordinator.control.images import pull_rules
+from swarmlet.coordinator.control.images.deployment_images import NEW, errands_of, fetched, note
+from swarmlet.coordinator.control.images.image_survey import PullTask
+from swarmlet.coordinator.control.images.pushed import with_image
+from swarmlet.coordinator.control.secrets import with_secrets
+from swarmlet.coordinator.feasibility.facts import Demand, demand_of
+from swarmlet.coordinator.feasibility.filters import barred, refuse
+from swarmlet.coordinator.host import zones
+from swarmlet.coordinator.scheduling.candidates import Candidates
+from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.scheduling.shared_volumes import rows_of, why_split
+from swarmlet.coordinator.scheduling.together import AppPlacement
+from swarmlet.coordinator.scheduling.updates.rollout import starts_first
+from swarmlet.coordinator.scheduling.updates.update_window import wait_of
+from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
+from swarmlet.coordinator.transfers.backups import folder_warnings
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.manifests.deploy.backups import disagreements
+from swarmlet.manifests.shared_volumes import sharing_faults
+from swarmlet.manifests.validation import workload_spec
+from swarmlet.model import cron
+from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.pulls import Finding
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.requests import (
+    DeployRequest,
+)
+from swarmlet.model.rollout import Rollout, sized
+from swarmlet.model.spec import Mode
+from swarmlet.model.steps import all_env
+from swarmlet.model.workload import WorkloadSpec
+
+#: Tries of a decision while the scheduler changes the same workload.
+TRIES = 5
+#: Most replicas for which a dry run looks for a node.
+_SHOWN = 1000
+
+
+async def deploy(call: Call) -> DeploymentView:
+    """``POST /v1/deployments``: apply an application's workloads, or show what that would change."""
+    request: DeployRequest = call.body
+    ids = [secrets.token_hex(8) for _ in request.workloads]
+    requested = _specs(request, ids)
+    zones.refuse_unknown(requested)
+    found = await _found(call, request, requested)
+    for tries_left in reversed(range(TRIES)):
+        now_ms = call.services.clock.wall_ms()
+        completed, warnings = await _completed(call, request, requested, is_trial=request.dry_run)
+        warnings += await unsealed_warnings(call.services, completed)
+        specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
+        diffs = differences(call.services.cluster, request.app, specs, prune=request.prune)
+        if request.dry_run:
+            return _warned(await _dry_run_view(call, request, diffs), warnings)
+        if _changes(diffs):
+            seat_for(call.services.cluster, pool_of(call.services.cluster), request.app, specs)
+            await refuse_missing(call.services, [diff.spec for diff in diffs if diff.change in NEW])
+        workload_ids = {diff.spec.name: workload_id for diff, workload_id in zip(diffs, ids, strict=False)}
+        try:
+            await enact(call, request, diffs, workload_ids, found)
+        except SwarmletError as refusal:
+            # Another deployment may have taken a name or changed a workload at the same moment.
+            if refusal.code not in {Code.NAME_TAKEN, Code.REQUEST_REFUSED} or not tries_left:
+                raise
+            continue
+        return _warned(_deployment_view(call, request, diffs, workload_ids), warnings)
+    raise AssertionError("the last try returns or raises")
+
+
+def _warned(view: DeploymentView, warnings: Iterable[str]) -> DeploymentView:
+    return replace(view, warnings=(*view.warnings, *warnings))
+
+
+async def try_workload(call: Call) -> DeploymentView:
+    """``POST /v1/workloads/dry-run``: show where ``POST /v1/workloads`` would run a workload."""
+    spec, whole = await submitted_spec(call, secrets.token_hex(8)), call.services.cluster.whole
+    if any(row.spec.name == spec.name and not is_over(whole, row) for row in whole.workloads.values()):
+        raise error(Code.NAME_TAKEN, name=spec.name)
+    request = DeployRequest(workloads=(call.body,), dry_run=True)
+    return await _dry_run_view(call, request, [Difference(Change.CREATE, spec)])
+
+
+async def enact(
+    call: Call,
+    request: DeployRequest,
+    diffs: Sequence[Difference],
+    ids: dict[str, str],
+    found: Iterable[Finding],
+) -> None:
+    """Make the changes of a deployment; new workloads get ``ids``, and ``found`` is what registries said.
+
+    A version that is replaced gets its digest first, so that it never waits for a revert without one.
+    """
+    now_ms = call.services.clock.wall_ms()
+    findings = {(finding.name, finding.image): finding for finding in found}
+
+    def noted(*changes: Change) -> Iterator[tuple[WorkloadRecord, WorkloadSpec]]:
+        for change, spec, row, _ in diffs:
+            finding = findings.get((spec.name, spec.image or ""))
+            if row is not None and change in changes and (change is Change.UPDATE or finding):
+                yield row, pull_rules.noted(row.spec, spec, finding, now_ms)
+
+    await note(call, request.app, noted(Change.UPDATE))
+    if _changes(diffs):
+        sealer = await sealer_for(call.services, (diff.spec for diff in diffs))
+        await call.services.state_writer.apply(_command(call, request, diffs, ids, sealer))
+    await note(call, request.app, noted(Change.UNCHANGED, Change.ADJUST, Change.SCALE))
+
+
+def _changes(diffs: Iterable[Difference]) -> bool:
+    return any(diff.change not in {Change.UNCHANGED, Change.GONE} for diff in diffs)
+
+
+async def fetch(call: Call) -> AsyncGenerator[bytes, None]:
+    """``POST /v1/deployments/images``: let nodes fetch the images of a deployment; change nothing else."""
+    request: DeployRequest = call.body
+    requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
+    zones.refuse_unknown(requested)
+    errands = await _errands(call, request, requested)
+
+    async def encoded() -> AsyncGenerator[bytes, None]:
+        async with aclosing(fetched(call.services, request.app, errands, pull=bool(request.pull))) as lines:
+            async for line in lines:
+                yield msgspec.json.encode(line) + b"\n"
+
+    return encoded()
+
+
+async def _found(call: Call, request: DeployRequest, requested: Sequence[WorkloadSpec]) -> Sequence[Finding]:
+    """Return what the tags of a deployment mean; ask for it if the sender has not, and wants to know."""
+    pulls = request.pull or (not request.dry_run and any(spec.pull for spec in requested))
+    if request.found is not UNSET or not pulls:
+        return request.found or ()
+    errands = [errand for errand in await _errands(call, request, requested) if errand.anew]
+    lines = [line async for line in fetched(call.services, request.app, errands, pull=bool(request.pull))]
+    return lines[-1].found or ()
+
+
+async def checked_specs(call: Call, request: DeployRequest) -> list[WorkloadSpec]:
+    """Return the workloads that a request would deploy, or its refusal; change nothing."""
+    requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
+    zones.refuse_unknown(requested)
+    specs, _ = await _completed(call, replace(request, prune=False), requested, is_trial=True)
+    cluster = call.services.cluster
+    differences(cluster, request.app, specs, prune=False)
+    seat_for(cluster, pool_of(cluster), request.app, specs)
+    return specs
+
+
+async def _errands(call: Call, request: DeployRequest, requested: Iterable[WorkloadSpec]) -> list[PullTask]:
+    """Return the images that nodes fetch before a deployment; refuse what the deployment would."""
+    cluster = call.services.cluster
+    specs, _ = await _completed(call, request, requested, is_trial=True)
+    diffs = differences(cluster, request.app, specs, prune=request.prune)
+    seat = seat_for(cluster, pool_of(cluster), request.app, specs) if _changes(diffs) else None
+    errands = errands_of(call.services, diffs, None if seat is None else seat.node, pull=bool(request.pull))
+    return [errand for errand in errands if errand.anew or not request.dry_run]
+
+
+async def _completed(
+    call: Call, request: DeployRequest, requested: Iterable[WorkloadSpec], *, is_trial: bool
+) -> Fitted:
+    """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
+    store, publishing = call.services.store, call.services.publishing
+    named = in_application(call.services.cluster, request.app, requested, request.app_volumes or ())
+    storable = await for_coordinators(call.services, await permitted(call, named))
+    allowed = file_volumes.for_agents(call.services.cluster.whole, request.app, storable)
+    volume_users.refuse_apart(call.services.cluster, allowed)
+    volume_users.refuse_unshared(
+        call.services.cluster, allowed, () if request.prune else request.app_volumes or ()
+    )
+    renewed, now_ms = request.new_secrets or () if is_trial else (), call.services.clock.wall_ms()
+    specs = [await with_secrets(store, await with_image(store, spec), renewed, now_ms) for spec in allowed]
+    # Those that end with this deployment give up their ports.
+    diffs = differences(call.services.cluster, request.app, specs, prune=True) if request.prune else ()
+    ending = [replace(diff.spec, ports=()) for diff in diffs if diff.change is Change.REMOVE]
+    publishing.refuse_taken([*specs, *ending])
+    publishing.refuse_shared(specs)
+    specs = list(pull_rules.carried(call.services.cluster, request.app, specs, _every(request)))
+    if request.compose and request.app:
+        return fitted(call.services.cluster, request.app, specs, request.compose)
+    return Fitted(specs)
+
+
+def _every(request: DeployRequest) -> tuple[str, str] | None:
+    """Return the times and the time zone at which the cluster shall pull; refuse what is none."""
+    if request.every is UNSET:
+        return None
+    zone = request.timezone or zones.UTC
+    if request.every:
+        try:
+            cron.read(request.every)
+        except ValueError as fault:
+            raise invalid_request(f"every (--every) {fault}", "--every night") from None
+        if problem := zones.unknown(zone):
+            raise invalid_request(*problem)
+    return request.every, zone
+
+
+def _specs(request: DeployRequest, ids: list[str]) -> list[WorkloadSpec]:
+    """Return the workloads of a request; a refusal names every fault."""
+    specs: list[WorkloadSpec] = []
+    faults: list[str] = []
+    names = Counter(workload.name for workload in request.workloads)
+    for workload, workload_id in zip(request.workloads, ids, strict=True):
+        if not workload.name or names[workload.name] > 1:
+            faults.append(
+                f"{workload.name or 'a workload'} {'is there twice' if workload.name else 'has no name'}"
+            )
+            continue
+        try:
+            specs.append(workload_spec(workload, workload_id, request.app))
+        except SwarmletError as refusal:
+            faults.append(f"{workload.name}: {refusal.fields.get('detail', refusal.what)}")
+    if not faults:
+        faults = [f"{fault.workload}: {fault.detail}" for fault in sharing_faults(specs, request.app)]
+        faults += [f"{name}: {detail}" for name, _, detail in disagreements(specs) if request.app]
+    if faults:
+        raise invalid_request("; ".join(dict.fromkeys(faults)), "change that and deploy again")
+    return specs
+
+
+def _command(
+    call: Call, request: DeployRequest, diffs: Iterable[Difference], ids: dict[str, str], sealer: Sealer
+) -> Deploy:
+    submit, update, stop = list[Asked](), list[Asked](), list[str]()
+    steer, adjust = list[Steer](), list[Adjust]()
+    for diff in diffs:
+        stored = sealer.stored(diff.spec)
+        if diff.change in {Change.REPLACE, Change.REMOVE} and diff.row is not None:
+            stop.append(diff.row.workload_id)
+        if diff.change in {Change.CREATE, Change.REPLACE}:
+            submit.append(sealer.asked(ids[diff.spec.name], diff.spec))
+        elif diff.change is Change.UPDATE and diff.row is not None:
+            wait = wait_of(diff.spec.update, call.services.clock.wall_ms())
+            new_version = sealer.asked(diff.row.workload_id, diff.spec)
+            update.append(replace(new_version, **wait._asdict()) if wait is not None else new_version)
+        elif diff.change is Change.SCALE and diff.row is not None and _only_scales(diff.row, stored):
+            steer.append(steer_of(diff.row, sized(diff.row.rollout, diff.row.numbers, diff.spec.replicas)))
+        elif diff.change in {Change.SCALE, Change.ADJUST} and diff.row is not None:
+            adjust.append(Adjust(diff.row.workload_id, diff.row.version, stored))
+    return Deploy(
+        at_ms=call.services.clock.wall_ms(),
+        actor=call.actor,
+        key=call.key,
+        intent=call.intent(secret=any(map(all_env, request.workloads))),
+        app=request.app,
+        submit=tuple(submit),
+        update=tuple(update),
+        stop=tuple(stop),
+        steer=tuple(steer),
+        adjust=tuple(adjust),
+    )
+
+
+def _only_scales(row: WorkloadRecord, stored: WorkloadSpec) -> bool:
+    return replace(stored, replicas=row.spec.replicas) == row.spec
+
+
+def steer_of(row: WorkloadRecord, rollout: Rollout, version: int | None = None) -> Steer:
+    """Return the change of a workload's replicas, which the store refuses after another change."""
+    following = replace(rollout, revision=row.rollout.revision + 1)
+    return Steer(row.workload_id, version or row.version, following)
+
+
+# ---- the answer
+
+
+def _deployment_view(
+    call: Call, request: DeployRequest, diffs: Sequence[Difference], ids: dict[str, str]
+) -> DeploymentView:
+    cluster, trial = call.services.cluster, None
+    if request.dry_run:
+        pool = pool_of(cluster)
+        trial = Trial(pool, seat_for(cluster, pool, request.app, [diff.spec for diff in diffs]))
+    spread = why_spread(cluster, request.app, [item.name for item in request.workloads if item.together])
+    backups = folder_warnings(cluster, (workload.backup or None for workload in request.workloads))
+    # A section has no people, so limited people get no such warning.
+    others = limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
+    files = file_volumes.warnings(request.workloads, diffs)
+    split = why_split(cluster, rows_of(cluster, request.app)) if request.app else ""
+    return DeploymentView(
+        app=request.app,
+        items=tuple(_change_view(call, diff, ids, trial) for diff in diffs),
+        dry_run=request.dry_run,
+        warnings=tuple(filter(None, (*backups, spread, split, *files, *(() if request.prune else others)))),
+    )
+
+
+async def _dry_run_view(call: Call, request: DeployRequest, diffs: Sequence[Difference]) -> DeploymentView:
+    """Return the changes of a dry run, with the published ports that would not open."""
+    view = _deployment_view(call, request, diffs, {})
+    items = [
+        item
+        if item.change in {Change.GONE, Change.REMOVE}
+        else replace(item, unserved=await call.services.publishing.unavailable(diff.spec))
+        for item, diff in zip(view.items, diffs, strict=True)
+    ]
+    return replace(view, items=tuple(items))
+
+
+class Trial(NamedTuple):
+    """The nodes as a dry run would leave them, and the node of the application."""
+
+    pool: NodePool
+    seat: AppPlacement | None
+
+
+def _change_view(call: Call, diff: Difference, ids: dict[str, str], trial: Trial | None) -> ChangeView:
+    """Return the change of one workload; with a ``trial``, also the nodes for its new replicas."""
+    is_new = diff.change in {Change.CREATE, Change.REPLACE}
+    workload_id = ids.get(diff.spec.name, "") if is_new else "" if diff.row is None else diff.row.workload_id
+    cluster = call.services.cluster
+    row = cluster.workloads.get(workload_id)
+    next_version = None if row is None else cluster.next_version(workload_id)
+    places, reason = ({}, "") if trial is None or not _starts_replicas(diff) else _places(call, diff, trial)
+    order = "the new copy begins first" if starts_first(diff.spec) else "the old copy ends first"
+    wait = wait_of(diff.spec.update, call.services.clock.wall_ms()) if diff.change is Change.UPDATE else None
+    return ChangeView(
+        name=shown_name(cluster, diff.spec),
+        change=diff.change,
+        detail=diff.detail if wait is None else f"{diff.detail}; {wait.reason}",
+        workload_id=workload_id,
+        version=0 if row is None else (next_version or row).version,
+        order=order if diff.change is Change.UPDATE else "",
+        nodes=places,
+        reason=reason,
+    )
+
+
+def _starts_replicas(diff: Difference) -> bool:
+    return diff.change in {*NEW, Change.SCALE}
+
+
+def _places(call: Call, diff: Difference, trial: Trial) -> tuple[dict[str, int], str]:
+    """Return the number of new replicas for each node, and why the other replicas would wait."""
+    if diff.spec.mode is Mode.DAEMON:
+        names = _fitting_nodes(call.services.cluster, demand_of(diff.spec))
+        return dict.fromkeys(names, 1), "" if names else "no node fits"
+    is_scaled = diff.change is Change.SCALE and diff.row is not None
+    new_replicas = min(diff.spec.replicas - (diff.row.wanted if is_scaled and diff.row else 0), _SHOWN)
+    row = diff.row or WorkloadRecord("", diff.spec, 0, "", stopping=False, pending_reason="")
+    return _placed(call.services.cluster, replace(row, spec=diff.spec), new_replicas, trial)
+
+
+def _fitting_nodes(cluster: ClusterState, demand: Demand) -> list[str]:
+    """Return the names of the nodes that can run a replica now."""
+    members = ((node, cluster.groups.find(uid)) for uid, node in cluster.nodes.items())
+    return sorted(
+        node.name
+        for node, member in members
+        if member is not None and refuse(demand, node, member[1].facts, member[1].usage) is None
+    )
+
+
+def _placed(
+    cluster: ClusterState, workload: WorkloadRecord, new_replicas: int, trial: Trial
+) -> tuple[dict[str, int], str]:
+    """Place new replicas in a trial; return their number for each node, and why the others would wait."""
+    demand = demand_of(workload.spec)
+    candidates, placed = Candidates(demand, trial.pool, {}), Counter[str]()
+    seat = trial.seat if workload.spec.together else None
+    for replica in range(new_replicas):
+        if home := home_of(cluster, workload, replica):
+            member = cluster.groups.find(home.node_uid)
+            obstacle = None if member is None else barred(demand, member[1].facts)
+            if obstacle is not None:
+                return dict(placed), why_not(workload, home, obstacle).reason
+            placed[home.name] += 1  # this node may have room only after the old copy ends
+        elif seat is not None:
+            if seat.node is None or not candidates.place_on(seat.node.node_uid):
+                refusal = seat.node and candidates.refusal(seat.node.node_uid)
+                return dict(placed), seat.why_not(refusal or None).reason
+            placed[seat.node.name] += 1
+        elif pick := candidates.place_best(table=0):
+            placed[pick.name] += 1
+        else:
+            break
+    candidates.settle()
+    return dict(placed), candidates.refused.summary() if placed.total() < new_replicas else ""

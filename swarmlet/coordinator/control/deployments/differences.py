@@ -1,0 +1,188 @@
+"""Compares the workloads of a deployment with those that the cluster has. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import has_failed, is_over
+from swarmlet.errors import Code, error
+from swarmlet.manifests.shared_volumes import begun_before
+from swarmlet.model.deployment_view import Change
+from swarmlet.model.pulls import Pulled
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.rollout import Phase
+from swarmlet.model.spec import Mode
+from swarmlet.model.workload import RestartPolicy, WorkloadSpec, ends_by_itself, for_node, is_service
+
+#: Lists of a specification whose order means nothing.
+_UNORDERED: Final = ("constraints", "devices", "ports", "scratch", "secrets", "volumes")
+
+
+class Difference(NamedTuple):
+    """The change of one workload.
+
+    Attributes:
+        change: The kind of change.
+        spec: The requested specification; the current one of a workload that is gone from the file.
+        row: The workload that the cluster has, if there is one.
+        detail: The differences, for a person.
+    """
+
+    change: Change
+    spec: WorkloadSpec
+    row: WorkloadRecord | None = None
+    detail: str = ""
+
+
+def differences(
+    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], *, prune: bool
+) -> tuple[Difference, ...]:
+    """Return the change of each workload, in the order of the request; those no longer in it come last.
+
+    Args:
+        cluster: The cluster.
+        app: The application; workloads of another one are not touched.
+        specs: The workloads of the application.
+        prune: Whether workloads that are gone from the request end.
+
+    Raises:
+        SwarmletError: ``SWL-505``; a name belongs to a workload that is not of this application.
+    """
+    newest = _by_name(cluster)
+    changes = [_difference(cluster, app, spec, newest.get(spec.name)) for spec in specs]
+    names = {spec.name for spec in specs}
+    change = Change.REMOVE if prune else Change.GONE
+    dropped = (row for row in newest.values() if app and row.spec.app == app and row.spec.name not in names)
+    changes.extend(Difference(change, row.spec, row) for row in dropped if not is_over(cluster, row))
+    return tuple(changes)
+
+
+def _by_name(cluster: ClusterState) -> dict[str, WorkloadRecord]:
+    """Return one workload for each name: a running one, else the newest."""
+    newest: dict[str, WorkloadRecord] = {}
+    for row in sorted(cluster.workloads.values(), key=lambda row: (not row.stopping, row.created_ms)):
+        newest[row.spec.name] = row
+    return newest
+
+
+def _difference(
+    cluster: ClusterState, app: str, spec: WorkloadSpec, row: WorkloadRecord | None
+) -> Difference:
+    if row is None or row.stopping:
+        return Difference(Change.CREATE, spec)
+    over = is_over(cluster, row)
+    if (row.spec.app, row.spec.own_name) != (app, spec.own_name):
+        if over:
+            return Difference(Change.CREATE, spec)
+        way = f"give it another name in the file, or  stratoswarm stop {spec.name}  and deploy again"
+        raise error(Code.NAME_TAKEN, name=spec.name, instead=way)
+    before = cluster.whole_spec(row.workload_id, row.rollout.next)
+    difference = _change(row, before, _ordered_as(before, begun_before(before, spec)), over=over)
+    if difference.change is Change.UNCHANGED and has_failed(cluster, row):
+        # What it lacked may be there now: an image with the same name, a file on its node.
+        return Difference(Change.CREATE, spec, None, "it failed before")
+    return difference
+
+
+def _ordered_as(before: WorkloadSpec, after: WorkloadSpec) -> WorkloadSpec:
+    """Return a new version with the lists of the old one, where only their meaningless order differs."""
+    lists = ((name, getattr(before, name), getattr(after, name)) for name in _UNORDERED)
+    same = {name: old for name, old, new in lists if old != new and Counter(old) == Counter(new)}
+    return replace(after, **same) if same else after
+
+
+def _change(row: WorkloadRecord, before: WorkloadSpec, spec: WorkloadSpec, *, over: bool) -> Difference:
+    """Return the change of a workload that belongs to the application."""
+    differs = tuple(_changed_fields(before, spec))
+    counts = ""
+    if spec.mode is not Mode.DAEMON and row.wanted != spec.replicas:
+        counts = f"replicas {row.wanted} to {spec.replicas}"
+    detail = ", ".join(filter(None, (*differs, counts)))
+    goes_on = _keeps_running(before, spec)
+    if goes_on and (differs or not counts) and row.rollout.phase is Phase.PAUSED and not over:
+        notice = "its update was paused and begins anew"
+        return Difference(Change.UPDATE, spec, row, ", ".join(filter(None, (detail, notice))))
+    if not detail:
+        return Difference(Change.UNCHANGED, spec, row, "it has ended" if over else "")
+    # A version that waits for its window is replaced by another one that waits.
+    goes_on = goes_on and row.rollout.next is None
+    if goes_on and not counts:
+        return Difference(Change.ADJUST, spec, row, detail)
+    if over and not (is_service(before) and is_service(spec) and before.restart is RestartPolicy.ON_FAILURE):
+        return Difference(Change.CREATE, spec, None, detail)
+    if ends_by_itself(before) or ends_by_itself(spec) or _is_everywhere(before) is not _is_everywhere(spec):
+        return Difference(Change.REPLACE, spec, row, detail)
+    return Difference(Change.SCALE if goes_on else Change.UPDATE, spec, row, detail)
+
+
+def _keeps_running(before: WorkloadSpec, after: WorkloadSpec) -> bool:
+    """Return whether replicas may go on: their nodes get the same specification, except for the count."""
+    same = for_node(replace(before, replicas=after.replicas)) == for_node(after)
+    alike = ends_by_itself(before) is ends_by_itself(after)
+    return same and alike and _is_everywhere(before) is _is_everywhere(after)
+
+
+def _is_everywhere(spec: WorkloadSpec) -> bool:
+    return spec.mode is Mode.DAEMON
+
+
+def _changed_fields(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[str]:
+    """Yield a description of each changed field, except the number of replicas."""
+    for name in WorkloadSpec.__struct_fields__:
+        old, new = getattr(before, name), getattr(after, name)
+        if name != "replicas" and old != new:
+            describe = _DESCRIBE.get(name)
+            yield describe(before, after) if describe else _change_text(name, old, new)
+
+
+def _env(before: WorkloadSpec, after: WorkloadSpec) -> str:
+    """Return the names of changed variables; their values may be secret."""
+    old, new = before.env, after.env
+    return f"env {_few(sorted(name for name in old.keys() | new.keys() if old.get(name) != new.get(name)))}"
+
+
+def _files(before: WorkloadSpec, after: WorkloadSpec) -> str:
+    old, new = before.files, after.files
+    paths = dict.fromkeys(file.path for file in (*new, *old) if (file in old) != (file in new))
+    return "files " + _few(["in its folder" if path == "." else path for path in paths])
+
+
+def _volumes(before: WorkloadSpec, after: WorkloadSpec) -> str:
+    removed = {volume.name for volume in before.volumes} - {volume.name for volume in after.volumes}
+    if removed:
+        return f"volumes ({_few(sorted(removed))} stays behind with what is in it)"
+    changed = [volume for volume in after.volumes if volume not in before.volumes]
+    is_files = changed and all(volume.file for volume in changed)
+    return f"files {_few([volume.path.strip('/') for volume in changed])}" if is_files else "volumes"
+
+
+def _pushed(before: WorkloadSpec, after: WorkloadSpec) -> str:
+    """Return nothing when the image has another name, which is a change of its own."""
+    return f"{after.image} is another image now" if before.image == after.image else ""
+
+
+def _pulled(before: WorkloadSpec, after: WorkloadSpec) -> str:
+    old, new = before.pulled or Pulled(), after.pulled or Pulled()
+    image = _pushed(before, after) if old.digest != new.digest and after.pushed is None else ""
+    times = f"pulls at {new.every} ({new.timezone})" if new.every else "pulls no more by itself"
+    is_same = (old.every, old.timezone) == (new.every, new.timezone)
+    steps = (f"{name} is another image now" for name in new.steps if old.steps.get(name) != new.steps[name])
+    return ", ".join(filter(None, (image, *steps, "" if is_same else times)))
+
+
+_DESCRIBE: Final = {"pulled": _pulled, "env": _env, "files": _files, "volumes": _volumes, "pushed": _pushed}
+
+
+def _few(names: Sequence[str]) -> str:
+    return " ".join(names[:5]) + (f" and {len(names) - 5} more" if len(names) > 5 else "")
+
+
+def _change_text(name: str, before: object, after: object) -> str:
+    if isinstance(before, str | int | float | None) and isinstance(after, str | int | float | None):
+        return f"{name} {'none' if before is None else before} to {'none' if after is None else after}"
+    return name

@@ -1,0 +1,70 @@
+"""Turns workloads into the form that commands and records have: without the values of their variables."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from swarmlet.coordinator.control.call import Services
+from swarmlet.coordinator.sealing import copies
+from swarmlet.coordinator.sealing.environment import close
+from swarmlet.coordinator.sealing.values import DataKeys
+from swarmlet.coordinator.store.work_commands import Asked
+from swarmlet.model.file_volumes import with_plain_files
+from swarmlet.model.names import few
+from swarmlet.model.steps import all_env, with_env
+from swarmlet.model.workload import WorkloadSpec
+
+logger = logging.getLogger("swarmlet.coordinator.api.storing")
+
+
+class Sealer(NamedTuple):
+    """Seals workloads with ``keys``; with ``has_marks`` also the copies of their variables."""
+
+    keys: DataKeys
+    has_marks: bool
+
+    def stored(self, spec: WorkloadSpec) -> WorkloadSpec:
+        """Return a specification without the values of its variables."""
+        return with_env(copies.marked(spec) if self.has_marks else spec, {})
+
+    def asked(self, workload_id: str, spec: WorkloadSpec) -> Asked:
+        """Return a workload in the form of a command, with its environment sealed."""
+        return Asked(workload_id, self.stored(spec), close(self.keys, workload_id, all_env(spec)))
+
+
+async def _older_coordinator(services: Services) -> str:
+    """Return the name of a coordinator that would send marks to nodes, and mount single files as folders."""
+    return "" if services.group is None else await services.group.older_than(copies.FORM)
+
+
+def _with_copies(services: Services, specs: Iterable[WorkloadSpec]) -> list[str]:
+    """Return the workloads whose commands have values of their variables, if there are other coordinators."""
+    return [spec.own_name for spec in specs if services.group is not None and copies.copied_values(spec)]
+
+
+async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Sealer:
+    """Return the sealer for some workloads; it sets no marks while another coordinator is older."""
+    older = await _older_coordinator(services) if _with_copies(services, specs) else ""
+    if older:
+        logger.warning("a command is stored with the value of a variable", extra={"older": older})
+    return Sealer(services.keys, has_marks=not older)
+
+
+async def unsealed_warnings(services: Services, specs: Iterable[WorkloadSpec]) -> tuple[str, ...]:
+    """Return the warning about workloads for which :func:`sealer_for` sets no marks."""
+    if (names := _with_copies(services, specs)) and (older := await _older_coordinator(services)):
+        warning = (
+            f"the database holds values of variables unsealed where commands of {few(names, 3)} repeat them:"
+            f" the coordinator {older} is too old. Update it (stratoswarm cluster update), and change them"
+        )
+        return (warning,)
+    return ()
+
+
+async def for_coordinators(services: Services, specs: Sequence[WorkloadSpec]) -> Sequence[WorkloadSpec]:
+    """Return workloads with plain files in place of single files while another coordinator is older."""
+    if any(volume.file for spec in specs for volume in spec.volumes) and await _older_coordinator(services):
+        return [with_plain_files(spec) for spec in specs]
+    return specs

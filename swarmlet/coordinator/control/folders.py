@@ -1,0 +1,25 @@
+"""Lists the folders that owners lend."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from swarmlet.coordinator.control.call import Call
+from swarmlet.model.folder_list import FolderList, FolderView
+from swarmlet.model.membership import PAST
+
+
+async def folders(call: Call) -> FolderList:
+    """``GET /v1/folders``: the folders that containers may use, and where."""
+    cluster = call.services.cluster
+    nodes: defaultdict[tuple[str, str, bool], list[str]] = defaultdict(list)
+    for node in cluster.nodes.values():
+        for lent in () if node.state in PAST else cluster.devices(node.node_uid):
+            if lent.path:
+                nodes[lent.name, lent.path, bool(lent.read_only)].append(node.name)
+    return FolderList(
+        items=tuple(
+            FolderView(name=name, path=path, read_only=read_only, nodes=tuple(sorted(on)))
+            for (name, path, read_only), on in sorted(nodes.items())
+        )
+    )

@@ -1,0 +1,1 @@
+"""Stores pushed images, and lets nodes fetch the images of workloads."""

@@ -1,0 +1,140 @@
+"""Fetches the images of a deployment first, and refuses it if one is missing or for another processor."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control.call import Call, Services
+from swarmlet.coordinator.control.deployments.differences import Difference
+from swarmlet.coordinator.control.images import pull_rules
+from swarmlet.coordinator.control.images.image_survey import Outcome, PullTask, Survey, nodes_of
+from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.scheduling.together import best_node
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.store.work_commands import Adjust, Deploy
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.deployment_view import Change
+from swarmlet.model.pulls import FetchLine
+from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.steps import all_images
+from swarmlet.model.workload import WorkloadSpec
+
+#: Seconds between two lines of progress.
+_LINE_S: Final = 1.0
+#: Changes after which nodes may need another image or other files.
+NEW: Final = frozenset({Change.CREATE, Change.REPLACE, Change.UPDATE})
+
+
+def errands_of(
+    services: Services, diffs: Iterable[Difference], seat: NodeRecord | None, *, pull: bool
+) -> Iterator[PullTask]:
+    """Yield the images that a deployment fetches first: those that run together, and those that are pulled.
+
+    Args:
+        services: The cluster.
+        diffs: The changes of the deployment, without new images.
+        seat: The node of the workloads that run together, if one of them changes.
+        pull: Whether to ask the registry about every tag.
+    """
+    cluster, now_ms = services.cluster, services.clock.wall_ms()
+    for change, spec, row, _ in diffs:
+        if change in {Change.GONE, Change.REMOVE} or spec.image is None:
+            continue
+        for image in all_images(spec):
+            if (pull and pull_rules.may_pull(image)) or pull_rules.is_stale(image, now_ms):
+                yield errand_for(cluster, image, row, seat)
+            elif change in NEW and spec.together and seat is not None:
+                yield PullTask(image, {seat.node_uid: ""})
+
+
+def errand_for(
+    cluster: ClusterState, spec: WorkloadSpec, row: WorkloadRecord | None, seat: NodeRecord | None = None
+) -> PullTask:
+    """Return the question what the tag of a workload means now: to its nodes, or to the one that it gets."""
+    nodes = {} if row is None else nodes_of(cluster, row)
+    if spec.together and seat is not None:
+        nodes = {seat.node_uid: nodes.get(seat.node_uid, "")}
+    if not nodes:
+        pool = NodePool(cluster.groups, cluster.nodes, cluster.loads, (), cluster.conditions)
+        pick = best_node(pool, [(spec, 1)]).pick
+        nodes = {} if pick is None else {pick.node_uid: ""}
+    return PullTask(spec, nodes, anew=True, row=row)
+
+
+async def fetched(
+    services: Services, app: str, errands: Sequence[PullTask], *, pull: bool
+) -> AsyncGenerator[FetchLine, None]:
+    """Yield the progress of some errands every second, and then what they found.
+
+    Raises:
+        SwarmletError: ``SWL-529`` with each image that is missing or for another processor; with ``pull``
+            also each whose registry does not answer.
+    """
+    survey = Survey(services)
+    running = asyncio.ensure_future(_judged(survey, app, errands, pull=pull))
+    try:
+        while not (await asyncio.wait([running], timeout=_LINE_S))[0]:
+            yield FetchLine(arriving=survey.arriving)
+        yield running.result()
+    finally:
+        running.cancel()
+
+
+async def _judged(survey: Survey, app: str, errands: Sequence[PullTask], *, pull: bool) -> FetchLine:
+    outcomes = await survey.run(errands)
+    found = tuple(outcome.finding for outcome in outcomes if outcome.finding is not None)
+    failed = [outcome for outcome in outcomes if outcome.failure is not None]
+    # What only a file wants pulled goes on with the image that its node has.
+    passed = [one for one in failed if one.errand.anew and (one.is_unasked or not pull)]
+    warnings = [f"{one.errand.spec.own_name} gets no newer image: {one.trouble}" for one in passed]
+    others = [one for one in failed if one not in passed]
+    others += await survey.run([one.errand._replace(anew=False) for one in passed])
+    refused = [one for one in others if one.failure is not None and (one.errand.anew or not one.may_pass)]
+    if refused:
+        raise _refusal(app, refused)
+    waiting = [one for one in others if one.may_pass and not one.is_unasked]
+    warnings += [f"{one.errand.spec.own_name} will wait for its image: {one.trouble}" for one in waiting]
+    return FetchLine(warnings=tuple(warnings), found=found)
+
+
+def _refusal(app: str, refused: Sequence[Outcome]) -> SwarmletError:
+    """Return one error for all images that cannot be used, with a way on for each kind of them."""
+    problems = "".join(f"\n  {one.errand.spec.own_name}: {one.trouble}" for one in refused)
+    hints = "; ".join(dict.fromkeys(map(_hint, refused)))
+    return error(Code.IMAGES_UNUSABLE, app=app or "the file", problems=problems, hint=hints)
+
+
+def _hint(outcome: Outcome) -> str:
+    if outcome.may_pass:
+        return "try again later, or deploy without --pull"
+    if outcome.failure is not None and outcome.failure.code == Code.OTHER_PROCESSOR:
+        processor, made_for = (outcome.failure.fields[name] for name in ("processor", "made_for"))
+        return f"name an image for {processor}, or ask for another node by  platform: linux/{made_for}"
+    return (
+        "check the name and the tag; an image of this machine needs  stratoswarm image push IMAGE, "
+        "a private registry  stratoswarm secret set registry/HOST"
+    )
+
+
+async def note(call: Call, app: str, specs: Iterable[tuple[WorkloadRecord, WorkloadSpec]]) -> None:
+    """Store what is known about the tags of versions that run, where that is news; no replica notices it."""
+    cluster, adjust = call.services.cluster, list[Adjust]()
+    for row, spec in specs:
+        now = cluster.workloads.get(row.workload_id)
+        if (
+            now is not None
+            and not now.stopping
+            and now.version == row.version
+            and now.spec.pulled != spec.pulled
+        ):
+            same = replace(now.spec, pulled=spec.pulled, replicas=now.wanted)
+            adjust.append(Adjust(row.workload_id, row.version, same))
+    if adjust:
+        at_ms = call.services.clock.wall_ms()
+        await call.services.state_writer.apply(
+            Deploy(at_ms=at_ms, actor=call.actor, app=app, adjust=tuple(adjust))
+        )

@@ -1,0 +1,161 @@
+"""Handlers for images, which users push after the images' content (``control/contents.py``)."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Iterable
+from typing import Final
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store.sqlite import Store
+from swarmlet.coordinator.store.work_commands import PushImage, RemoveImage
+from swarmlet.errors import Code, error, invalid_request
+from swarmlet.model.oci import MOST_BYTES, is_image_name, other_tags, read_manifest, read_platform, short_name
+from swarmlet.model.records import ImageRecord
+from swarmlet.model.requests import ImageRequest
+from swarmlet.model.spec import Pushed
+from swarmlet.model.uploads import ImageList, ImageView
+from swarmlet.model.views import WorkloadView
+from swarmlet.model.workload import WorkloadSpec
+
+#: The words of a node about an image that no registry gives it (``SWL-502``).
+_NO_PULL: Final = "cannot be pulled"
+#: Most tags in a reason.
+_TAGS_SHOWN: Final = 3
+
+
+async def images(call: Call) -> ImageList:
+    """``GET /v1/images``: the pushed images."""
+    records = await call.services.store.read(queries.images)
+    return ImageList(items=tuple(_view(record, records) for record in records if record.current))
+
+
+async def push(call: Call) -> ImageView:
+    """``POST /v1/images``: give a name to an image whose whole content is here."""
+    request: ImageRequest = call.body
+    name = short_name(request.name)
+    if not is_image_name(name):
+        detail = f"an image cannot be called {request.name!r}"
+        raise invalid_request(detail, "docker tag IMAGE web, and push web")
+    content = call.services.content
+    sizes, platforms = await asyncio.to_thread(_parts, content, request.digest, name)
+    if call.services.group is not None:
+        await call.services.group.files.spread(sizes)
+    await call.services.state_writer.apply(
+        PushImage(
+            at_ms=call.services.clock.wall_ms(),
+            actor=call.actor,
+            key=call.key,
+            name=name,
+            digest=request.digest,
+            size=sizes[request.digest],
+            platforms=tuple(dict.fromkeys(platforms)),
+            content=sizes,
+        )
+    )
+    return await _image_named(call, name)
+
+
+async def remove(call: Call) -> ImageView:
+    """``DELETE /v1/images/{name}``: remove an image that no workload needs."""
+    name = short_name(call.params["name"])
+    view = await _image_named(call, name)
+    await call.services.state_writer.apply(
+        RemoveImage(at_ms=call.services.clock.wall_ms(), actor=call.actor, key=call.key, name=name)
+    )
+    return view
+
+
+async def with_image(store: Store, spec: WorkloadSpec) -> WorkloadSpec:
+    """Return a specification with the pushed images that its names of images refer to now, if any."""
+    steps = [
+        replace(step, pushed=await _pushed(store, step.image) or step.pushed) for step in spec.before or ()
+    ]
+    pushed = await _pushed(store, spec.image) or spec.pushed
+    return replace(spec, pushed=pushed, before=tuple(steps) or spec.before)
+
+
+async def _pushed(store: Store, name: str | None) -> Pushed | None:
+    image = None if name is None else await store.read(queries.image, short_name(name))
+    return None if image is None else Pushed(image.digest, image.size, image.platforms)
+
+
+async def with_other_tags(store: Store, view: WorkloadView) -> WorkloadView:
+    """Return a workload's view; if no node can pull the image, its reason names the tags that were pushed."""
+    spec = view.spec
+    if spec.image is None or spec.pushed is not None or _NO_PULL not in view.reason:
+        return view
+    tags = other_tags(
+        spec.image, (record.name for record in await store.read(queries.images) if record.current)
+    )
+    if not tags:
+        return view
+    reason = f"nobody has pushed {spec.image}, but {', '.join(tags[:_TAGS_SHOWN])}; {view.reason}"
+    return replace(view, reason=reason, remedy=f"stop it, and name the tag:  stratoswarm run {tags[0]}")
+
+
+async def _image_named(call: Call, name: str) -> ImageView:
+    records = await call.services.store.read(queries.images)
+    for record in records:
+        if record.name == name and record.current:
+            return _view(record, records)
+    raise error(Code.IMAGE_UNKNOWN, name=name)
+
+
+def _view(record: ImageRecord, records: Iterable[ImageRecord]) -> ImageView:
+    return ImageView(
+        name=record.name,
+        digest=record.digest,
+        size=sum(record.content.values()),
+        platforms=record.platforms,
+        pushed_ms=record.pushed_ms,
+        pushed_by=record.pushed_by,
+        used_by=tuple(
+            sorted({user for other in records if other.name == record.name for user in other.used_by})
+        ),
+    )
+
+
+# ---- manifests
+
+
+def _parts(content: Content, digest: str, name: str) -> tuple[dict[str, int], list[str]]:
+    """Return the digest and size of each part of an image, and the platforms of the image."""
+    data = _read(content, digest, name)
+    sizes = {digest: len(data)}
+    try:
+        manifest = read_manifest(data)
+        platforms = []
+        if manifest.config is not None:
+            platforms = [str(read_platform(_read(content, manifest.config.sha256, name)))]
+        for entry in manifest.manifests:
+            inner_sizes, inner_platforms = _parts(content, entry.sha256, name)
+            sizes |= inner_sizes
+            platforms += inner_platforms
+    except (ValueError, RecursionError) as fault:
+        raise _unusable(name, f"its manifest cannot be read: {fault}") from fault
+    for part in manifest.parts():
+        if content.progress_of(part.sha256) != (part.size, True):
+            raise _unusable(name, f"{part.sha256[:12]} of it was not brought whole")
+        sizes[part.sha256] = part.size
+    return sizes, platforms
+
+
+def _read(content: Content, digest: str, name: str) -> bytes:
+    try:
+        with os.fdopen(content.open(digest, 0), "rb") as file:
+            data = file.read(MOST_BYTES + 1)
+    except FileNotFoundError:
+        raise _unusable(name, f"{digest[:12]} of it was not brought") from None
+    if len(data) > MOST_BYTES:
+        raise _unusable(name, f"{digest[:12]} of it is too large for what it should be")
+    return data
+
+
+def _unusable(name: str, why: str) -> Exception:
+    return invalid_request(f"the image {name} is not whole: {why}", f"stratoswarm image push {name}")

@@ -1,0 +1,30 @@
+"""Lists the Python interpreters of the nodes that a workload may go to: its packages must fit them."""
+
+from __future__ import annotations
+
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.feasibility.facts import demand_of
+from swarmlet.coordinator.feasibility.filters import excluded
+from swarmlet.manifests.validation import workload_spec
+from swarmlet.model.interpreter import Interpreter, is_known
+from swarmlet.model.uploads import InterpreterList, InterpreterView
+
+
+async def interpreters(call: Call) -> InterpreterList:
+    """``POST /v1/interpreters``: the interpreters for which a workload needs its packages."""
+    demand, cluster = demand_of(workload_spec(call.body, "0" * 16)), call.services.cluster
+    names_by_python: dict[Interpreter, list[str]] = {}
+    for uid, node in cluster.nodes.items():
+        place, python = cluster.groups.find(uid), node.profile.python
+        # A removed node has no place any more.
+        if place is None or python is None or not is_known(python):
+            continue
+        if excluded(demand, node, place[1].facts) is None:
+            names_by_python.setdefault(python, []).append(node.name)
+    items = (
+        InterpreterView(abi=interpreter.abi, platform=interpreter.platform, nodes=tuple(sorted(names)))
+        for interpreter, names in sorted(
+            names_by_python.items(), key=lambda item: (item[0].abi, item[0].platform)
+        )
+    )
+    return InterpreterList(items=tuple(items))

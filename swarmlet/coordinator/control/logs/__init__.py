@@ -1,0 +1,1 @@
+"""Streams the output of workloads and agents."""

@@ -1,0 +1,58 @@
+"""Handler of the log of a node's agent."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.logs.replica_text import range_of
+from swarmlet.coordinator.log_collector import LogCollector, place_of
+from swarmlet.coordinator.nodes.relay import BrokenStreamError
+from swarmlet.coordinator.views.kept_lines import KeptSource, kept_lines
+from swarmlet.errors import Code, error
+from swarmlet.model.features import LINES
+from swarmlet.model.lines import AGENT, Range, Reader, Seen, UnreadableError, encode
+from swarmlet.model.records import NodeRecord
+
+
+async def lines(call: Call) -> AsyncGenerator[bytes, None]:
+    """``GET /v1/nodes/{ref}/lines``: the latest log of the agent, by lines (``model/lines.py``)."""
+    collecting, requested = call.services.collecting, range_of(call)
+    node = await lookup.node(call)
+    if collecting is not None and collecting.logbook.find(place_of(node.node_uid)) is not None:
+        return _kept_and_new(call, node, collecting, requested)
+    node = await lookup.member(call)
+    if node.node_uid in call.services.cluster.features and not _sends_lines(call, node):
+        detail = f"its agent is too old for it: update swarmlet on {node.name}"
+        raise error(Code.NODE_UNREACHABLE, node=node.name, detail=detail)
+    return _lines(call, node, requested, Seen())
+
+
+async def _kept_and_new(
+    call: Call, node: NodeRecord, collecting: LogCollector, requested: Range
+) -> AsyncGenerator[bytes, None]:
+    """Yield the lines that the coordinator keeps, and then the newer ones."""
+    seen = Seen()
+    async for part in kept_lines(KeptSource(collecting, place_of(node.node_uid)), requested, seen):
+        yield part
+    if requested.follow:
+        seen.expect_repeats()
+        since_ms = max(requested.since_ms or 0, seen.newest_ms)
+        async for part in _lines(call, node, Range(follow=True, since_ms=since_ms), seen):
+            yield part
+
+
+def _sends_lines(call: Call, node: NodeRecord) -> bool:
+    return LINES in call.services.cluster.features[node.node_uid]
+
+
+async def _lines(call: Call, node: NodeRecord, requested: Range, seen: Seen) -> AsyncGenerator[bytes, None]:
+    reader = Reader()
+    try:
+        with call.services.members.output(node.node_uid, AGENT, requested) as stream:
+            async for chunk in stream.read():
+                if batch := b"".join(encode(line) for line in reader.feed(chunk) if seen.is_new(line)):
+                    yield batch
+    except (BrokenStreamError, UnreadableError) as broken:
+        raise error(Code.NODE_UNREACHABLE, node=node.name, detail=str(broken)) from broken

@@ -1,0 +1,117 @@
+"""Handler of a replica's output: text as it arrives from the node, also unfinished lines."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Iterable, Mapping
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.nodes.relay import GONE, BrokenStreamError
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.model.lines import Range
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.workload import TERMINAL, AssignmentState
+
+MOST_LINES = 1_000_000
+#: The latest time that a request may name, in Unix milliseconds.
+LATEST_MS = 1 << 53
+
+
+def range_of(call: Call) -> Range:
+    """Return the requested part of an output."""
+    tail, since_ms = call.number("tail", 0, MOST_LINES), call.number("since", 0, LATEST_MS)
+    return Range(call.flag("follow"), tail, since_ms)
+
+
+async def logs(call: Call) -> AsyncGenerator[bytes, None]:
+    """``GET /v1/workloads/{ref}/logs``: the output of a replica's newest assignment, or of an earlier one."""
+    row = lookup.workload(call)
+    latest = call.services.cluster.latest(row.workload_id)
+    replica, wanted = call.number("replica", 0, max((*row.numbers, *latest), default=0)), range_of(call)
+    if not call.flag("previous"):
+        record = latest.get(min(row.numbers, default=0) if replica is None else replica)
+        if record is None and not row.stopping:
+            raise missing(call, row)
+        return _output(call, row, record, wanted)
+    record = earlier_one(row, call.services.cluster.of_workload(row.workload_id), latest, replica)
+    if record is None:
+        restarted = any(known.restarts for known in latest.values())
+        detail = (
+            f"{row.spec.name} started again on its node, and its log has what earlier runs wrote"
+            if restarted
+            else f"nothing of {row.spec.name} has run and ended that the cluster still knows"
+        )
+        raise invalid_request(detail, f"stratoswarm logs {row.spec.name}")
+    return _output(call, row, record, wanted._replace(follow=False))
+
+
+def earlier_one(
+    row: WorkloadRecord,
+    records: Iterable[AssignmentRecord],
+    latest: Mapping[int, AssignmentRecord],
+    replica: int | None,
+) -> AssignmentRecord | None:
+    """Return the assignment that best explains why a version failed; without one, the last that ended.
+
+    Args:
+        row: The workload.
+        records: All known assignments of the workload.
+        latest: The newest assignment of each replica.
+        replica: The only one to look at, if any.
+    """
+    candidates = [record for record in records if replica in {None, record.replica}]
+    failed = [
+        record for record in candidates if record.version == row.rollout.failed and not row.rollout.stuck
+    ]
+    ended = [
+        record for record in candidates
+        if record.state in TERMINAL
+        and not (latest.get(record.replica) is record and record.replica in row.numbers)
+    ]  # fmt: skip
+
+    def evidence(record: AssignmentRecord) -> tuple[bool, bool, int]:
+        return (
+            has_run(record),
+            record.state is AssignmentState.FAILED or record.restarts > 0,
+            record.state_since_ms,
+        )
+
+    return max(failed or ended, key=evidence, default=None)
+
+
+def missing(call: Call, row: WorkloadRecord) -> SwarmletError:
+    """Return the error of a workload that runs nowhere yet."""
+    detail = call.services.planning.explained(row).pending_reason or "it has no node yet"
+    return error(Code.NO_NODE_FITS, workload=row.spec.name, reasons=detail)
+
+
+async def _output(
+    call: Call, row: WorkloadRecord, record: AssignmentRecord | None, wanted: Range
+) -> AsyncGenerator[bytes, None]:
+    if record is None:
+        return  # it was stopped before it had a node
+    try:
+        opened = call.services.members.output(record.node_uid, record.assignment_id, wanted, lines=False)
+        with opened as stream:
+            async for chunk in stream.read():
+                yield chunk
+    except BrokenStreamError as broken:
+        if broken.code not in GONE or has_run(record):
+            raise unreadable(call, row, record, broken) from broken
+
+
+def has_run(record: AssignmentRecord) -> bool:
+    """Return whether a replica ever ran: one that could not be started has a reason and no exit code."""
+    never_ran = record.state is AssignmentState.FAILED and record.exit_code is None and not record.restarts
+    return not never_ran
+
+
+def unreadable(
+    call: Call, row: WorkloadRecord, record: AssignmentRecord, broken: BrokenStreamError
+) -> SwarmletError:
+    """Return the error of a replica whose output a node does not send."""
+    node = call.services.cluster.nodes.get(record.node_uid)
+    name = record.node_uid if node is None else node.name
+    if broken.code in GONE and record.state in TERMINAL:
+        return error(Code.OUTPUT_GONE, workload=row.spec.name, node=name)
+    return error(Code.OUTPUT_UNREACHABLE, workload=row.spec.name, node=name, detail=str(broken))

@@ -1,0 +1,60 @@
+"""Handlers that begin, show, stop and retry the update which gives nodes the cluster's agent."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.host import zones
+from swarmlet.coordinator.store.update_commands import RetryNodeUpdate, StopNodeUpdate
+from swarmlet.errors import invalid_request
+from swarmlet.model import window
+from swarmlet.model.constraints import parse_constraint
+from swarmlet.model.node_updates import NodeUpdateRequest, NodeUpdateView
+
+
+async def status(call: Call) -> NodeUpdateView:
+    """``GET /v1/agents/update``."""
+    return await call.services.node_updates.view()
+
+
+async def start(call: Call) -> NodeUpdateView:
+    """``POST /v1/agents/update``."""
+    request: NodeUpdateRequest = call.body
+    _check(request)
+    uids = sorted({lookup.member_named(call, name).node_uid for name in request.nodes})
+    return await call.services.node_updates.start(
+        replace(request, nodes=tuple(uids)), actor=call.actor, key=call.key, intent=call.intent()
+    )
+
+
+async def stop(call: Call) -> NodeUpdateView:
+    """``POST /v1/agents/update/stop``: nodes that restart now finish their trial."""
+    command = StopNodeUpdate(at_ms=call.services.clock.wall_ms(), actor=call.actor, key=call.key)
+    return await call.services.node_updates.steer(command)
+
+
+async def retry(call: Call) -> NodeUpdateView:
+    """``POST /v1/agents/update/retry``."""
+    command = RetryNodeUpdate(at_ms=call.services.clock.wall_ms(), actor=call.actor, key=call.key)
+    return await call.services.node_updates.steer(command)
+
+
+def _check(request: NodeUpdateRequest) -> None:
+    """Raise ``SWL-608`` for a constraint, a window or a time zone that is none."""
+    try:
+        for text in request.where:
+            parse_constraint(text)
+    except ValueError as fault:
+        raise invalid_request(f"where (--where): {fault}", "--where room==lab") from None
+    example = f"--window '{window.EXAMPLE}'"
+    if request.window:
+        try:
+            window.read(request.window)
+        except ValueError as fault:
+            raise invalid_request(f"window (--window) {fault}", example) from None
+    elif request.timezone != "UTC":
+        raise invalid_request("timezone (--timezone) is for a window, and there is none", example)
+    if problem := zones.unknown(request.timezone):
+        raise invalid_request(*problem)

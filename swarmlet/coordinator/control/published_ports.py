@@ -1,0 +1,41 @@
+"""Adds to a workload where its published ports are, and which of them do not lead to it."""
+
+from __future__ import annotations
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control.call import Services
+from swarmlet.coordinator.port_proxy import forwarded_ports, place_of
+from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.workload_status import WorkloadStatus
+from swarmlet.coordinator.views.workloads import current_status
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.spec import Port
+from swarmlet.model.unserved import reached_at, unserved_ports
+from swarmlet.model.views import WorkloadState, WorkloadView
+
+
+def status_of(services: Services, row: WorkloadRecord) -> WorkloadStatus:
+    """Return the status of a workload; while it runs, the reason names ports that do not lead to it."""
+    status = current_status(services.cluster, row)
+    unserved = services.publishing.unserved(row) if row.spec.ports else {}
+    if not unserved or status.state is not WorkloadState.RUNNING:
+        return status
+    return status._replace(reason="; ".join(filter(None, (status.reason, unserved_ports(unserved)))))
+
+
+def with_ports(services: Services, row: WorkloadRecord, view: WorkloadView) -> WorkloadView:
+    """Return a view with the addresses of its published ports, and the ports that are not served."""
+    group, hosts, unserved = services.group, services.hosts(), services.publishing.unserved(row)
+
+    def remark(port: Port) -> str:
+        if group is None or not group.others():
+            return ""
+        is_forwarded = place_of(port) in forwarded_ports([row])
+        return "also at the other coordinators" if is_forwarded else f"only while {group.own_name()} leads"
+
+    is_open = hosts and not is_over(services.cluster, row)
+    reached = reached_at(row.spec.ports, unserved, hosts, remark) if is_open else ""
+    moved_to = services.publishing.agent_moved_to(row)
+    return replace(view, unserved=unserved, reached=reached or UNSET, agent_moved_to=moved_to or UNSET)

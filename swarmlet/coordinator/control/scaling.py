@@ -1,0 +1,264 @@
+"""Handlers that change the number of replicas of a workload, its update, and the nodes of its replicas."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control import batches, lookup, volumes
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.deployments.deploy import TRIES, steer_of
+from swarmlet.coordinator.control.reads import show_workload
+from swarmlet.coordinator.control.secrets import with_secrets
+from swarmlet.coordinator.feasibility.facts import demand_of, facts_of
+from swarmlet.coordinator.feasibility.filters import refuse
+from swarmlet.coordinator.scheduling.rebalance import crowded_out, moving
+from swarmlet.coordinator.scheduling.sidecars import main_of
+from swarmlet.coordinator.scheduling.updates.rollout import go_back
+from swarmlet.coordinator.scheduling.updates.update_window import begin, give_up
+from swarmlet.coordinator.scheduling.volume_affinity import home_of, stays
+from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
+from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignments, SteerWorkload
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.model.features import TRIGGERS
+from swarmlet.model.records import VersionRecord, WorkloadRecord
+from swarmlet.model.requests import (
+    MigrateRequest,
+    ScaleRequest,
+    SteerRequest,
+    UpdateAction,
+)
+from swarmlet.model.rollout import Phase, Rollout, sized
+from swarmlet.model.spec import Mode, Overlap
+from swarmlet.model.views import WorkloadView
+from swarmlet.model.workload import AssignmentState, ends_by_itself
+
+
+async def _apply_decision(
+    call: Call, decide: Callable[[WorkloadRecord], tuple[Rollout, int]], row: WorkloadRecord
+) -> WorkloadView:
+    """Apply a decision about a workload's replicas; repeat it if the scheduler changed them meanwhile."""
+    cluster = call.services.cluster
+    for tries_left in reversed(range(TRIES)):
+        row = cluster.workloads.get(row.workload_id, row)
+        rollout, version = decide(row)
+        command = SteerWorkload(
+            at_ms=call.services.clock.wall_ms(),
+            actor=call.actor,
+            key=call.key,
+            intent=call.intent(),
+            steer=steer_of(row, rollout, version),
+        )
+        try:
+            await call.services.state_writer.apply(command)
+        except SwarmletError as refusal:
+            if refusal.code != Code.REQUEST_REFUSED or not tries_left:
+                raise
+            continue
+        break
+    return show_workload(call, cluster.workloads[row.workload_id])
+
+
+def _changeable(call: Call, action: str) -> WorkloadRecord:
+    """Return the requested workload, if its replicas can be exchanged."""
+    row = lookup.workload(call)
+    if row.stopping:
+        raise error(Code.WORKLOAD_NOT_FOUND, name=f"{row.spec.name} any more: it was stopped")
+    if ends_by_itself(row.spec):
+        name = shown_name(call.services.cluster, row.spec)
+        hint = f"stratoswarm trigger {name}  runs it again once it has ended"
+        raise invalid_request(f"{row.spec.name} runs to its end and cannot be {action}", hint)
+    return row
+
+
+async def scale(call: Call) -> WorkloadView:
+    """``POST /v1/workloads/{ref}/scale``: set the number of replicas; those that stay are not touched."""
+    request: ScaleRequest = call.body
+    row = _changeable(call, "scaled")
+    if row.spec.mode in {Mode.DAEMON, Mode.SINGLETON, Mode.CRON}:
+        limit = "one on every node that fits" if row.spec.mode is Mode.DAEMON else "never more than one"
+        raise invalid_request(f"{row.spec.name} has {limit}", "stratoswarm stop ends it")
+    if main := main_of(call.services.cluster, row):
+        name = shown_name(call.services.cluster, main.spec)
+        detail = f"{row.spec.own_name} is a sidecar, with a replica beside each of {name}"
+        raise invalid_request(detail, f"stratoswarm scale {name}={request.replicas}")
+    return await _apply_decision(
+        call, lambda row: (sized(row.rollout, row.numbers, request.replicas), row.version), row
+    )
+
+
+async def restart(call: Call) -> WorkloadView:
+    """``POST /v1/workloads/{ref}/restart``: exchange every replica for a new one of the same kind."""
+    row = _changeable(call, "restarted")
+    latest, next_version = call.services.cluster.latest(row.workload_id), row.rollout.next
+    if row.spec.keeps_volumes and any(record.version == next_version for record in latest.values()):
+        raise invalid_request(
+            f"replicas of {row.spec.name} have version {next_version} already, and their volumes with them",
+            f"stratoswarm update resume {row.spec.name}  exchanges the others now",
+        )
+    env = call.services.cluster.version(row.workload_id).env
+    # A user with a scope gives a workload no secret, and takes none from it.
+    spec = row.spec if call.access.scope else await with_secrets(call.services.store, row.spec)
+    await call.services.state_writer.apply(
+        Deploy(
+            at_ms=call.services.clock.wall_ms(),
+            actor=call.actor,
+            key=call.key,
+            app=row.spec.app,
+            update=(Asked(row.workload_id, replace(spec, replicas=row.wanted), env, at_once=True),),
+        )
+    )
+    return show_workload(call, call.services.cluster.workloads[row.workload_id])
+
+
+async def steer(call: Call) -> WorkloadView:
+    """``POST /v1/workloads/{ref}/update``: pause, resume or revert an update."""
+    request: SteerRequest = call.body
+    row = _changeable(call, "updated")
+    now_ms = call.services.clock.wall_ms()
+
+    def decide(row: WorkloadRecord) -> tuple[Rollout, int]:
+        rollout, next_version = row.rollout, call.services.cluster.next_version(row.workload_id)
+        if next_version is not None:
+            return _steer_waiting(request.action, row, next_version, now_ms)
+        if request.action is UpdateAction.REVERT:
+            if rollout.good is None and rollout.previous is None:
+                raise invalid_request(
+                    f"{row.spec.name} has no earlier version to go back to", "deploy another"
+                )
+            step = go_back(row, now_ms)
+            return step.rollout or rollout, step.version
+        under_way = rollout.phase not in {Phase.SETTLED, Phase.PAUSED}
+        if request.action is UpdateAction.PAUSE and under_way:
+            return replace(rollout, phase=Phase.PAUSED, since_ms=now_ms), row.version
+        if request.action is UpdateAction.RESUME and rollout.phase is Phase.PAUSED:
+            resumed = replace(
+                rollout, phase=Phase.ROLLING, since_ms=now_ms, failed=None, reason="", at_once=True
+            )
+            return resumed, row.version
+        state = "is under way" if request.action is UpdateAction.PAUSE else "is paused"
+        raise invalid_request(
+            f"no update of {row.spec.name} {state}", f"stratoswarm update status {row.spec.name}"
+        )
+
+    return await _apply_decision(call, decide, row)
+
+
+def _steer_waiting(
+    action: UpdateAction, row: WorkloadRecord, next_version: VersionRecord, now_ms: int
+) -> tuple[Rollout, int]:
+    """Return the rollout and the version after an action on a version that waits for its window."""
+    if action is UpdateAction.PAUSE:
+        return replace(row.rollout, phase=Phase.PAUSED, since_ms=now_ms, opens_ms=0, reason=""), row.version
+    if action is UpdateAction.RESUME:
+        step = begin(row, next_version, now_ms, at_once=True)
+    else:
+        step = give_up(row, now_ms)
+    return step.rollout or row.rollout, step.version
+
+
+async def trigger(call: Call) -> WorkloadView:
+    """``POST /v1/workloads/{ref}/trigger``: run a scheduled workload once, or an ended batch again."""
+    row = lookup.workload(call)
+    if ends_by_itself(row.spec):
+        return await batches.run_again(call, row)
+    row = _changeable(call, "run out of turn")
+    schedule, cluster = row.spec.schedule, call.services.cluster
+    if schedule is None:
+        detail = f"{row.spec.name} has no schedule: it runs all the time"
+        raise invalid_request(detail, f"stratoswarm restart {row.spec.name}")
+    record = cluster.latest(row.workload_id).get(0)
+    if record is not None and is_live(record):
+        node = cluster.nodes.get(record.node_uid)
+        if node is not None and TRIGGERS not in cluster.features.get(node.node_uid, (TRIGGERS,)):
+            detail = f"the agent on {node.name} ({node.version}) cannot run a schedule out of turn"
+            raise invalid_request(detail, f"update swarmlet on {node.name}")
+        if record.state is AssignmentState.RUNNING and schedule.overlap is Overlap.SKIP:
+            detail = f"a run of {row.spec.name} goes on, and two never do at a time"
+            raise invalid_request(detail, f"stratoswarm logs -f {row.spec.name}")
+
+    def decide(row: WorkloadRecord) -> tuple[Rollout, int]:
+        # The name of a run is its second, and a run may have begun in this second already.
+        after_s = max(call.services.clock.wall_ms() // 1000, row.rollout.asked)
+        return replace(row.rollout, asked=after_s + 1), row.version
+
+    return await _apply_decision(call, decide, row)
+
+
+async def migrate(call: Call) -> WorkloadView:
+    """``POST /v1/workloads/{ref}/migrate``: move a replica to another node."""
+    request: MigrateRequest = call.body
+    row = _changeable(call, "moved")
+    cluster = call.services.cluster
+    target = lookup.member_named(call, request.node)
+    if row.spec.together:
+        detail = (
+            f"{row.spec.name} runs on one node with the rest of {row.spec.app}, and cannot leave it alone"
+        )
+        raise invalid_request(
+            detail, f"stratoswarm migrate {row.spec.app} --to {target.name}  moves all of it"
+        )
+    replica = replica_to_move(row, request.replica)
+    record = cluster.latest(row.workload_id).get(replica)
+    if (record is None and not stays(row)) or (record and record.node_uid == target.node_uid):
+        raise invalid_request(
+            f"replica {replica} of {row.spec.name} is on {target.name} already", "nothing needs to move"
+        )
+    place = cluster.groups.find(target.node_uid)
+    facts = facts_of(target) if place is None else place[1].facts
+    refusal = refuse(demand_of(row.spec), target, facts, cluster.usage(target.node_uid))
+    if refusal is not None:
+        raise invalid_request(
+            f"{target.name} cannot take {row.spec.name}: {refusal.reason}", "choose another node"
+        )
+    home = home_of(cluster, row, replica)
+    if home is not None and not request.leave_volumes:
+        raise volumes.left_behind(
+            home, [(row, replica)], f"stratoswarm migrate {row.spec.name} --to {target.name}  takes it along"
+        )
+    node = None if record is None else cluster.nodes.get(record.node_uid)
+    # A replica with volumes that waits for its node, or is away with it, needs only a node to start on.
+    waits = stays(row) and (node is None or node.state not in HEARD_OF)
+
+    def decide(row: WorkloadRecord) -> tuple[Rollout, int]:
+        rollout = row.rollout
+        leaving = rollout.leaving if waits else tuple(sorted({*rollout.leaving, replica}))
+        left_behind = volumes.left(cluster, row, [replica]) if stays(row) else rollout.left
+        pins = {**rollout.pins, replica: target.node_uid}
+        return replace(rollout, leaving=leaving, pins=pins, left=left_behind, stuck=""), row.version
+
+    return await _apply_decision(call, decide, row)
+
+
+def replica_to_move(row: WorkloadRecord, replica: int | None) -> int:
+    """Return the number of the replica to move: the named one, or the only one."""
+    if row.spec.mode is Mode.DAEMON:
+        raise invalid_request(
+            f"{row.spec.name} has a replica on every node that fits", "nothing needs to move"
+        )
+    if replica is None and len(row.numbers) == 1:
+        replica = row.numbers[0]
+    if replica is None or replica not in row.numbers:
+        numbers = ", ".join(map(str, row.numbers[:20]))
+        raise invalid_request(
+            f"{row.spec.name} has the replicas {numbers}: say which is to move", "--replica N"
+        )
+    return replica
+
+
+async def rebalance(call: Call) -> WorkloadView:
+    """``POST /v1/workloads/{ref}/rebalance``: move one replica, if another node suits it better.
+
+    The answer shows the replica: it is asked to stop, or leaves once its new copy is well.
+    """
+    row = lookup.workload(call)
+    moved = crowded_out(call.services.cluster, row)
+    if moved is not None:
+        now_ms = call.services.clock.wall_ms()
+        stop, steer = moving(call.services.cluster, [moved])
+        await call.services.state_writer.apply(
+            PlanAssignments(at_ms=now_ms, actor=call.actor, key=call.key, stop=stop, steer=steer)
+        )
+    return show_workload(call, call.services.cluster.workloads[row.workload_id])

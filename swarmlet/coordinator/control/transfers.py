@@ -1,0 +1,342 @@
+"""Handlers that back up, restore and move volumes. Each is recorded before it begins."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.contents import refuse_missing
+from swarmlet.coordinator.control.deployments import deploy, file_volumes
+from swarmlet.coordinator.control.deployments.applications import pool_of
+from swarmlet.coordinator.control.images import pull_rules
+from swarmlet.coordinator.control.node_streams import Upgrade
+from swarmlet.coordinator.control.scaling import replica_to_move
+from swarmlet.coordinator.nodes.image_requests import fetch_image
+from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.store.backup_records import INTO_FOLDER
+from swarmlet.coordinator.store.commands import SetAvailability
+from swarmlet.coordinator.store.work_commands import EnterReplica
+from swarmlet.coordinator.transfers import backups, move_plans, restore_plans
+from swarmlet.coordinator.transfers.applications import Application, application_named, application_of
+from swarmlet.coordinator.transfers.jobs import Job
+from swarmlet.coordinator.transfers.move_plans import Unit
+from swarmlet.coordinator.transfers.moves import Move
+from swarmlet.coordinator.transfers.steps import Steps
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.link.stream_targets import FetchTarget, InstallTarget, Owner, ReceiveTarget
+from swarmlet.model.backups import (
+    VOLUMES,
+    BackedUpRequest,
+    BackupPlan,
+    BackupRequest,
+    ExportRequest,
+    FetchRequest,
+    MoveRequest,
+    RestorePlan,
+    RestoreRequest,
+    TransferList,
+)
+from swarmlet.model.deployment_view import Change, ChangeView
+from swarmlet.model.membership import PAST, Availability
+from swarmlet.model.names import to_node_name
+from swarmlet.model.pulls import Finding
+from swarmlet.model.records import NodeRecord
+from swarmlet.model.workload import WorkloadSpec
+
+#: The replicas of a restore, by the uids of their nodes.
+Places = dict[str, list[Owner]]
+
+
+def _steps(call: Call) -> Steps:
+    return call.services.transfers.steps
+
+
+async def transfers(call: Call) -> TransferList:
+    """``GET /v1/transfers``: the backups, restores and moves under way, and the last ended ones."""
+    return TransferList(items=call.services.transfers.jobs.views())
+
+
+async def _record(call: Call, name: str, action: str, node: str = "") -> None:
+    """Record who copies the volumes of an application."""
+    now_ms = call.services.clock.wall_ms()
+    await call.services.state_writer.apply(
+        EnterReplica(
+            at_ms=now_ms, actor=call.actor, workload_id="", name=name, replica=0, node=node, program=action
+        )
+    )
+
+
+def _start(
+    call: Call, name: str, workloads: Iterable[str], work: Callable[[Job], Awaitable[None]]
+) -> TransferList:
+    jobs = call.services.transfers.jobs
+    return TransferList(items=((jobs.find(call.key) or jobs.start(call.key, name, workloads, work)).view,))
+
+
+def _application(call: Call, reference: str) -> Application:
+    """Return the application with this name, or else that of the workload with this name."""
+    cluster = call.services.cluster
+    named = application_named(cluster, reference) or application_named(cluster, to_node_name(reference) or "")
+    return named or application_of(
+        cluster, lookup.workload(dataclasses.replace(call, params={"ref": reference}))
+    )
+
+
+def _names(application: Application) -> list[str]:
+    return [row.spec.name for row in application.workloads]
+
+
+# ---- backups
+
+
+async def backup_plan(call: Call) -> BackupPlan:
+    """``GET /v1/backups/{ref}``: who sends the parts of an application's backup."""
+    application = _application(call, call.params["ref"])
+    call.services.transfers.jobs.refuse_busy(_names(application))
+    sources = tuple(backups.senders(_steps(call), application))
+    now_ms, warnings = (
+        call.services.clock.wall_ms(),
+        backups.backup_warnings(call.services.cluster, application),
+    )
+    return BackupPlan(name=application.name, sources=sources, now_ms=now_ms, warnings=warnings)
+
+
+async def export(call: Call) -> Upgrade:
+    """``POST /v1/backups/{ref}/export``: join the caller with one sender, by ``transfer/messages.py``."""
+    request: ExportRequest = call.body
+    application = _application(call, call.params["ref"])
+    sender = backups.senders(_steps(call), application).get(request.source)
+    if sender is None:
+        detail = f"{request.source} has no volume of {application.name} now"
+        raise invalid_request(detail, "run the same command again")
+    await _record(call, application.name, "volume backup", request.source)
+    return Upgrade(sender())
+
+
+async def backed_up(call: Call) -> TransferList:
+    """``POST /v1/backups/{ref}/done``: record that the caller has a whole backup."""
+    request: BackedUpRequest = call.body
+    await backups.mark_backed_up(_steps(call), _application(call, call.params["ref"]), request.made_ms)
+    return TransferList(items=())
+
+
+async def back_up(call: Call) -> TransferList:
+    """``POST /v1/backups/{ref}``: begin a backup into a folder that a node lends."""
+    request: BackupRequest = call.body
+    application = _application(call, call.params["ref"])
+    lender = backups.lender_of(call.services.cluster, request)
+    await _record(call, application.name, INTO_FOLDER + request.folder, lender.name)
+    work = partial(backups.back_up, _steps(call), application, request)
+    return _start(call, f"the backup of {application.name}", _names(application), work)
+
+
+# ---- restores
+
+
+async def fetch(call: Call) -> Upgrade:
+    """``POST /v1/backups/{ref}/fetch``: join the caller with the sender of a backup in a lent folder."""
+    request: FetchRequest = call.body
+    name = call.params["ref"][:255]
+    lender = backups.lender_of(call.services.cluster, request)
+    await _record(call, name, f"volume restore --folder {request.folder}", lender.name)
+    return Upgrade(call.services.members.open_stream(lender.node_uid, FetchTarget(name, request.folder)))
+
+
+async def receive(call: Call) -> Upgrade:
+    """``POST /v1/nodes/{ref}/transfers/{name}``: join the caller with the receiver of a restore on a node."""
+    node = await lookup.member(call)
+    return Upgrade(call.services.members.open_stream(node.node_uid, ReceiveTarget(call.params["name"])))
+
+
+async def restore(call: Call) -> RestorePlan | TransferList:
+    """``POST /v1/restores``: choose the nodes for a restore, or begin it once its volumes are there."""
+    request: RestoreRequest = call.body
+    cluster, deployment = call.services.cluster, request.deployment
+    if repeated := call.services.transfers.jobs.find(call.key):
+        return TransferList(items=(repeated.view,))
+    specs = await deploy.checked_specs(call, deployment)
+    if not specs:
+        raise invalid_request("the restore has no workload", "restore another backup")
+    file_volumes.refuse_plain(deployment.workloads, specs, request.trees)
+    name = deployment.app or specs[0].name
+    owners = restore_plans.owners_of(cluster, specs, request.trees)
+    call.services.transfers.jobs.refuse_busy(spec.name for spec in specs)
+    if not request.replace:
+        restore_plans.refuse_present(cluster, pool_of(cluster), specs, owners, only=request.only)
+    transfer = to_node_name(f"restore-{name}") or ""
+    if deployment.dry_run:
+        wanted = lookup.member_named(call, request.node) if request.node else None
+        nodes = restore_plans.nodes_for(cluster, pool_of(cluster), specs, owners, wanted)
+        if request.only:
+            restore_plans.refuse_parting(cluster, specs, owners, nodes)
+        return RestorePlan(name=transfer, nodes={tree: node.name for tree, node in nodes.items()})
+    await refuse_missing(call.services, specs)
+    places: Places = {}
+    for tree in sorted(owners.keys() & request.nodes.keys()):
+        places.setdefault(lookup.member_named(call, request.nodes[tree]).node_uid, []).append(owners[tree])
+    await _record(call, name, "volume restore", ", ".join(sorted({*request.nodes.values()}))[:255])
+    work = partial(_restore, call, specs, transfer, places)
+    return _start(call, f"the restore of {name}", (spec.name for spec in specs), work)
+
+
+async def _restore(
+    call: Call, specs: Sequence[WorkloadSpec], transfer: str, places: Places, job: Job
+) -> None:
+    """Exchange the volumes and deploy, while nothing runs: no other version may see the restored data."""
+    steps, cluster = _steps(call), call.services.cluster
+    request: RestoreRequest = call.body
+    is_kept = request.only and any(restore_plans.current_workload(cluster, spec) for spec in specs)
+    found = () if is_kept else await _fetch_images(call, specs, places, job)
+    rows = list(filter(None, (restore_plans.current_workload(cluster, spec) for spec in specs)))
+    replicas = [(row.workload_id, number) for row in rows for number in row.numbers]
+    restored: list[str] = []
+    try:
+        async with steps.holding(replicas, "its data is restored"):
+            for node_uid, owners in places.items():
+                job.report(f"{cluster.called(node_uid)} writes the volumes")
+                losses = await steps.change_volumes(
+                    node_uid, InstallTarget(transfer, VOLUMES, tuple(owners), steps.clock.wall_ms())
+                )
+                restored.append(cluster.called(node_uid))
+                job.warn(*(f"the copy on {restored[-1]} lacks {loss}" for loss in losses))
+                job.warn(*filter(None, [backups.why_inexact(cluster, cluster.nodes[node_uid])]))
+            await steps.send_to(restore_plans.followers(rows, places))
+            if is_kept:  # an earlier version may not read the volumes that stay
+                items = tuple(
+                    ChangeView(
+                        name=shown_name(cluster, row.spec),
+                        change=Change.UNCHANGED,
+                        workload_id=row.workload_id,
+                    )
+                    for row in rows
+                )
+            else:
+                body = replace(request.deployment, found=found)
+                items = (await deploy.deploy(dataclasses.replace(call, body=body))).items
+            await steps.repeat_awaited(change.workload_id for change in items if change.workload_id)
+            await steps.begin_waiting(() if is_kept else (row.workload_id for row in rows))
+    except SwarmletError as failure:
+        if not restored:
+            raise
+        raise error(
+            Code.RESTORE_UNFINISHED, name=job.view.name, detail=failure.what, nodes=", ".join(restored)
+        ) from failure
+    versions = {row.workload_id: row.version for row in cluster.workloads.values()}
+    changes = (replace(change, version=versions.get(change.workload_id, 0)) for change in items)
+    job.view = replace(job.view, changes=tuple(changes))
+    job.report("the volumes are in place")
+
+
+async def _fetch_images(
+    call: Call, specs: Sequence[WorkloadSpec], places: Places, job: Job
+) -> tuple[Finding, ...]:
+    """Bring the images of a restore to the nodes of its volumes; return the digests that they go by.
+
+    Raises:
+        SwarmletError: A node cannot have an image.
+    """
+    request: RestoreRequest = call.body
+    found: list[Finding] = []
+    for spec in specs:
+        found += (
+            replace(one, name=spec.name)
+            for one in request.deployment.found or ()
+            if one.name == spec.own_name
+        )
+        pinned = pull_rules.with_findings(spec, found, 0)
+        nodes = {
+            uid for uid in places for owner in places[uid] if spec.together or owner.workload == spec.name
+        }
+        for node_uid in nodes if spec.kind.needs_engine else ():
+            job.report(f"{call.services.cluster.called(node_uid)} fetches the images")
+            fetched = await fetch_image(call.services.members, node_uid, pinned)
+            if fetched.failure is not None:
+                raise fetched.failure
+            if (request.identities or {}).get(spec.own_name, fetched.identity) != fetched.identity:
+                job.warn(
+                    f"{spec.own_name} gets another image than the one that wrote its data: {spec.image} came"
+                    f" from no registry, and means another one on {call.services.cluster.called(node_uid)}."
+                    " To keep an image in backups, deploy it after  stratoswarm image push IMAGE"
+                )
+    return tuple(found)
+
+
+# ---- moves
+
+
+async def move(call: Call) -> TransferList:
+    """``POST /v1/moves``: begin to move work with its volumes; the list is empty if it has none."""
+    request: MoveRequest = call.body
+    if repeated := call.services.transfers.jobs.find(call.key):
+        return TransferList(items=(repeated.view,))
+    cluster, node = call.services.cluster, lookup.member_named(call, request.node)
+    units = _requested_units(call, request, node) if request.workload else move_plans.units_on(cluster, node)
+    if not units:
+        return TransferList(items=())
+    workloads = [row.spec.name for unit in units for row, _ in unit.members]
+    call.services.transfers.jobs.refuse_busy(workloads)
+    pool, wanted = pool_of(cluster), node if request.workload else None
+    moves = [(unit, move_plans.target_for(cluster, pool, unit, wanted)) for unit in units]
+    for unit, target in moves:
+        await _record(call, unit.name, f"migrate --to {target.name}", unit.source.name)
+
+    async def work(job: Job) -> None:
+        for unit, target in moves:
+            await Move(_steps(call), unit, target, job).run()
+        if not request.workload:
+            await _drain(call, node)
+
+    name = f"the move of {units[0].name}" if request.workload else f"the drain of {node.name}"
+    return _start(call, name, workloads, work)
+
+
+def _requested_units(call: Call, request: MoveRequest, target: NodeRecord) -> list[Unit]:
+    cluster = call.services.cluster
+    application = application_named(cluster, to_node_name(request.workload) or "")
+    if application and any(row.stopping for row in application.workloads):
+        name = application.name
+        hint = (
+            f"deploy it, and then move it;  or  stratoswarm volume backup {name} {name}.tar"
+            f" && stratoswarm volume restore {name}.tar --to {target.name} --replace"
+        )
+        raise invalid_request(
+            f"{name} is stopped, and only what runs can show that it works after a move", hint
+        )
+    row = next((row for row in application.workloads if row.spec.together), None) if application else None
+    row = row or lookup.workload(dataclasses.replace(call, params={"ref": request.workload}))
+    if not row.spec.keeps_volumes:
+        return []
+    unit = move_plans.unit_of(cluster, row, 0 if row.spec.together else replica_to_move(row, request.replica))
+    if unit is not None and unit.source.node_uid == target.node_uid:
+        others = (
+            node
+            for node in cluster.nodes.values()
+            if node.node_uid != target.node_uid and node.state not in PAST
+        )
+        earlier = " && ".join(filter(None, (move_plans.removal(unit, node) for node in others)))
+        hint = f"nothing needs to move; its earlier data can go:  {earlier}"
+        raise invalid_request(
+            f"{unit.name} is on {target.name} already", hint if earlier else "nothing needs to move"
+        )
+    return [] if unit is None else [unit]
+
+
+async def _drain(call: Call, node: NodeRecord) -> None:
+    """Drain a node whose volumes have moved, unless it got new ones meanwhile."""
+    cluster = call.services.cluster
+    if new := move_plans.units_on(cluster, cluster.nodes[node.node_uid]):
+        detail = f"{new[0].name} has begun on {node.name} meanwhile, with volumes"
+        raise invalid_request(detail, f"stratoswarm nodes drain {node.name}")
+    await call.services.state_writer.apply(
+        SetAvailability(
+            at_ms=call.services.clock.wall_ms(),
+            actor=call.actor,
+            node_uid=node.node_uid,
+            availability=Availability.DRAINING,
+        )
+    )

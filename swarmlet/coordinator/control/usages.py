@@ -1,0 +1,85 @@
+"""Returns the current usage of replicas, which their nodes report."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Iterable
+
+import msgspec
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.nodes.node_stream import read_answer
+from swarmlet.errors import SwarmletError
+from swarmlet.link.stream_targets import UsageTarget
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.usage import NodeUsage, ReplicaUsage, UsageList
+from swarmlet.model.workload import AssignmentState
+
+#: Seconds for a node to answer.
+_ANSWER_S = 10.0
+#: Most nodes that are asked at a time.
+_AT_ONCE = 64
+
+
+async def usage(call: Call) -> UsageList:
+    """``GET /v1/usage`` and ``GET /v1/workloads/{ref}/usage``: the current usage of replicas."""
+    cluster = call.services.cluster
+    return await measure(
+        call, [lookup.workload(call)] if "ref" in call.params else cluster.workloads.values()
+    )
+
+
+async def measure(call: Call, rows: Iterable[WorkloadRecord]) -> UsageList:
+    """Return the current usage of the replicas of some workloads, which their nodes are asked for."""
+    cluster = call.services.cluster
+    places: defaultdict[str, list[AssignmentRecord]] = defaultdict(list)
+    for row in rows:
+        for record in cluster.latest(row.workload_id).values():
+            if record.state is AssignmentState.RUNNING:
+                places[record.node_uid].append(record)
+    turns = asyncio.Semaphore(_AT_ONCE)
+    items: list[ReplicaUsage] = []
+    silent: dict[str, str] = {}
+
+    async def ask(node_uid: str, records: list[AssignmentRecord]) -> None:
+        member = cluster.nodes.get(node_uid)
+        node = node_uid if member is None else member.name
+        try:
+            async with (
+                turns,
+                asyncio.timeout(_ANSWER_S),
+                call.services.members.open_stream(node_uid, UsageTarget()) as node_stream,
+            ):
+                node_usage = msgspec.msgpack.decode(await read_answer(node_stream), type=NodeUsage)
+        except SwarmletError as failure:
+            silent[node] = str(failure.fields.get("detail") or failure)
+            return
+        except (TimeoutError, msgspec.MsgspecError, UnicodeDecodeError) as failure:
+            silent[node] = (
+                "it does not answer" if isinstance(failure, TimeoutError) else "its answer is damaged"
+            )
+            return
+        used = {replica.assignment_id: replica for replica in node_usage.replicas}
+        for record in records:
+            replica, row = used.get(record.assignment_id), cluster.workloads.get(record.workload_id)
+            if replica is not None and row is not None:
+                items.append(
+                    ReplicaUsage(
+                        workload=row.spec.name,
+                        replica=record.replica,
+                        node=node,
+                        assignment_id=record.assignment_id,
+                        at_s=node_usage.at_s,
+                        cpu_s=replica.cpu_s,
+                        memory_mb=replica.memory_mb,
+                        memory_limit_mb=row.spec.resources.memory_mb,
+                        processes=replica.processes,
+                    )
+                )
+
+    await asyncio.gather(*(ask(node_uid, records) for node_uid, records in places.items()))
+    return UsageList(
+        items=tuple(sorted(items, key=lambda item: (item.workload, item.replica))), silent=silent
+    )

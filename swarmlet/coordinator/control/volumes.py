@@ -1,0 +1,241 @@
+"""Lists and removes volumes, and refuses to leave data behind without the user's consent."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterable
+
+import msgspec
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.nodes.node_stream import read_answer
+from swarmlet.coordinator.scheduling.volume_affinity import at_home
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.homes import known_on, volumes_of
+from swarmlet.coordinator.state.losses import losses, outdated_with
+from swarmlet.coordinator.store.work_commands import EnterReplica, Steer, SteerWorkload
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.link.stream_targets import VolumesTarget
+from swarmlet.model.membership import PAST
+from swarmlet.model.names import few
+from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.volume_list import VolumeList, VolumeView
+from swarmlet.model.volumes import Kept, Key, NodeVolumes, key_of
+
+#: Seconds for a node to measure its volumes, or to remove one.
+_ANSWER_S = 60.0
+
+
+async def volumes(call: Call) -> VolumeList:
+    """``GET /v1/volumes``: all volumes, with current sizes from the nodes that answer."""
+    cluster = call.services.cluster
+    # A node reports a new volume within seconds; a workload that runs there shows the volume at once.
+    running_on = {
+        record.node_uid
+        for row in cluster.workloads.values()
+        if row.spec.keeps_volumes
+        for record in cluster.latest(row.workload_id).values()
+    }
+    members = (node for node in cluster.nodes.values() if node.state not in PAST)
+    nodes = [node for node in members if known_on(node) or node.node_uid in running_on]
+    silent: dict[str, str] = {}
+
+    async def kept_on(node: NodeRecord) -> NodeVolumes:
+        try:
+            return await _request(call, node, VolumesTarget())
+        except SwarmletError as failure:
+            silent[node.name] = str(failure.fields.get("detail") or failure)
+            return NodeVolumes(volumes_of(node))
+
+    answers = await asyncio.gather(*map(kept_on, nodes))
+    items = [
+        _view(cluster, node, volume, [user for key, user in answer.used if key == volume.key])
+        for node, answer in zip(nodes, answers, strict=True)
+        for volume in answer.items
+    ]
+    listed = {(view.node_uid, (view.workload, view.replica, view.name)) for view in items}
+    items += [
+        _view(cluster, cluster.nodes[loss.node_uid], loss.volume)
+        for loss in losses(cluster)
+        if (loss.node_uid, loss.volume.key) not in listed
+    ]
+    items.sort(key=lambda view: (view.workload, view.name, view.replica, view.node))
+    return VolumeList(items=tuple(items), silent=silent)
+
+
+async def remove(call: Call) -> VolumeList:
+    """``DELETE /v1/nodes/{ref}/volumes/{workload}/{replica}/{name}``: remove a volume that nothing uses.
+
+    Removing a lost volume is the decision to begin without it; its node may be away or removed.
+    """
+    node, cluster = await lookup.node(call), call.services.cluster
+    workload, number, name = (call.params[part] for part in ("workload", "replica", "name"))
+    if not number.isdecimal():
+        raise error(Code.VOLUME_NOT_FOUND, name=f"{name} of replica {number[:20]} of {workload}")
+    key = workload, int(number), name
+    volume = cluster.homes.copies(key).get(node.node_uid, Kept(*key))
+    if not volume.lost:
+        await lookup.member(call)
+    view = _view(cluster, node, volume)
+    if view.used_by is not None:
+        raise error(Code.VOLUME_IN_USE, name=name, workload=workload, replica=number)
+    _refuse_older_copy(cluster, node, volume)
+    record = EnterReplica(
+        at_ms=call.services.clock.wall_ms(),
+        actor=call.actor,
+        workload_id="",
+        name=workload,
+        replica=key[1],
+        node=node.name,
+        program=f"volume rm {name}",
+    )
+    if node.state not in PAST:
+        await call.services.state_writer.apply(record)
+        try:
+            await _request(call, node, VolumesTarget(key))
+        except SwarmletError as failure:
+            if not volume.lost or failure.code not in {Code.NODE_UNREACHABLE, Code.VOLUME_NOT_FOUND}:
+                raise
+    forget = tuple(dict.fromkeys((node.node_uid, *outdated_with(cluster, node, volume))))
+    now_ms = call.services.clock.wall_ms()
+    await call.services.state_writer.apply(replace(record, at_ms=now_ms, volume=name, forget=forget))
+    return VolumeList(items=(view,))
+
+
+def _refuse_older_copy(cluster: ClusterState, node: NodeRecord, volume: Kept) -> None:
+    """Refuse to forget a lost volume while an older copy would take its place."""
+    for loss in losses(cluster) if volume.lost else ():
+        if (loss.node_uid, loss.volume.key) != (node.node_uid, volume.key) or not loss.older_uid:
+            continue
+        if cluster.homes.copies(volume.key)[loss.older_uid].used_ms < volume.used_ms:
+            older, name = cluster.called(loss.older_uid), f"{volume.workload}/{volume.name}"
+            replica = f" --replica {volume.replica}" if volume.replica else ""
+            raise invalid_request(
+                f"{older} has an older copy of {name}, with which the replica might begin",
+                f"stratoswarm volume rm {name} --node {older}{replica}  destroys that first;"
+                f"  stratoswarm migrate {volume.workload} --to {older}{replica} --leave-volumes"
+                "  goes on with it",
+            )
+
+
+async def _request(call: Call, node: NodeRecord, target: VolumesTarget) -> NodeVolumes:
+    """Send a request about volumes to a node, and return the volumes that it has afterwards."""
+    try:
+        async with (
+            asyncio.timeout(_ANSWER_S),
+            call.services.members.open_stream(node.node_uid, target) as node_stream,
+        ):
+            return msgspec.msgpack.decode(await read_answer(node_stream), type=NodeVolumes)
+    except (TimeoutError, msgspec.MsgspecError, UnicodeDecodeError) as failure:
+        detail = "it does not answer" if isinstance(failure, TimeoutError) else "its answer is damaged"
+        raise error(Code.NODE_UNREACHABLE, node=node.name, detail=detail) from None
+
+
+def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection[str] = ()) -> VolumeView:
+    """Return the view of a volume; ``users`` are the assignments that its node has given it to."""
+    used_by, limit, known = None, None, cluster.homes.copies(kept.key).get(node.node_uid)
+    for record in cluster.live_on(node.node_uid):
+        spec = cluster.version(record.workload_id, record.version).spec
+        if used_by is None and record.assignment_id in users:  # only the node knows what images declare
+            used_by = record.assignment_id
+        for volume in spec.volumes:
+            if key_of(spec, record.replica, volume) == kept.key:
+                used_by, limit = record.assignment_id, volume.size_mb
+    app, service = _names_in_application(cluster, kept.workload)
+    return VolumeView(
+        name=kept.name,
+        workload=kept.workload,
+        replica=kept.replica,
+        node=node.name,
+        node_uid=node.node_uid,
+        size=kept.size or (known.size if kept.lost and known else 0),
+        used_ms=kept.used_ms,
+        limit=None if limit is None else limit * 1_000_000,
+        used_by=used_by,
+        backed_up_ms=kept.backed_up_ms or None,
+        lost=kept.lost,
+        app=app,
+        service=service,
+    )
+
+
+def _names_in_application(cluster: ClusterState, name: str) -> tuple[str, str]:
+    """Return the application of the last workload with a name and volumes, and its name there, if any."""
+    rows = (cluster.workloads[workload_id] for workload_id in cluster.names.named(name))
+    last = max((row for row in rows if row.spec.keeps_volumes), key=lambda row: row.created_ms, default=None)
+    return (last.spec.app, last.spec.own_name) if last is not None and last.spec.app else ("", "")
+
+
+# ---- volumes that are left behind
+
+
+async def leave(call: Call, node: NodeRecord, hint: str, *, agreed: bool) -> None:
+    """Let the replicas whose volumes are on a node start elsewhere, with empty volumes.
+
+    Args:
+        call: The request that moves the replicas away.
+        node: The node.
+        hint: A way to move them without a loss.
+        agreed: Whether the user agreed to leave the volumes behind.
+
+    Raises:
+        SwarmletError: ``SWL-593``: there are such volumes, and the user did not agree.
+    """
+    cluster = call.services.cluster
+    replicas_here, declared = list(at_home(cluster, node.node_uid)), _declared(cluster, node)
+    if (replicas_here or declared) and not agreed:
+        raise left_behind(node, replicas_here, hint, declared)
+    replicas: dict[str, list[int]] = {}
+    for workload, replica in replicas_here:
+        replicas.setdefault(workload.workload_id, []).append(replica)
+    for workload_id, numbers in replicas.items():
+        row = cluster.workloads[workload_id]
+        rollout = replace(row.rollout, left=left(cluster, row, numbers), revision=row.rollout.revision + 1)
+        await call.services.state_writer.apply(
+            SteerWorkload(
+                at_ms=call.services.clock.wall_ms(),
+                actor=call.actor,
+                steer=Steer(workload_id, row.version, rollout),
+            )
+        )
+
+
+def left(cluster: ClusterState, workload: WorkloadRecord, replicas: Iterable[int]) -> dict[int, int]:
+    """Return the volumes that a workload leaves behind, with those of ``replicas`` added."""
+    latest = cluster.latest(workload.workload_id)
+    return workload.rollout.left | {
+        replica: latest[replica].epoch if replica in latest else 0 for replica in replicas
+    }
+
+
+def _declared(cluster: ClusterState, node: NodeRecord) -> list[Key]:
+    """Return the volumes of the replicas on a node that run together: their images may declare some."""
+    specs = (
+        (cluster.version(record.workload_id, record.version).spec, record.replica)
+        for record in cluster.live_on(node.node_uid)
+    )
+    owners = {
+        (spec.name, replica) for spec, replica in specs if spec.together and spec.mode is not Mode.DAEMON
+    }
+    return [volume.key for volume in volumes_of(node) if volume.key[:2] in owners]
+
+
+def left_behind(
+    node: NodeRecord, replicas: Iterable[tuple[WorkloadRecord, int]], hint: str, declared: Iterable[Key] = ()
+) -> SwarmletError:
+    """Return the refusal to leave the volumes of these replicas, and ``declared`` ones, on a node."""
+    sizes = {volume.key: volume.size for volume in volumes_of(node)}
+    keys = [key_of(row.spec, replica, volume) for row, replica in replicas for volume in row.spec.volumes]
+    names = [
+        f"{key[2]} of {key[0]}, replica {key[1]}{_size_text(sizes.get(key, 0))}"
+        for key in dict.fromkeys((*keys, *declared))
+    ]
+    return error(Code.VOLUME_LEFT_BEHIND, node=node.name, volumes=few(names, 5), hint=hint)
+
+
+def _size_text(size: int) -> str:
+    """Return the size of a volume as text, if the size is known."""
+    return f" ({size / 1e6:.3g} MB)" if size else ""

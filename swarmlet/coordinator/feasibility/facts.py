@@ -1,0 +1,291 @@
+"""Defines the inputs of placement: :class:`Demand` of a workload, :class:`NodeFacts` and usage. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
+
+from swarmlet.model.constraints import Constraint, parse_constraint
+from swarmlet.model.devices import Lent
+from swarmlet.model.features import MAPS_ROOT, Feature, needs, needs_root, network_rights
+from swarmlet.model.health import Health
+from swarmlet.model.interpreter import Interpreter
+from swarmlet.model.membership import RETURNED, Availability, NodeState
+from swarmlet.model.node_conditions import Ailment, idle_for, strain_of
+from swarmlet.model.profile import UNENFORCED, container_architecture, gaps
+from swarmlet.model.records import NodeRecord
+from swarmlet.model.spec import Folder, Isolation, Mode, size_of
+from swarmlet.model.workload import NO_PORTS, Kind, OnPartition, Resources, WorkloadSpec, files_of, own_ports
+
+#: Memory reserved for the system and the agent if the owner set no SWARM_MAX_MEMORY_MB, in MB: the larger of
+#: a fixed amount and a share.
+RESERVED_MB = 150.0
+RESERVED_SHARE = 0.05
+#: Concurrent tasks of one batch for each core of a node.
+TASKS_A_CORE = 2
+#: Names of the limits that owners set.
+CPU_LIMIT: Final = "cpu_cores"
+MEMORY_LIMIT: Final = "memory_mb"
+
+
+_Ports = frozenset[int]
+
+
+class Usage(NamedTuple):
+    """The total demand of the replicas assigned to one node.
+
+    ``open_cpu`` and ``open_memory`` count replicas without a request, in parts of the node's capacity
+    (``model/shares.py``). ``ports`` and ``gpus`` are those that replicas use exclusively.
+    """
+
+    replicas: int = 0
+    cpu: float = 0.0
+    memory_mb: float = 0.0
+    open_cpu: int = 0
+    open_memory: int = 0
+    ports: frozenset[int] = NO_PORTS
+    gpus: int = 0
+
+    def plus(self, resources: Resources, ports: frozenset[int] = NO_PORTS) -> Usage:
+        """Return the usage with one more replica."""
+        return Usage(
+            self.replicas + 1,
+            self.cpu + (resources.cpu or 0.0),
+            self.memory_mb + (resources.memory_mb or 0),
+            self.open_cpu + (resources.cpu is None),
+            self.open_memory + (resources.memory_mb is None),
+            self.ports | ports if ports else self.ports,
+            self.gpus + resources.gpus,
+        )
+
+    def minus(self, resources: Resources, ports: frozenset[int] = NO_PORTS) -> Usage:
+        """Return the usage with one replica less."""
+        return Usage(
+            self.replicas - 1,
+            self.cpu - (resources.cpu or 0.0),
+            self.memory_mb - (resources.memory_mb or 0),
+            self.open_cpu - (resources.cpu is None),
+            self.open_memory - (resources.memory_mb is None),
+            self.ports - ports if ports else self.ports,
+            self.gpus - resources.gpus,
+        )
+
+    def union(self, other: Usage) -> Usage:
+        """Return the least usage that covers both usages in every resource."""
+        pairs: Iterator[tuple[Any, Any]] = zip(self, other, strict=True)
+        return Usage(
+            *(left | right if isinstance(left, frozenset) else max(left, right) for left, right in pairs)
+        )
+
+
+class Capacity(NamedTuple):
+    """The resources of a node for all workloads together; ``None`` is "not known"."""
+
+    cpu: float | None
+    memory_mb: float | None
+    gpus: int = 0  # only those that workloads can use
+
+
+class Demand(NamedTuple):
+    """All properties of a workload that filters and scores need, with its constraints parsed."""
+
+    kind: Kind
+    singleton: bool  # two copies must never run
+    needs: tuple[Feature, ...]
+    node_type: str | None
+    constraints: tuple[Constraint, ...]
+    resources: Resources
+    paced: bool = False  # tasks of a batch: a node runs only a few at a time
+    platforms: tuple[str, ...] = ()  # platforms of its image, where they are known
+    ports: frozenset[int] = NO_PORTS  # ports of the node that it uses exclusively
+    packages: tuple[Interpreter, ...] = ()  # interpreters that its Python packages are for
+    strict: bool = False  # needs a kernel that enforces the whole sandbox
+    devices: tuple[str, ...] = ()  # names of the node's devices that it uses
+    folders: tuple[Folder, ...] = ()  # folders of the node that it uses
+    stays: bool = False  # its replicas run only where their volumes are
+    files: int = 0  # size of its files, in bytes
+    published: frozenset[int] = NO_PORTS  # ports that the coordinator publishes under the same number
+    root: bool = False  # its containers have to begin as root
+    rights: tuple[str, ...] = ()  # capabilities of the node that it needs for its network
+    own_program: bool = False  # it brings a program, or packages with machine code
+
+    def most(self, facts: NodeFacts) -> int | None:
+        """Return the most concurrent replicas on a node; ``None`` when only its room limits them."""
+        share = TASKS_A_CORE / 4 if facts.strain else TASKS_A_CORE
+        return max(1, int(share * (facts.capacity.cpu or 1))) if self.paced else None
+
+
+class NodeFacts(NamedTuple):
+    """All properties of a node that filters and scores need, except its usage, name and labels.
+
+    Attributes:
+        state: The node's state.
+        state_reason: The reason of a state other than ready.
+        availability: Whether an administrator allows new replicas on the node.
+        health: The health that the node reports.
+        features: The features of the agent.
+        version: The version of the agent.
+        engine: Whether a container engine answers on the node.
+        old_engine: Whether the node has one that is too old to be used.
+        docker: Whether the node's token allows the container engine.
+        forgotten: The node's name, if its token is missing after a restore.
+        node_class: The node's class.
+        capacity: The resources for workloads.
+        limited: Names of the resources that the owner limits.
+        overdue: Whether the node's certificate has expired, and it has not connected with another.
+        ails: The reported trouble that keeps new replicas off the node; empty when there is none.
+        battery: Whether the node may run on a battery.
+        bounds: Whether the kernel enforces the memory and processor limits of processes.
+        architecture: The architecture for which the node runs containers.
+        python: The interpreter of the agent.
+        python_closed: The reason why workloads cannot use that interpreter, if any.
+        gpu: Whether the node's token allows its graphics processors.
+        idle_gpus: The reason why workloads can use none of the graphics processors, if so.
+        gaps: The parts of the sandbox that the kernel does not fully enforce.
+        device: Whether the node's token allows its devices.
+        lent: The devices and folders that the owner lends.
+        strain: The strain that reduces new work: heat, or too little power.
+        metered: Whether the node's connection is metered.
+        storage_gb: The disk space that the owner lends, if limited.
+        here: Whether the node shares the coordinator's ports.
+        root: Whether containers may begin as root there.
+        rights: What containers may do there with the network.
+        noexec: Whether the node's data directory is mounted noexec.
+        falters: Whether work lately did not start by a fault of the node.
+    """
+
+    state: NodeState
+    state_reason: str
+    availability: Availability
+    health: Health
+    features: tuple[str, ...]
+    version: str
+    engine: bool
+    docker: bool
+    forgotten: str
+    node_class: str
+    capacity: Capacity
+    limited: tuple[str, ...]
+    overdue: bool = False
+    ails: str = ""
+    battery: bool = False
+    bounds: bool = True
+    architecture: str | None = None
+    python: Interpreter | None = None
+    python_closed: str = ""
+    gpu: bool = False
+    idle_gpus: str = ""
+    gaps: tuple[str, ...] = ()
+    device: bool = False
+    lent: tuple[Lent, ...] = ()
+    strain: str = ""
+    metered: bool = False
+    storage_gb: float | None = None
+    here: bool = False
+    root: bool = False
+    rights: tuple[str, ...] = ()
+    noexec: bool = False
+    falters: bool = False
+    old_engine: bool = False
+
+
+def demand_of(spec: WorkloadSpec) -> Demand:
+    """Return the demand of a workload, whose specification was checked at submission."""
+    return Demand(
+        kind=spec.kind,
+        singleton=spec.on_partition is OnPartition.STOP,
+        needs=needs(spec),
+        node_type=spec.node_type,
+        constraints=tuple(
+            parse_constraint(text, of_container=spec.kind.needs_engine) for text in spec.constraints
+        ),
+        resources=spec.resources,
+        paced=spec.mode is Mode.BATCH,
+        platforms=() if spec.pushed is None else spec.pushed.platforms,
+        ports=own_ports(spec),
+        packages=tuple(package.interpreter for package in spec.packages),
+        strict=spec.isolation is Isolation.STRICT,
+        devices=spec.devices,
+        folders=spec.folders or (),
+        stays=bool(spec.volumes),
+        files=size_of(files_of(spec)),
+        published=own_ports(spec) & {port_spec.publish for port_spec in spec.ports}
+        if spec.ports
+        else NO_PORTS,
+        root=needs_root(spec),
+        rights=network_rights(spec),
+        own_program=_has_own_program(spec),
+    )
+
+
+def _has_own_program(spec: WorkloadSpec) -> bool:
+    program = spec.command[0] if spec.command else ""
+    wheels = (file.path for packages in spec.packages for file in packages.files)
+    has_machine_code = any(not wheel.endswith("-any.whl") for wheel in wheels)
+    return has_machine_code or (spec.kind is Kind.PROCESS and "/" in program and not program.startswith("/"))
+
+
+def facts_of(  # noqa: PLR0913 - one parameter for each source
+    node: NodeRecord,
+    health: Health = Health.OK,
+    features: tuple[str, ...] = (),
+    *,
+    overdue: bool = False,
+    ailments: tuple[str, ...] = (),
+    lent: tuple[Lent, ...] = (),
+    here: bool = False,
+) -> NodeFacts:
+    """Return the facts of a node from its record and its last reports."""
+    gpus = node.profile.gpus or ()
+    return NodeFacts(
+        state=node.state,
+        state_reason="" if node.state is NodeState.READY else node.state_reason,
+        availability=node.availability,
+        health=health,
+        features=features,
+        version=node.version,
+        engine=node.profile.container_engine is not None,
+        old_engine=bool(node.profile.old_engine),
+        docker="docker" in node.capabilities,
+        forgotten=node.name if node.jti == RETURNED else "",
+        node_class=node.profile.classification.node_class,
+        capacity=capacity_of(node),
+        limited=tuple(limit for limit in (CPU_LIMIT, MEMORY_LIMIT) if limit in node.limits),
+        overdue=overdue,
+        ails=idle_for(ailments),
+        battery=node.profile.capabilities.battery_powered is True,
+        bounds=UNENFORCED not in {node.profile.enforcement.memory, node.profile.enforcement.cpu},
+        architecture=container_architecture(node.profile),
+        python=node.profile.python,
+        python_closed=node.profile.python_closed or "",
+        gpu="gpu" in node.capabilities,
+        idle_gpus=gpus[0].lacks if gpus and all(gpu.lacks for gpu in gpus) else "",
+        gaps=gaps(node.profile.enforcement),
+        device="device" in node.capabilities,
+        lent=lent,
+        strain=strain_of(ailments),
+        noexec=Ailment.NOEXEC in ailments,
+        falters=Ailment.CANNOT_START in ailments,
+        metered=Ailment.METERED in ailments,
+        storage_gb=node.limits.get("storage_gb"),
+        here=here,
+        root="root" in node.capabilities or MAPS_ROOT in features,
+        rights=tuple(right for right in ("host-network", "net-admin") if right in node.capabilities),
+    )
+
+
+def capacity_of(node: NodeRecord) -> Capacity:
+    """Return the capacity for workloads: the owner's limits, else the hardware less a reserve."""
+    hardware = node.profile.hardware
+    memory_mb = None
+    if hardware.memory_gb is not None:
+        total_mb = hardware.memory_gb * 1000
+        memory_mb = max(0.0, total_mb - max(RESERVED_MB, total_mb * RESERVED_SHARE))
+        if "memory_mb" in node.limits:
+            memory_mb = min(total_mb, node.limits["memory_mb"])
+    else:
+        memory_mb = node.limits.get("memory_mb")
+    cpu = hardware.cpu_cores
+    if "cpu_cores" in node.limits:
+        cpu = node.limits["cpu_cores"] if cpu is None else min(cpu, node.limits["cpu_cores"])
+    return Capacity(cpu, memory_mb, sum(not gpu.lacks for gpu in node.profile.gpus or ()))

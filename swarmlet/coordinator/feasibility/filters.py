@@ -1,0 +1,328 @@
+"""Filters nodes that cannot run a replica, each with a reason in plain words. Pure.
+
+Filters run in a fixed order, the most informative first, and the first refusal is the shown reason. The order
+is: the node's facts (:func:`barred`), the workload's constraints (:func:`unmet`), the node's free room
+(:func:`crowded`).
+
+A filter depends only on a workload's :class:`Demand` and a node's :class:`NodeFacts`. So one judgement
+holds for all nodes with equal facts, and for all workloads with equal demands.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Iterable
+from typing import NamedTuple
+
+from swarmlet.coordinator.feasibility.facts import CPU_LIMIT, MEMORY_LIMIT, Demand, NodeFacts, Usage
+from swarmlet.link.messages import MOST_ASSIGNMENTS
+from swarmlet.model.constraints import Constraint, explain
+from swarmlet.model.devices import asked, find_lent
+from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_text
+from swarmlet.model.features import SHARES, UNGUARDED, lacking
+from swarmlet.model.health import Health
+from swarmlet.model.interpreter import explained, fits, words
+from swarmlet.model.membership import Availability, NodeState
+from swarmlet.model.node_conditions import MEANINGS, Ailment
+from swarmlet.model.oci import runs_on
+from swarmlet.model.records import NodeRecord
+from swarmlet.model.shares import PARTS
+from swarmlet.model.workload import Kind
+
+#: Most replicas on a node: as many as one snapshot holds, with room for recently ended ones.
+MOST_REPLICAS = MOST_ASSIGNMENTS - 32
+#: Why a node whose certificate has ended gets no new work.
+OVERDUE = "its certificate has expired, and it has not renewed it yet"
+
+
+class NodeRefusal(NamedTuple):
+    """The filter that refuses a node, and its reason."""
+
+    filter: str
+    reason: str
+
+
+class _Resource(NamedTuple):
+    """A resource that is requested in amounts, with its texts for refusals."""
+
+    filter: str
+    limit: str
+    option: str
+    unknown: str
+    amount: Callable[[float], str]
+    free: str
+
+
+_CPU = _Resource(
+    "cpu",
+    CPU_LIMIT,
+    "--cpu",
+    "how many cores it has is not known",
+    lambda cores: f"{cores:g} core{'' if cores == 1 else 's'}",
+    "{:g} of {:g} free",
+)
+_MEMORY = _Resource(
+    "memory",
+    MEMORY_LIMIT,
+    "--memory",
+    "how much memory it has is not known",
+    lambda megabytes: f"{megabytes:.10g} MB",
+    "{:.0f} of {:.0f} MB free",
+)
+
+
+# ---- facts of the node
+
+
+def _state(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - every filter has one shape
+    if facts.state is NodeState.READY:
+        return None
+    return f"it is {facts.state.in_words}: {facts.state_reason}"
+
+
+def _availability(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - as above
+    if facts.availability is Availability.ACTIVE:
+        return None
+    action = "drained" if facts.availability is Availability.DRAINING else facts.availability
+    return f"an administrator has {action} it"
+
+
+def _certificate(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - as above
+    return OVERDUE if facts.overdue else None
+
+
+def _health(demand: Demand, facts: NodeFacts) -> str | None:
+    if facts.health is not Health.FAILING:
+        return MEANINGS[Ailment.NOEXEC].words if facts.noexec and demand.own_program else None
+    return facts.ails or "its disk is full or cannot be written"
+
+
+def _version(demand: Demand, facts: NodeFacts) -> str | None:
+    lacks = lacking(demand.needs, facts.features)
+    return None if lacks is None else f"its agent ({facts.version}) has no {lacks}"
+
+
+def _guard(demand: Demand, facts: NodeFacts) -> str | None:
+    """Refuse a container that must never run twice if it would survive a killed agent."""
+    if not demand.kind.needs_engine or not demand.singleton or UNGUARDED not in facts.features:
+        return None
+    return "its agent is a container itself, and if it were killed nothing would end this one in time"
+
+
+def _capability(demand: Demand, facts: NodeFacts) -> str | None:
+    if not demand.kind.needs_engine:
+        return None
+    if not facts.engine:
+        too_old = f"its container engine is too old: API {api_text(OLDEST_API)} or newer is needed"
+        return too_old if facts.old_engine else "no container engine answers there"
+    if not facts.docker:
+        return _not_allowed("docker", facts)
+    if demand.root and not facts.root:
+        return "containers may not begin as root there: stratoswarm nodes grant NODE --allow root"
+    missing = next((right for right in demand.rights if right not in facts.rights), None)
+    return None if missing is None else f"its owner does not allow {missing}"
+
+
+def _not_allowed(capability: str, facts: NodeFacts) -> str:
+    if facts.forgotten:
+        return f"a backup forgot its token: stratoswarm nodes grant {facts.forgotten} --allow {capability}"
+    return f"its token did not allow {capability}"
+
+
+def _device(demand: Demand, facts: NodeFacts) -> str | None:
+    if not demand.devices:
+        return None
+    sources = [asked(device).source for device in demand.devices]
+    lent = [(source, find_lent(facts.lent, source)) for source in sources]
+    for name, device in lent:
+        if device is None:
+            return f"its owner does not lend {name}: SWARM_DEVICES on the node lists what workloads may use"
+    if not facts.device:
+        return _not_allowed("device", facts)
+    troubled = ((name, device.trouble) for name, device in lent if device and device.trouble)
+    return next((f"{name} cannot be used there: {trouble}" for name, trouble in troubled), None)
+
+
+def _folder(demand: Demand, facts: NodeFacts) -> str | None:
+    lent = {folder.name: folder for folder in facts.lent if folder.path}
+    for wanted in demand.folders:
+        name, folder = wanted.name, lent.get(wanted.name)
+        if folder is None:
+            return f"its owner does not lend the folder {name}: SWARM_FOLDERS={name}=/PATH on the node does"
+        if folder.trouble:
+            return f"the folder {name} cannot be used there: {folder.trouble}"
+        if folder.read_only and not wanted.read_only:
+            return f"its owner lends the folder {name} to read alone"
+    return None
+
+
+def _gpu(facts: NodeFacts) -> NodeRefusal | None:
+    """Return why a node has no graphics processors for workloads, whatever else runs there."""
+    if not facts.capacity.gpus:
+        lacks = f"work cannot use its GPU: {facts.idle_gpus}" if facts.idle_gpus else "it has no GPU"
+        return NodeRefusal("gpu", lacks)
+    if facts.gpu:
+        return None
+    forgotten = f"a backup forgot its token: stratoswarm nodes grant {facts.forgotten} --allow gpu"
+    return NodeRefusal("capability", forgotten if facts.forgotten else "its token did not allow gpu")
+
+
+def _image(demand: Demand, facts: NodeFacts) -> str | None:
+    if runs_on(demand.platforms, facts.architecture):
+        return None
+    why = f"the image is made for {', '.join(demand.platforms)}, and its processor is {facts.architecture}"
+    own = facts.architecture or ""
+    if own in WIDER and runs_on(demand.platforms, WIDER[own]):
+        return f"{why} for containers: a 32-bit system needs an image for {PLATFORMS[own]}"
+    return why
+
+
+def _python(demand: Demand, facts: NodeFacts) -> str | None:
+    if demand.kind is not Kind.PYTHON or not facts.python_closed:
+        return None
+    return f"its {explained(facts.python_closed)}"
+
+
+def _packages(demand: Demand, facts: NodeFacts) -> str | None:
+    if not demand.packages or any(fits(interpreter, facts.python) for interpreter in demand.packages):
+        return None
+    interpreter_text = "its Python is not known" if facts.python is None else f"it has {words(facts.python)}"
+    return f"{interpreter_text}, for which no packages were brought: deploy the workload again"
+
+
+def _storage(demand: Demand, facts: NodeFacts) -> str | None:
+    if facts.storage_gb is None or demand.files <= facts.storage_gb * 1e9:
+        return None
+    lent = f"it lends {facts.storage_gb * 1000:g} MB of disk"
+    return f"the files for it take {demand.files / 1e6:.1f} MB, and {lent}"
+
+
+def _class(demand: Demand, facts: NodeFacts) -> str | None:
+    wanted_class, node_class = demand.node_type, facts.node_class
+    if wanted_class is None or wanted_class.lower() == node_class.lower():
+        return None
+    return f"its class is {node_class}, wanted is {wanted_class}"
+
+
+def _isolation(demand: Demand, facts: NodeFacts) -> str | None:
+    """Refuse strict isolation where the kernel cannot enforce it; the engine isolates containers."""
+    if not demand.strict or demand.kind.needs_engine or not facts.gaps:
+        return None
+    return f"isolation is strict, and there nothing fully enforces: {', '.join(facts.gaps)}"
+
+
+# ---- free room
+
+
+class _Request(NamedTuple):
+    """The requested amount of a resource; without an amount ``share`` counts, as a part of the capacity."""
+
+    amount: float | None
+    share: float
+
+
+def _room(
+    good: _Resource, request: _Request, lent: float | None, used: tuple[float, float], *, bounded: bool
+) -> NodeRefusal | None:
+    """Refuse a request that exceeds the free part of ``good``; ``used`` has the amount and shares in use."""
+    if lent is None:
+        return NodeRefusal(good.filter, good.unknown)
+    amount, shares = used
+    free = lent - amount - (shares * lent if bounded else 0.0)
+    # Sums of decimal fractions have rounding errors, so tolerate a millionth of a core.
+    if (request.share * lent if request.amount is None else request.amount) <= free + 1e-6:
+        return None
+    return _too_little(good, request, max(free, 0), lent)
+
+
+@functools.lru_cache(maxsize=4096)
+def _too_little(good: _Resource, request: _Request, free: float, lent: float) -> NodeRefusal:
+    if request.amount is not None:
+        wanted = f"{good.amount(request.amount)} asked"
+    else:
+        share = "all" if request.share == 1 else good.amount(round(request.share * lent, 3))
+        wanted = f"{share} asked, as {good.option} is not given"
+    return NodeRefusal(good.filter, f"{wanted}, {good.free.format(free, lent)}")
+
+
+def _too_few(requested: int, free: int, total: int) -> NodeRefusal:
+    return NodeRefusal(
+        "gpu", f"{requested} GPU{'' if requested == 1 else 's'} asked, {max(free, 0)} of {total} free"
+    )
+
+
+_NODE_FILTERS: tuple[tuple[str, Callable[[Demand, NodeFacts], str | None]], ...] = (
+    ("state", _state),
+    ("availability", _availability),
+    ("certificate", _certificate),
+    ("health", _health),
+    ("version", _version),
+    ("guard", _guard),
+    ("capability", _capability),
+    ("image", _image),
+    ("class", _class),
+    ("python", _python),
+    ("packages", _packages),
+    ("isolation", _isolation),
+    ("device", _device),
+    ("folder", _folder),
+    ("storage", _storage),
+)
+
+
+def barred(demand: Demand, facts: NodeFacts) -> NodeRefusal | None:
+    """Return why nodes with these facts cannot run a replica of ``demand``, whatever else they run."""
+    for name, judge in _NODE_FILTERS:
+        if (reason := judge(demand, facts)) is not None:
+            return NodeRefusal(name, reason)
+    if demand.published and facts.here:
+        port = min(demand.published)
+        reason = f"the cluster itself publishes port {port} there: let the program have another"
+        return NodeRefusal("port", reason)
+    # Not in the table, to save a call for most workloads, which need no graphics processor.
+    return _gpu(facts) if demand.resources.gpus else None
+
+
+def excluded(demand: Demand, node: NodeRecord, facts: NodeFacts) -> NodeRefusal | None:
+    """Return why a node can never run a replica of ``demand``, whatever its state and usage."""
+    for name, judge in (("version", _version), ("class", _class)):
+        if (reason := judge(demand, facts)) is not None:
+            return NodeRefusal(name, reason)
+    return unmet(demand.constraints, node)
+
+
+def unmet(constraints: Iterable[Constraint], node: NodeRecord) -> NodeRefusal | None:
+    """Return the first constraint that ``node`` does not meet."""
+    for constraint in constraints:
+        if (reason := explain(constraint, node)) is not None:
+            return NodeRefusal("constraints", reason)
+    return None
+
+
+def crowded(demand: Demand, facts: NodeFacts, usage: Usage) -> NodeRefusal | None:
+    """Return why nodes with these facts and this usage have no room for a replica of ``demand``."""
+    if usage.replicas >= MOST_REPLICAS:
+        reason = f"it has {usage.replicas} replicas, and a node may have {MOST_REPLICAS}"
+        return NodeRefusal("replicas", reason)
+    if taken := demand.ports & usage.ports:
+        return NodeRefusal("port", f"a replica there listens on port {min(taken)} already")
+    requested, lent, refusal = demand.resources, facts.capacity, None
+    if requested.gpus and requested.gpus > (free := lent.gpus - usage.gpus):
+        return _too_few(requested.gpus, free, lent.gpus)
+    # An older agent runs a replica without a request only when no other replica runs there.
+    whole = 1 if SHARES not in facts.features else PARTS
+    share = 1 / whole
+    bounded = _CPU.limit in facts.limited
+    if requested.cpu is not None or bounded:
+        used = usage.cpu, usage.open_cpu / whole
+        refusal = _room(_CPU, _Request(requested.cpu, share), lent.cpu, used, bounded=bounded)
+    bounded = _MEMORY.limit in facts.limited
+    if refusal is None and (requested.memory_mb is not None or bounded):
+        used = usage.memory_mb, usage.open_memory / whole
+        refusal = _room(_MEMORY, _Request(requested.memory_mb, share), lent.memory_mb, used, bounded=bounded)
+    return refusal
+
+
+def refuse(demand: Demand, node: NodeRecord, facts: NodeFacts, usage: Usage) -> NodeRefusal | None:
+    """Return the first reason why one node cannot run a replica of ``demand``, or ``None`` when it can."""
+    return barred(demand, facts) or unmet(demand.constraints, node) or crowded(demand, facts, usage)

@@ -1,0 +1,1 @@
+"""Accepts HTTP connections, authenticates their senders and writes answers. Knows no route."""

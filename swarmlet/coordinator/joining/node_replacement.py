@@ -1,0 +1,80 @@
+"""Decides what a token inherits from the node that it replaces, and what its maker must be told. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.joining.admission_rules import Ceiling
+from swarmlet.coordinator.joining.token_claims import NO_ROOT
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.homes import known_on
+from swarmlet.coordinator.state.names import shown_name
+from swarmlet.errors import invalid_request
+from swarmlet.model.constraints import explain, parse_constraint
+from swarmlet.model.membership import PAST, Availability, NodeState
+from swarmlet.model.names import few
+from swarmlet.model.records import NodeRecord
+from swarmlet.model.requests import MintRequest
+from swarmlet.model.workload import WorkloadSpec
+
+#: Most names in one sentence.
+_SHOWN = 5
+
+
+def inheriting(request: MintRequest, node: NodeRecord, ceiling: Ceiling) -> MintRequest:
+    """Return a request for the token that replaces a node, whose own token had this ceiling.
+
+    The request's capabilities add to the node's, and its classes stand in for the node's. Networks are not
+    inherited: they limit where a token is used, and a new device is often set up elsewhere.
+
+    Raises:
+        SwarmletError: ``SWL-608`` for several uses, or for a pattern of names.
+    """
+    hint = f"stratoswarm cluster create-join-token --replace {node.name}"
+    if request.max_uses != 1:
+        raise invalid_request(f"only one device can replace {node.name}, not {request.max_uses}", hint)
+    if request.name_pattern:
+        raise invalid_request(f"the device gets the name {node.name}, so --name has no use", hint)
+    asked = {word.strip().lower() for word in request.allow}
+    allow = {*ceiling.allow, *node.capabilities, *asked}
+    if NO_ROOT in asked or not ("docker" in asked or "root" in allow):
+        allow = allow - {"root"} | {NO_ROOT}
+    node_classes = request.node_classes or ceiling.node_classes
+    return replace(request, replace=node.node_uid, allow=tuple(sorted(allow)), node_classes=node_classes)
+
+
+def consequences(cluster: ClusterState, node: NodeRecord) -> Iterator[str]:
+    """Yield what the replacement of a node will do that its owner may not expect."""
+    if node.state in {NodeState.READY, NodeState.SUSPECT}:
+        yield f"{node.name} is still connected: it is removed and ends its work when the new device joins"
+    if volumes := sorted({f"{volume.workload}/{volume.name}" for volume in known_on(node)}):
+        way = "afterwards  stratoswarm volume restore FILE  brings a backup"
+        if node.state is NodeState.READY:
+            way = (
+                f"to save them first:  stratoswarm volume backup APP  or  stratoswarm nodes drain {node.name}"
+            )
+        yield f"its volumes ({few(volumes, _SHOWN)}) stay on the old device, and their work will wait; {way}"
+    if node.availability is not Availability.ACTIVE:
+        yield (
+            f"{node.name} is {node.availability}, and the new device will be too;"
+            f" for work:  stratoswarm nodes uncordon {node.name}"
+        )
+    if node.state not in PAST and (names := naming(cluster, node, replace(node, node_uid=""))):
+        yield f"these name its id, and the new device gets another one: {few(names, _SHOWN)}; use name=="
+
+
+def naming(cluster: ClusterState, before: NodeRecord, after: NodeRecord) -> list[str]:
+    """Return the workloads for which a node is another one after a change of its name or id."""
+    specs = (workload.spec for workload in cluster.workloads.values() if not workload.stopping)
+    return sorted({shown_name(cluster, spec) for spec in specs if _tells_apart(spec, before, after)})
+
+
+def _tells_apart(spec: WorkloadSpec, before: NodeRecord, after: NodeRecord) -> bool:
+    if spec.backup and spec.backup.node == before.name != after.name:
+        return True
+    return any(
+        (explain(constraint, before) is None) != (explain(constraint, after) is None)
+        for constraint in map(parse_constraint, spec.constraints)
+    )

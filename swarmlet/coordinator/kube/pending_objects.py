@@ -1,0 +1,74 @@
+"""Deploys objects of Kubernetes that wait: when this coordinator takes the lead, and when a secret is set.
+
+``kube/`` is imported only if an object waits.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import Final
+
+import msgspec
+
+from swarmlet.coordinator.control.access.roles import Access, Role
+from swarmlet.coordinator.control.call import Call, Services
+from swarmlet.coordinator.store import objects
+from swarmlet.coordinator.store.command import ACTOR
+from swarmlet.coordinator.store.commands import AnyCommand
+from swarmlet.coordinator.store.results import Result
+from swarmlet.coordinator.store.work_commands import SetSecret
+from swarmlet.model.membership import NodeState
+
+logger = logging.getLogger("swarmlet.coordinator.api.pending_objects")
+
+#: Most seconds that a start waits for nodes to connect again.
+_RETURN_S: Final = 30
+
+
+class _Waits(msgspec.Struct):
+    """The one field of a ``kube.records.Record`` that is read here."""
+
+    waits: tuple[str, ...] = ()
+
+
+async def run(services: Services) -> None:
+    """Deploy the objects that no longer have to wait, until cancelled."""
+    is_due = asyncio.Event()
+
+    def note(command: AnyCommand, _result: Result) -> None:
+        if isinstance(command, SetSecret):
+            is_due.set()
+
+    services.state_writer.on_changed(note)
+    while True:
+        try:
+            await _resume(services)
+        except Exception:  # no object may end the coordinator; the next change in its namespace tries again
+            logger.exception("objects that wait could not be deployed")
+        await is_due.wait()
+        is_due.clear()
+
+
+async def _resume(services: Services) -> None:
+    namespaces = set()
+    for item in await services.store.read(objects.objects):
+        value = services.keys.unseal(item.value or b"", "object", item.kind, item.namespace, item.name)
+        if msgspec.json.decode(value, type=_Waits).waits:
+            namespaces.add(item.namespace)
+    if namespaces:
+        from swarmlet.coordinator.kube.writes import delayed_start  # noqa: PLC0415 - most clusters never need it
+
+        await _await_nodes(services)
+        call = Call(services, Access(ACTOR, ACTOR, Role.ADMIN), "", {}, {}, None)
+        await delayed_start.resume(call, namespaces)
+
+
+async def _await_nodes(services: Services) -> None:
+    """Wait for the nodes that have not said yet what they can run, which would refuse a workload."""
+    cluster = services.cluster
+    for _ in range(_RETURN_S):
+        expected = (uid for uid, node in cluster.nodes.items() if node.state is NodeState.SUSPECT)
+        if all(uid in cluster.features for uid in expected):
+            return
+        await asyncio.sleep(1)

@@ -1,0 +1,165 @@
+"""Answers ``kubectl logs`` with the lines of one replica."""
+
+from __future__ import annotations
+
+import contextlib
+from collections import deque
+from collections.abc import AsyncGenerator, Collection, Mapping
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Final
+
+from aiohttp import web
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.logs import replica_text, workload_lines
+from swarmlet.coordinator.host.tasks import wait_for_first
+from swarmlet.coordinator.kube.protocol.status import sentence_of
+from swarmlet.errors import SwarmletError, invalid_request
+from swarmlet.model.lines import PARTS, Line, LineKind, Reader, beginning_of
+
+ENDED_BY_STOP: Final = "the coordinator stops or hands over, and the pod runs on; run the command again"
+_MOST: Final = 1 << 40
+_REMARKS: Final = frozenset({LineKind.NOTE, LineKind.ASIDE})
+
+
+def own_query(call: Call, query: Mapping[str, str]) -> dict[str, str]:
+    """Return the parameters of today's routes for those of Kubernetes; raises ``SWL-608`` for bad ones."""
+    asked = replace(call, query=query)
+    own = {"replica": call.query["replica"], "follow": str(asked.flag("follow"))}
+    if query.get("tailLines", "-1") != "-1":
+        own["tail"] = str(asked.number("tailLines", 0, replica_text.MOST_LINES))
+    if (seconds := asked.number("sinceSeconds", 1, _MOST)) is not None:
+        own["since"] = str(max(0, call.services.clock.wall_ms() - seconds * 1000))
+    if "sinceTime" in query:
+        try:
+            own["since"] = str(max(0, int(datetime.fromisoformat(query["sinceTime"]).timestamp() * 1000)))
+        except (ValueError, OverflowError):
+            raise invalid_request("sinceTime is no time", "--since-time 2026-01-31T12:00:00Z") from None
+    return own
+
+
+class Formatter:
+    """Turns the lines of a replica into the text of one container, which kubectl prints as it is.
+
+    Args:
+        steps: The names of the replica's steps, whose output lies between that of its program.
+        container: One of these; any other name means the program.
+        timestamps: Whether each line begins with its time.
+    """
+
+    def __init__(self, steps: Collection[str] = (), container: str = "", *, timestamps: bool = False) -> None:
+        own = container if container in steps else ""
+        #: For each remark that begins a section of the output, whether that section is shown.
+        self._sections = {beginning_of(step).encode(): step == own for step in (*steps, "")}
+        self._is_shown = not own
+        self._timestamps = timestamps
+        self._is_at_start = True
+
+    def text(self, line: Line) -> bytes:
+        """Return the text of a line, or of a part of one."""
+        if line.kind is LineKind.NOTE and line.text in self._sections:
+            self._is_shown = self._sections[line.text]
+            return b""
+        if line.kind is LineKind.SO_FAR or not (self._is_shown or line.kind is LineKind.ASIDE):
+            return b""
+        if line.kind in _REMARKS:
+            return self.remark(line.text.decode(errors="replace"), line.at_ms)
+        head = self._stamp(line.at_ms) if self._is_at_start else b""
+        self._is_at_start = line.kind not in PARTS
+        return head + line.text + (b"\n" if self._is_at_start else b"")
+
+    def remark(self, text: str, at_ms: int) -> bytes:
+        """Return a line of the cluster among those of the replica."""
+        gap, self._is_at_start = b"" if self._is_at_start else b"\n", True
+        return gap + self._stamp(at_ms) + f"[swarmlet: {text}]\n".encode()
+
+    def _stamp(self, at_ms: int) -> bytes:
+        if not self._timestamps:
+            return b""
+        at = datetime.fromtimestamp(min(at_ms // 1000, _MOST >> 3), UTC)
+        return f"{at:%Y-%m-%dT%H:%M:%S}.{at_ms % 1000:03}000000Z ".encode()
+
+
+async def _texts(call: Call, formatter: Formatter) -> AsyncGenerator[bytes, None]:
+    reader = Reader()
+    async with contextlib.aclosing(await workload_lines.lines(call)) as chunks:
+        async for chunk in chunks:
+            if text := b"".join(map(formatter.text, reader.feed(chunk))):
+                yield text
+
+
+async def _last_texts(call: Call, formatter: Formatter) -> AsyncGenerator[bytes, None]:
+    """Yield the ``tail`` of a step's output, and what follows; a node would count the lines of others too."""
+    query = dict(call.query)
+    last, reader, newest_ms = deque[bytes](maxlen=int(query.pop("tail"))), Reader(), 0
+    so_far = replace(call, query=query | {"follow": "false"})
+    async with contextlib.aclosing(await workload_lines.lines(so_far)) as chunks:
+        async for chunk in chunks:
+            for line in reader.feed(chunk):
+                newest_ms = max(newest_ms, line.at_ms)
+                last.extend(filter(None, [formatter.text(line)]))
+    if last:
+        yield b"".join(last)
+    if call.flag("follow"):
+        later = replace(call, query=query | ({"since": str(newest_ms + 1)} if newest_ms else {}))
+        async with contextlib.aclosing(_texts(later, formatter)) as texts:
+            async for text in texts:
+                yield text
+
+
+def new_output(call: Call) -> AsyncGenerator[bytes, None]:
+    """Yield what the replica that ``call`` names writes from now on."""
+    query = {"replica": call.query["replica"], "follow": "true", "tail": "0"}
+    return _texts(replace(call, query=query), Formatter())
+
+
+async def logs(request: web.Request, call: Call) -> web.StreamResponse:
+    """Answer with the output of the replica that ``call`` names; a later failure is its last line.
+
+    Raises:
+        SwarmletError: The output cannot be read; no answer was sent yet.
+    """
+    asked, query = replace(call, query=request.query), own_query(call, request.query)
+    row, container = lookup.workload(call), request.query.get("container", "")
+    steps = [step.name for step in row.spec.before or ()]
+    formatter = Formatter(steps, container, timestamps=asked.flag("timestamps"))
+    room = asked.number("limitBytes", 1, _MOST)
+    newest = call.services.cluster.latest(row.workload_id).get(int(query["replica"]))
+    # The output of a replica that started again on its node has its earlier runs.
+    if asked.flag("previous") and not (newest and newest.restarts):
+        texts = await replica_text.logs(replace(call, query={**query, "previous": "true"}))
+    elif container in steps and "tail" in query:
+        texts = _last_texts(replace(call, query=query), formatter)
+    else:
+        texts = _texts(replace(call, query=query), formatter)
+    response = web.StreamResponse(headers={"Content-Type": "text/plain; charset=utf-8"})
+    response.enable_chunked_encoding()
+    problem = ENDED_BY_STOP
+
+    async def send(room: int) -> None:
+        nonlocal problem
+        if asked.flag("follow"):
+            await response.prepare(request)  # clients wait for the head only for some seconds
+        async for text in texts:
+            await response.prepare(request)
+            await response.write(text[:room])
+            if (room := room - len(text)) <= 0:
+                break
+        problem = ""
+
+    try:
+        async with contextlib.aclosing(texts):
+            await wait_for_first(send(room or _MOST), call.services.stopping.wait())
+    except SwarmletError as failure:
+        if not response.prepared:
+            raise
+        problem = sentence_of(failure)
+    await response.prepare(request)
+    if problem and request.transport is not None:
+        await response.write(formatter.remark(problem, call.services.clock.wall_ms()))
+        request.transport.close()  # without the last chunk, kubectl ends with an error
+    else:
+        await response.write_eof()
+    return response

@@ -1,0 +1,1 @@
+"""Creates, replaces, patches and deletes objects of Kubernetes, with their workloads."""

@@ -1,0 +1,315 @@
+"""Collects the commands of the admin API's handlers, so that one command applies them with the records.
+
+A handler gets the sender's rights and services, and checks as ever. Only its writer is another one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+from collections.abc import Awaitable, Collection, Iterable, Iterator, Mapping
+from typing import Any, Final, cast
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control import changes, scaling, secrets
+from swarmlet.coordinator.control.call import Call, Nothing
+from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.kube.records import Record, fingerprint_of, sealed
+from swarmlet.coordinator.kube.views.values import template_in
+from swarmlet.coordinator.kube.writes.authors import check_configs, with_authors
+from swarmlet.coordinator.scheduling.updates.rollout import go_back
+from swarmlet.coordinator.sealing.copies import filled
+from swarmlet.coordinator.sealing.environment import whole_spec
+from swarmlet.coordinator.state.state_writer import StateWriter
+from swarmlet.coordinator.store import objects, queries
+from swarmlet.coordinator.store.results import Result
+from swarmlet.coordinator.store.sqlite import Store
+from swarmlet.coordinator.store.work_commands import (
+    Asked,
+    ChangeObjects,
+    Deploy,
+    ObjectStep,
+    SetSecret,
+    Steer,
+    StopWorkload,
+)
+from swarmlet.errors import Code, SwarmletError
+from swarmlet.manifests import body
+from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
+from swarmlet.model.deployment_view import DeploymentView
+from swarmlet.model.records import SecretRecord, VersionRecord, WorkloadRecord
+from swarmlet.model.requests import DeployRequest, ScaleRequest, SecretRequest, SteerRequest, UpdateAction
+from swarmlet.model.rollout import sized
+from swarmlet.model.spec import Mode
+from swarmlet.model.steps import all_env, with_env
+from swarmlet.model.workload import WorkloadSpec
+
+#: Refusals of a commit after another change of the same workloads, so that the change is staged again.
+_RACES: Final = frozenset(
+    {Code.WORKLOAD_NOT_FOUND, Code.NAME_TAKEN, Code.OBJECT_CHANGED, Code.REQUEST_REFUSED}
+)
+#: Most earlier pod templates of an object.
+_TEMPLATES: Final = 4
+
+
+class Staging:
+    """One change that is being put together; nothing happens before :meth:`commit`, and nothing in a dry run.
+
+    Attributes:
+        records: The records to store; ``None`` deletes one.
+        warnings: Sentences for the sender.
+        sent: The texts in the sender's request.
+    """
+
+    def __init__(self, call: Call, *, is_dry_run: bool) -> None:
+        self.call, self.is_dry_run = call, is_dry_run
+        self.records: dict[Key, Record | None] = {}
+        self.warnings: list[str] = []
+        self.sent: frozenset[str] = frozenset()
+        self._steps: list[ObjectStep] = []
+        self._secrets: dict[str, SetSecret] = {}
+        self._reverted: dict[str, int] = {}
+
+    # ---- what handlers use instead of the writer and the store
+
+    async def apply(self, command: ObjectStep) -> Result:
+        """Keep a command for later."""
+        self._steps.append(replace(command, intent=""))
+        if isinstance(command, SetSecret):
+            self._secrets[command.name] = replace(command, intent="", update=True)
+        return Result()
+
+    async def read(self, query: Any, *given: Any, **options: Any) -> Any:
+        """Read the store as if the secrets of this change were set."""
+        if query in {queries.secret, queries.secrets} and given and given[0] in self._secrets:
+            step = self._secrets[given[0]]
+            record = SecretRecord(step.name, step.version, step.value, step.actor)
+            return record if query is queries.secret else (record,)
+        return await self.call.services.store.read(query, *given, **options)
+
+    def _call(self, request: object, params: Mapping[str, str], **services: Any) -> Call:
+        staged = dataclasses.replace(
+            self.call.services, state_writer=cast("StateWriter", self), store=cast("Store", self), **services
+        )
+        return Call(staged, self.call.access, "", params, {}, request)
+
+    # ---- steps
+
+    async def set_secret(self, name: str, value: bytes) -> int:
+        """Set a secret and return its version; its workloads get it at the end, unless they have it."""
+        view = await secrets.put(self._call(SecretRequest(value=value, update=False), {"name": name}))
+        return view.set_ms
+
+    async def remove_secret(self, name: str) -> None:
+        """Remove a secret, or warn that workloads still need it; those that this change stops do not."""
+        services = self.call.services
+        versions = await services.store.read(queries.secrets, name)
+        stops = (step.workload_id for step in self._steps if isinstance(step, StopWorkload))
+        stopped = {services.cluster.workloads[item].spec.name for item in stops}
+        if users := sorted({user for version in versions for user in version.used_by} - stopped):
+            self.warnings.append(
+                f"the secret {name} stays in the cluster, as {', '.join(users[:5])} still has it:"
+                f"  stratoswarm secret rm {name}  removes it afterwards"
+            )
+        elif versions:
+            await secrets.remove(self._call(Nothing(), {"name": name}))
+
+    async def stored_secrets(self) -> frozenset[str]:
+        """Return the names of the secrets, with those of this change."""
+        stored = () if self.call.access.scope else await self.call.services.store.read(queries.secrets)
+        return frozenset(record.name for record in stored).union(self._secrets)
+
+    async def stop(self, row: WorkloadRecord) -> None:
+        """Stop a workload."""
+        await changes.stop(self._call(Nothing(), {"ref": row.workload_id}))
+
+    async def scale(self, row: WorkloadRecord, replicas: int) -> None:
+        """Set the number of a workload's replicas; a sidecar follows its main workload by itself."""
+        if row.spec.sidecar_of:
+            return
+        request = body.read(ScaleRequest, b'{"replicas": %d}' % replicas)
+        await scaling.scale(self._call(request, {"ref": row.workload_id}))
+
+    async def restart(self, row: WorkloadRecord, replicas: int | None = None) -> None:
+        """Exchange the replicas of a workload; ``replicas`` is the number to which this change scales it."""
+        await scaling.restart(self._call(Nothing(), {"ref": row.workload_id}))
+        if replicas is not None:
+            step = cast("Deploy", self._steps.pop())
+            update = (replace(part, spec=replace(part.spec, replicas=replicas)) for part in step.update)
+            self._steps.append(replace(step, update=tuple(update)))
+
+    async def revert(self, row: WorkloadRecord) -> None:
+        """Let a workload go back to its version before."""
+        await scaling.steer(self._call(SteerRequest(action=UpdateAction.REVERT), {"ref": row.workload_id}))
+
+    async def deploy_unchanged(self, request: DeployRequest) -> DeploymentView:
+        """Deploy a request as ``POST /v1/deployments`` does; the cluster has its files."""
+        first = len(self._steps)
+        view = await deploy.deploy(self._call(request, {}))
+        # The last step may note a registry's answer in workloads as they were before the steps ahead of it.
+        steps, changed = list[Deploy](), set[str]()
+        for step in cast("list[Deploy]", self._steps[first:]):
+            steps.append(
+                replace(step, adjust=tuple(part for part in step.adjust if part.workload_id not in changed))
+            )
+            changed |= {part.workload_id for part in step.adjust} | {part.workload_id for part in step.steer}
+        self._steps[first:] = [step for step in steps if _has_changes(step)]
+        return view
+
+    async def deploy(
+        self,
+        request: DeployRequest,
+        contents: Mapping[str, bytes],
+        replicas: Mapping[str, int],
+        untouched: Collection[str] = (),
+    ) -> DeploymentView:
+        """Deploy workloads.
+
+        Args:
+            request: The workloads.
+            contents: The contents of their files, by digest.
+            replicas: Numbers of replicas by own names, which may be 0 unlike those of a request.
+            untouched: Own names of workloads that stay as they are; others share their volumes.
+        """
+        services, first = self.call.services, len(self._steps)
+        for digest, content in () if self.is_dry_run else contents.items():
+            await asyncio.to_thread(services.content.add, digest, 0, len(content), [content])
+
+        def allowed(spec: WorkloadSpec) -> WorkloadSpec:
+            return services.allowed(replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)))
+
+        trial = replace(request, dry_run=self.is_dry_run, found=())
+        view = await deploy.deploy(self._call(trial, {}, allowed=allowed))
+        steps = [self._without(cast("Deploy", step), untouched) for step in self._steps[first:]]
+        back = [part for step in steps for part in step.update if self._is_good_version(part)]
+        steps = [self._without(step, [part.spec.own_name for part in back]) for step in steps]
+        if back:
+            steps[-1] = replace(steps[-1], steer=(*steps[-1].steer, *map(self._revert_for, back)))
+        self._steps[first:] = [step for step in steps if _has_changes(step)]
+        return view
+
+    def _is_good_version(self, asked: Asked) -> bool:
+        """Return whether an update asks for the version that replicas still run during an unfinished one."""
+        cluster, keys = self.call.services.cluster, self.call.services.keys
+        row = cluster.workloads[asked.workload_id]
+        if row.rollout.good in {None, row.version} or row.rollout.next or asked.opens_ms:
+            return False
+        good = cluster.whole_spec(row.workload_id, row.rollout.good)
+        spec = whole_spec(keys, VersionRecord(asked.workload_id, 0, asked.spec, asked.env))
+        return replace(spec, replicas=good.replicas, pulled=good.pulled) == good
+
+    def _revert_for(self, asked: Asked) -> Steer:
+        """Return the revert that stands for an update, and leaves the replicas of the good version alone."""
+        row = self.call.services.cluster.workloads[asked.workload_id]
+        step = go_back(row, self.call.services.clock.wall_ms())
+        # With its failure,  kubectl rollout status  would take the revert for the update that failed.
+        rollout = replace(step.rollout or row.rollout, failed=None, reason="")
+        if asked.spec.mode is not Mode.DAEMON:
+            rollout = sized(rollout, row.numbers, asked.spec.replicas)
+        self._reverted[row.workload_id] = step.version
+        return deploy.steer_of(row, rollout, step.version)
+
+    def _without(self, step: Deploy, names: Collection[str]) -> Deploy:
+        rows = self.call.services.cluster.workloads
+        return replace(
+            step,
+            submit=tuple(part for part in step.submit if part.spec.own_name not in names),
+            update=tuple(part for part in step.update if part.spec.own_name not in names),
+            adjust=tuple(part for part in step.adjust if part.spec.own_name not in names),
+            steer=tuple(part for part in step.steer if rows[part.workload_id].spec.own_name not in names),
+            stop=tuple(item for item in step.stop if rows[item].spec.own_name not in names),
+        )
+
+    # ---- the result
+
+    def version_of(self, row: WorkloadRecord) -> int | None:
+        """Return the version that this change gives a workload; ``None`` if it gives it none."""
+        updates = (part for step in self._steps if isinstance(step, Deploy) for part in step.update)
+        is_updated = any(part.workload_id == row.workload_id for part in updates)
+        return row.rollout.newest + 1 if is_updated else self._reverted.get(row.workload_id)
+
+    def new_versions(self) -> Iterator[WorkloadSpec]:
+        """Yield the workloads that this change creates or updates, with their environments."""
+        keys = self.call.services.keys
+        for step in (step for step in self._steps if isinstance(step, Deploy)):
+            for asked in (*step.submit, *step.update):
+                yield whole_spec(keys, VersionRecord(asked.workload_id, 0, asked.spec, asked.env))
+
+    def with_template(self, record: Record, first: WorkloadRecord | None) -> Record:
+        """Return a record that keeps its pod template for ``rollout undo``; ``first`` is its workload."""
+        if record.manifest["kind"] in {"Pod", "Job", "CronJob"}:
+            return record
+        version = 1 if first is None else self.version_of(first) or first.version
+        templates = (record.templates if first else {}) | {version: template_in(record.manifest)}
+        return replace(record, templates=dict(sorted(templates.items())[-_TEMPLATES:]))
+
+    def fingerprints(
+        self, app: str, names: Collection[str], rows: Iterable[WorkloadRecord]
+    ) -> dict[str, str]:
+        """Return the fingerprints of workloads by own ``names`` after the change; ``rows`` are today's."""
+        cluster, keys = self.call.services.cluster, self.call.services.keys
+        specs: dict[str, tuple[str, WorkloadSpec]] = {}
+        for row in (row for row in rows if row.spec.own_name in names):
+            version = self._reverted.get(row.workload_id, row.rollout.next)
+            specs[row.spec.own_name] = row.workload_id, cluster.whole_spec(row.workload_id, version)
+        for step in self._steps:
+            if isinstance(step, Deploy) and step.app == app:
+                for asked in (part for part in (*step.submit, *step.update) if part.spec.own_name in names):
+                    spec = whole_spec(keys, VersionRecord(asked.workload_id, 0, asked.spec, asked.env))
+                    specs[spec.own_name] = asked.workload_id, spec
+                for adjusted in (part for part in step.adjust if part.spec.own_name in names):
+                    spec = filled(with_env(adjusted.spec, all_env(cluster.whole_spec(adjusted.workload_id))))
+                    specs[spec.own_name] = adjusted.workload_id, spec
+        return {workload_id: fingerprint_of(spec) for workload_id, spec in specs.values()}
+
+    async def commit(self, subject: Key, stored: Mapping[Key, Record]) -> None:
+        """Apply the change; ``stored`` has the records from which it was made.
+
+        Raises:
+            SwarmletError: Any refusal of a step, which leaves everything as it was; ``SWL-719``, ``SWL-736``.
+        """
+        services, access = self.call.services, self.call.access
+        for key, record in self.records.items():
+            if record is not None and key.kind in WORKLOAD_KINDS:
+                self.records[key] = with_authors(record, stored.get(key), access, self.sent)
+        check_configs(services.cluster, stored, self.records, access)
+        steps = (
+            *sorted(self._steps, key=lambda step: not isinstance(step, StopWorkload)),
+            *self._secrets.values(),
+        )
+        changed = tuple(
+            sealed(services.keys, key, record, stored[key].revision if key in stored else 0)
+            for key, record in self.records.items()
+            if record != stored.get(key)
+        )
+        if self.is_dry_run:
+            return
+        if not changed and (len(steps) < 2 or self.call.access.scope):
+            for step in steps:  # every coordinator knows these commands, and a section checks them
+                await services.state_writer.apply(step)
+            return
+        if services.group is not None:
+            await services.group.prepare(objects.FORM, ())
+        now_ms = services.clock.wall_ms()
+        await services.state_writer.apply(
+            ChangeObjects(
+                at_ms=now_ms, actor=self.call.actor, name=str(subject), objects=changed, steps=steps
+            )
+        )
+
+
+async def is_committed(commit: Awaitable[None], *, may_retry: bool) -> bool:
+    """Await a commit; return false if it lost a race, and the change may be staged again."""
+    try:
+        await commit
+    except SwarmletError as refusal:
+        if refusal.code not in _RACES or not may_retry:
+            raise
+        return False
+    return True
+
+
+def _has_changes(step: Deploy) -> bool:
+    return any((step.submit, step.update, step.adjust, step.steer, step.stop))

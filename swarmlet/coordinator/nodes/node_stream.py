@@ -1,0 +1,156 @@
+"""Connects a target on a node with descriptors here. The native engine moves the bytes."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import errno
+import socket
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any, Protocol
+
+from swarmlet.coordinator.host.tasks import cancel_all
+from swarmlet.errors import SwarmletError, retold
+from swarmlet.link.events import Carried
+from swarmlet.link.stream_messages import StreamClose, StreamOpened
+
+if TYPE_CHECKING:
+    from swarmlet.coordinator.nodes.connections import Peer
+
+#: Seconds of silence after which to check whether a node answers at all.
+QUIET_S = 3.0
+SILENT = "it does not answer"
+AT_ONCE = "it ended at once"
+#: Most bytes of an answer that is read whole.
+_MOST_BYTES = 4 * 1024 * 1024
+
+
+class Carrier(Protocol):
+    """A stream that waits for the descriptors of its other end."""
+
+    async def carry(self, source: int | None, sink: int | None) -> object:
+        """Exchange bytes with the descriptors until the stream ends; raise its failure."""
+        ...
+
+
+class NodeStream:
+    """One stream from the request to its end; fed by the connection, used by one task."""
+
+    def __init__(self, number: int, peer: Peer, broken: Callable[[str], SwarmletError]) -> None:
+        """Prepare the stream; ``broken`` makes the error for a connection that ends early."""
+        self._number = number
+        self._peer = peer
+        self._broken = broken
+        loop = asyncio.get_running_loop()
+        self._opened: asyncio.Future[int] = loop.create_future()
+        self._carried: asyncio.Future[Carried] = loop.create_future()
+        self._closed: asyncio.Future[StreamClose] = loop.create_future()
+        self._is_carrying = False
+
+    async def opened(self, answers: Callable[[], Awaitable[bool]] | None = None) -> None:
+        """Wait until the node has opened the stream.
+
+        Args:
+            answers: Returns whether the node answers at all; called after a long silence.
+
+        Raises:
+            SwarmletError: The node could not open the stream, or its connection ended.
+        """
+        answers_awaited: list[asyncio.Future[Any]] = [self._opened, self._closed]
+        if answers is not None:
+            done, _ = await asyncio.wait(
+                answers_awaited, timeout=QUIET_S, return_when=asyncio.FIRST_COMPLETED
+            )
+            if not done and not await answers() and not any(future.done() for future in answers_awaited):
+                raise self._broken(SILENT)
+        await asyncio.wait(answers_awaited, return_when=asyncio.FIRST_COMPLETED)
+        if self._closed.done():
+            raise _refusal(self._closed.result()) or self._broken(AT_ONCE)
+
+    async def carry(self, source: int | None, sink: int | None) -> StreamClose:
+        """Carry bytes between the stream and descriptors to their end; return the node's last message.
+
+        Raises:
+            SwarmletError: The node could not continue, or its connection ended.
+        """
+        self._is_carrying = self._peer.carry(self._number, source, sink, credit=self._opened.result())
+        if not self._is_carrying:
+            raise self._broken("the connection to it ended")
+        carried = await self._carried
+        self._is_carrying = False
+        if carried.errno not in {0, errno.ECANCELED}:
+            return StreamClose(self._number)  # the reader or writer here has gone
+        closed = await self._closed
+        refusal = _refusal(closed)
+        if refusal is not None:
+            raise refusal
+        return closed
+
+    def leave(self) -> None:
+        """Stop the stream, because its user here has finished."""
+        if self._is_carrying:
+            self._peer.drop_stream(self._number, gently=False)
+
+    @property
+    def is_closed(self) -> bool:
+        """Return whether the node has closed the stream."""
+        return self._closed.done()
+
+    # ---- events of the connection
+
+    def on_opened(self, message: StreamOpened) -> None:
+        """Record that the node has opened the stream."""
+        if not self._opened.done():
+            self._opened.set_result(message.credit)
+
+    def on_carried(self, event: Carried) -> None:
+        """Record that the native engine has ended the stream."""
+        if not self._carried.done():
+            self._carried.set_result(event)
+
+    def on_closed(self, message: StreamClose) -> None:
+        """Record the node's last message; all its data came before."""
+        if not self._closed.done():
+            self._closed.set_result(message)
+        if self._is_carrying:
+            self._peer.drop_stream(self._number, gently=message.error is None)
+
+    def lost(self) -> None:
+        """End the stream, because the connection ended."""
+        failure = self._broken("the connection to it ended")
+        self.on_closed(StreamClose(self._number, failure.code, failure.fields))
+        # The engine's own event will not reach this stream any more.
+        self.on_carried(Carried(0, self._number, 0, 0, errno.ECANCELED))
+
+
+async def read_answer(node_stream: NodeStream) -> bytes:
+    """Return the answer on a stream; stop reading after the most bytes that a node may send."""
+    local, remote = socket.socketpair()
+    local.setblocking(False)  # noqa: FBT003 - the parameter has no name
+    loop = asyncio.get_running_loop()
+
+    async def read() -> bytes:
+        data = b""
+        while len(data) < _MOST_BYTES and (more := await loop.sock_recv(local, 65536)):
+            data += more
+        return data
+
+    with local, remote:
+        reading = asyncio.ensure_future(read())
+        carrying = asyncio.ensure_future(node_stream.carry(remote.fileno(), remote.fileno()))
+        try:
+            await asyncio.wait([reading, carrying], return_when=asyncio.FIRST_COMPLETED)
+            if not reading.done():
+                carrying.result()  # raises what went wrong
+                with contextlib.suppress(OSError):
+                    remote.shutdown(socket.SHUT_WR)
+            return await reading
+        finally:
+            await cancel_all((reading, carrying))
+
+
+def _refusal(closed: StreamClose) -> SwarmletError | None:
+    """Return the error that a node sent, if it sent one."""
+    if closed.error is None:
+        return None
+    return retold(closed.error, closed.fields)

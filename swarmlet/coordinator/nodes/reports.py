@@ -1,0 +1,111 @@
+"""Records what nodes report, one command at a time for each node.
+
+A busy node reports each step of each replica at once, without waiting for answers. While the disk is slow,
+these reports are merged: otherwise they would fill the inbox, or each cost a commit.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.nodes.connections import Peer
+from swarmlet.coordinator.sealing.copies import without_copies
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.errors import SwarmletError
+from swarmlet.link.messages import Observed, ObservedAck, Problem
+from swarmlet.model.workload import Observation
+
+logger = logging.getLogger("swarmlet.coordinator.reports")
+
+#: Rough limit on the waiting reports of one node, in bytes: far more than its replicas can cause.
+MOST_WAITING: Final = 16 * 1024 * 1024
+#: Size of an observation without its reason, in bytes.
+_BASE_COST: Final = 400
+
+Taken = tuple[tuple[str, int, int], ...]
+
+
+class _Pending:
+    """The last observation of each replica of one node."""
+
+    def __init__(self) -> None:
+        self.last: dict[tuple[str, int], Observation] = {}
+        self.size = 0
+
+    def add(self, observation: Observation) -> None:
+        key = (observation.assignment_id, observation.epoch)
+        before = self.last.get(key)
+        if before is None or before.sequence < observation.sequence:
+            self.last[key] = observation
+            self.size += _cost(observation) - _cost(before)
+
+
+def _cost(observation: Observation | None) -> int:
+    return 0 if observation is None else _BASE_COST * (1 + len(observation.runs)) + len(observation.reason)
+
+
+def without_sealed(cluster: ClusterState, observation: Observation) -> Observation:
+    """Return an observation without the sealed values that its reasons quote from commands."""
+    record = cluster.assignments.get(observation.assignment_id)
+    if record is None or not (observation.reason or observation.runs):
+        return observation
+    spec = cluster.whole_spec(record.workload_id, record.version)
+    runs = tuple(replace(run, reason=without_copies(run.reason, spec)) for run in observation.runs)
+    return replace(observation, reason=without_copies(observation.reason, spec), runs=runs)
+
+
+class Reports:
+    """Collects the observations of nodes until they are on disk.
+
+    Args:
+        record: Puts observations on disk; returns the acknowledged ones.
+        spawn: Starts a task that outlives its caller.
+    """
+
+    def __init__(
+        self,
+        record: Callable[[Peer, tuple[Observation, ...]], Awaitable[Taken]],
+        spawn: Callable[[Coroutine[Any, Any, None]], object],
+    ) -> None:
+        self._record = record
+        self._spawn = spawn
+        self._waiting: dict[Peer, _Pending] = {}
+
+    def add(self, peer: Peer, message: Observed) -> None:
+        """Add a node's observations; they are acknowledged once they are on disk."""
+        is_idle = peer not in self._waiting
+        waiting = self._waiting.setdefault(peer, _Pending())
+        for observation in message.observations:
+            waiting.add(observation)
+        if waiting.size > MOST_WAITING:
+            logger.warning("a node reports more than its replicas can", extra={"node": peer.node_uid})
+            peer.hang_up("protocol")
+        if is_idle:
+            self._spawn(self._record_pending(peer))
+
+    async def _record_pending(self, peer: Peer) -> None:
+        """Record the waiting observations until none is left."""
+        try:
+            while True:
+                news, self._waiting[peer] = self._waiting[peer], _Pending()
+                await self._record_once(peer, tuple(news.last.values()))
+                if not self._waiting[peer].last:
+                    return
+        except Exception:
+            # A bug here must not end the connections of all other nodes.
+            logger.exception("reports could not be recorded", extra={"node": peer.node_uid})
+            peer.hang_up("protocol")
+        finally:
+            del self._waiting[peer]
+
+    async def _record_once(self, peer: Peer, news: tuple[Observation, ...]) -> None:
+        try:
+            peer.send(ObservedAck(await self._record(peer, news)))
+        except SwarmletError as failure:
+            extra = {"node": peer.node_uid, "why": failure.what}
+            logger.warning("reports could not be recorded", extra=extra)
+            peer.send(Problem(failure.code, Observed.__name__))

@@ -1,0 +1,191 @@
+"""Opens streams to nodes, and passes messages about streams to the right one."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager
+from typing import Any, get_args
+
+from swarmlet.clock import Clock
+from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.nodes.connections import Handler, Peer
+from swarmlet.coordinator.nodes.node_stream import NodeStream
+from swarmlet.coordinator.nodes.relay import BrokenStreamError, Relay, Stream
+from swarmlet.coordinator.nodes.session import Phase
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.link.events import Carried
+from swarmlet.link.stream_messages import ContentNone, ContentWant, LogsOpen, StreamClose, StreamOpened
+from swarmlet.link.stream_targets import (
+    AnyTarget,
+    CommandTarget,
+    ContentTarget,
+    DatagramsTarget,
+    FilesTarget,
+    ImageTarget,
+    MetricsTarget,
+    TransferTarget,
+    UpdateTarget,
+    UsageTarget,
+    VolumesTarget,
+)
+from swarmlet.model.features import (
+    COMMANDS,
+    DATAGRAMS,
+    FETCHES,
+    METRICS,
+    STREAMS,
+    TRANSFERS,
+    UPDATES,
+    USAGE,
+    VOLUMES,
+)
+from swarmlet.model.lines import Range
+from swarmlet.model.names import is_digest
+from swarmlet.model.spec import Secret
+
+logger = logging.getLogger("swarmlet.coordinator.members.streams")
+
+#: The feature that an agent needs for each kind of target; other kinds are as old as streams.
+_KNOWN_BY: Mapping[type[AnyTarget], str] = {
+    CommandTarget: COMMANDS, FilesTarget: COMMANDS, UsageTarget: USAGE, VolumesTarget: VOLUMES,
+    MetricsTarget: METRICS, DatagramsTarget: DATAGRAMS, ImageTarget: FETCHES, UpdateTarget: UPDATES,
+    **dict.fromkeys(get_args(TransferTarget), TRANSFERS),
+}  # fmt: skip
+
+Spawn = Callable[[Coroutine[Any, Any, None]], object]
+
+
+class Streams:
+    """Opens and serves the streams of every member.
+
+    Args:
+        peers: The current connection of each node.
+        cluster: The cluster state.
+        clock: The cluster's clock.
+        content: The files that users uploaded.
+        spawn: Starts a task that outlives its caller.
+    """
+
+    def __init__(
+        self, peers: Mapping[str, Peer], cluster: ClusterState, clock: Clock, content: Content, spawn: Spawn
+    ) -> None:
+        self._content = content
+        self._spawn = spawn
+        self._peers = peers
+        self._cluster = cluster
+        self._clock = clock
+        self._lent = Counter[tuple[str, Secret]]()
+
+    @property
+    def handlers(self) -> Mapping[type, Handler]:
+        """Return the handler of each message about streams."""
+        return {StreamOpened: self._opened, StreamClose: self._closed, ContentWant: self._on_content_want}
+
+    def output(
+        self, node_uid: str, name: str, wanted: Range, *, lines: bool = True
+    ) -> AbstractContextManager[Stream]:
+        """Open the output of a workload or an assignment by lines, on a node that supports this.
+
+        Without ``lines``, open the output of an assignment as text.
+
+        Raises:
+            BrokenStreamError: The node is not connected, or cannot be reached now.
+        """
+        request = LogsOpen(0, name, wanted.follow, wanted.tail, lines, wanted.since_ms)
+        return self._relay(node_uid).output(request)
+
+    @contextlib.asynccontextmanager
+    async def open_stream(self, node_uid: str, end: AnyTarget) -> AsyncIterator[NodeStream]:
+        """Open a stream to a target on a node; see :meth:`Relay.open_stream`.
+
+        Raises:
+            SwarmletError: The node cannot be reached (``SWL-518``), or cannot open the target.
+        """
+        name = self.name_of(node_uid)
+
+        def broken(reason: str) -> SwarmletError:
+            return error(Code.NODE_UNREACHABLE, node=name, detail=reason)
+
+        try:
+            relay = self._relay(node_uid)
+        except BrokenStreamError as reason:
+            raise broken(str(reason)) from None
+        if _KNOWN_BY.get(type(end), STREAMS) not in self._cluster.features.get(node_uid, ()):
+            raise broken(f"its agent is too old for it: update swarmlet on {name}")
+        async with relay.open_stream(end, broken) as node_stream:
+            yield node_stream
+
+    def name_of(self, node_uid: str) -> str:
+        """Return the name of a node, for errors."""
+        node = self._cluster.nodes.get(node_uid)
+        return node_uid if node is None else node.name
+
+    @contextlib.contextmanager
+    def lending(self, node_uid: str, logins: Iterable[Secret]) -> Iterator[None]:
+        """Let a node have logins of registries during a block, though no replica there needs them."""
+        lent = Counter((node_uid, login) for login in logins)
+        self._lent += lent
+        try:
+            yield
+        finally:
+            self._lent -= lent
+
+    def is_lent(self, node_uid: str, secret: Secret) -> bool:
+        """Return whether a node fetches an image for which it needs this login."""
+        return (node_uid, secret) in self._lent
+
+    def carried(self, peer: Peer, event: Carried) -> None:
+        """Pass on that the native engine has ended a stream."""
+        if peer.relay is not None:
+            peer.relay.carried(event)
+
+    async def _on_content_want(self, peer: Peer, want: ContentWant) -> None:
+        self._spawn(self._send_file(peer, want))
+
+    async def _send_file(self, peer: Peer, want: ContentWant) -> None:
+        """Send a node a requested file; after an interruption the node requests the rest."""
+        # A repeated request from the start means damage, on this disk or on the way.
+        if want.attempt and not want.offset and not await asyncio.to_thread(self._is_intact, want.digest):
+            peer.send(ContentNone(want.digest[:64], "it was damaged on the coordinator's disk, or removed"))
+            return
+        try:
+            file = self._content.open(want.digest, want.offset)
+        except FileNotFoundError:
+            peer.send(ContentNone(want.digest[:64], "nobody has brought it, or it was removed"))
+            return
+        try:
+            async with self.open_stream(
+                peer.node_uid, ContentTarget(want.digest, want.offset)
+            ) as node_stream:
+                await node_stream.carry(file, None)
+        except SwarmletError as failure:
+            logger.info("a file did not reach a node", extra={"node": peer.node_uid, "why": str(failure)})
+        finally:
+            os.close(file)
+
+    def _is_intact(self, digest: str) -> bool:
+        return is_digest(digest) and self._content.is_well(digest)
+
+    async def _opened(self, peer: Peer, message: StreamOpened) -> None:
+        if peer.relay is not None:
+            peer.relay.opened(message)
+
+    async def _closed(self, peer: Peer, message: StreamClose) -> None:
+        if peer.relay is not None:
+            peer.relay.closed(message)
+
+    def _relay(self, node_uid: str) -> Relay:
+        peer = self._peers.get(node_uid)
+        if peer is None or not peer.welcomed:
+            raise BrokenStreamError("the node is not connected")
+        if peer.follow(self._clock.wall_ms()) is not Phase.MEMBER:
+            raise BrokenStreamError("the node renews its certificate first")
+        if peer.relay is None:
+            peer.relay = Relay(peer)
+        return peer.relay

@@ -1,0 +1,124 @@
+"""Passes the requests of kubectl on to the leader, since kubectl knows one address and follows no other.
+
+The leader decides by the sender's own token: nothing here vouches for the sender. Only tokens that this
+coordinator knows too are passed on, so that strangers do not use up its connections to the leader.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import socket
+from collections.abc import Awaitable, Callable, Iterable
+from http import HTTPStatus
+from typing import Final, NamedTuple
+
+from aiohttp import web
+
+from swarmlet.coordinator.host.tasks import wait_for_first
+from swarmlet.coordinator.http.auth import Visitor
+from swarmlet.coordinator.http.sockets import Connection
+from swarmlet.coordinator.http.visitors import opener
+from swarmlet.coordinator.kube.protocol.status import from_catalogue
+from swarmlet.coordinator.kube.responses import failure_response, too_large
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.link.dialer import dial
+from swarmlet.link.tls import Context
+from swarmlet.model.address import parse_address
+from swarmlet.model.coordinators import CoordinatorRecord
+from swarmlet.model.people import PrincipalRecord, Proof
+from swarmlet.tokens.access import read_token
+
+_PIECE: Final = 64 * 1024
+_PATIENCE_S: Final = 5.0
+#: Marks a request that was passed on, which happens once at most.
+_VIA: Final = "Swarmlet-Relayed"
+#: The headers that are passed on. One that names a user for a proxy must never be among them.
+_HEADERS: Final = frozenset(
+    b"accept authorization content-type upgrade user-agent sec-websocket-key sec-websocket-protocol"
+    b" sec-websocket-version x-stream-protocol-version".split()
+)
+
+
+class KubeRelay(NamedTuple):
+    """The way to the leader; the first three are those of ``Relaying``, and ``people`` reads the store."""
+
+    leader: Callable[[], CoordinatorRecord | None]
+    deposed: Callable[[int], Awaitable[object]]
+    trust: Context
+    people: Callable[[], Awaitable[Iterable[PrincipalRecord]]]
+
+    async def answer(self, request: web.Request) -> web.StreamResponse:
+        """Pass on one request and its answer, also a stream, and close the connection."""
+        try:
+            await self._admit(request)
+            message = await _message(request)
+            leader = self.leader()
+            if leader is None or _VIA in request.headers:
+                raise error(Code.NO_LEADER)
+            remote = await self._connect(leader)
+        except SwarmletError as failure:
+            response = failure_response(from_catalogue(failure))
+        except web.HTTPRequestEntityTooLarge:
+            response = failure_response(too_large(request))
+        else:
+            with contextlib.closing(remote.writer), contextlib.suppress(OSError, EOFError):
+                remote.writer.write(message)
+                await wait_for_first(_pass_on(request, remote), self.deposed(leader.number))
+            if request.transport is not None:
+                request.transport.close()
+            response = web.Response(status=HTTPStatus.SERVICE_UNAVAILABLE)  # nobody reads it
+        response.force_close()
+        return response
+
+    async def _admit(self, request: web.Request) -> None:
+        digest = read_token(request.headers.get("Authorization", "").partition(" ")[2].strip())
+        credentials = (
+            entry for person in (await self.people() if digest else ()) for entry in person.credentials
+        )
+        if not any(entry.proof is Proof.TOKEN and entry.digest == digest for entry in credentials):
+            raise error(Code.UNKNOWN_TOKEN)
+        if isinstance(visitor := opener(request), Visitor):
+            visitor.proven()
+
+    async def _connect(self, leader: CoordinatorRecord) -> Connection:
+        try:
+            connection = await asyncio.to_thread(dial, parse_address(leader.api), self.trust, _PATIENCE_S)
+        except OSError:
+            raise error(Code.NO_LEADER) from None
+        connection.setblocking(False)  # noqa: FBT003 - the parameter has no name
+        return Connection(*await asyncio.open_unix_connection(sock=connection))
+
+
+async def _message(request: web.Request) -> bytes:
+    """Return a request as the leader gets it: the only one of its connection."""
+    body = await request.read()
+    wish = "Upgrade, close" if "Upgrade" in request.headers else "close"
+    start = (
+        f"{request.method} {request.rel_url.raw_path_qs} HTTP/1.1\r\nHost: leader\r\n{_VIA}: 1\r\n"
+        f"Connection: {wish}\r\nContent-Length: {len(body)}\r\n"
+    )
+    headers = (b"%b: %b\r\n" % header for header in request.raw_headers if header[0].lower() in _HEADERS)
+    return start.encode(errors="surrogateescape") + b"".join(headers) + b"\r\n" + body
+
+
+async def _pass_on(request: web.Request, remote: Connection) -> None:
+    """Pass on the leader's answer, and what the client sends after an upgrade, until one of them ends."""
+    head = await remote.reader.readuntil(b"\r\n\r\n")
+    if request.transport is None:
+        return
+    request.transport.pause_reading()
+    client = socket.socket(fileno=os.dup(request.transport.get_extra_info("socket").fileno()))
+    local = Connection(*await asyncio.open_unix_connection(sock=client))
+    is_upgraded = head.startswith(b"HTTP/1.1 101")
+    with contextlib.closing(local.writer):
+        await local.send(head)
+        await wait_for_first(_copy(remote, local), _copy(local, remote if is_upgraded else None))
+
+
+async def _copy(source: Connection, sink: Connection | None) -> None:
+    with contextlib.suppress(OSError):
+        while data := await source.reader.read(_PIECE):
+            if sink is not None:
+                await sink.send(data)

@@ -1,0 +1,497 @@
+"""Listens on published ports, and forwards each connection to the next healthy replica.
+
+The bytes use the node's existing connection, so this works behind any router and opens no port on a node.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import errno
+import logging
+import os
+import socket
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractAsyncContextManager
+from functools import partial
+from itertools import chain
+from typing import Any, NamedTuple, cast
+
+from swarmlet import _native
+from swarmlet.coordinator.feasibility.facts import demand_of
+from swarmlet.coordinator.feasibility.filters import barred
+from swarmlet.coordinator.host.happy_eyeballs import stagger
+from swarmlet.coordinator.host.local_agent import LocalAgent
+from swarmlet.coordinator.host.published_sockets import (
+    MOST_CONNECTIONS,
+    bind_udp,
+    listen_tcp,
+    prepare,
+    watched,
+)
+from swarmlet.coordinator.nodes.node_stream import NodeStream
+from swarmlet.coordinator.nodes.relay import MOST_TO_PORTS
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.state.replicas import is_well
+from swarmlet.coordinator.store.commands import AnyCommand
+from swarmlet.coordinator.store.results import Result
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.link.stream_targets import AnyTarget, DatagramsTarget, PortTarget
+from swarmlet.model.health import Health
+from swarmlet.model.membership import Availability, NodeState
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.spec import Port
+from swarmlet.model.workload import NO_PORTS, WorkloadSpec, own_ports
+from swarmlet.system.port_holders import Use, holder_of, mark
+
+logger = logging.getLogger("swarmlet.coordinator.publishing")
+
+#: Open connections that cause a warning, which is repeated only after half of them have closed.
+_WARN_AT = 900
+#: Connections through one node from which people are warned.
+_WARN_OF_NODE_AT = 200
+#: Most replicas that are tried for one connection in one round.
+_TRIES = 5
+#: Seconds of silence after which the next replica is tried too: a node may have lost power, or be far away.
+_NEXT_REPLICA_S = 1.0
+#: Seconds for which a connection waits for a replica that accepts it, and between two rounds.
+_REPLICA_TIMEOUT_S = 5.0
+_PAUSE_S = 0.2
+#: Seconds until a port that could not be opened is tried again.
+_RETRY_S = 5.0
+
+#: The best state that a node may reach again.
+_AT_BEST: dict[str, Any] = {
+    "state": NodeState.READY,
+    "availability": Availability.ACTIVE,
+    "health": Health.OK,
+    "overdue": False,
+}
+
+#: Seconds between two looks whether the replica that gets a port's datagrams is still well.
+_CHECK_S = 1.0
+
+
+class PublishedPort(NamedTuple):
+    """A port of the coordinator; a number can be two ports."""
+
+    number: int
+    is_udp: bool = False
+
+
+OpenStream = Callable[[str, AnyTarget], AbstractAsyncContextManager[NodeStream]]
+
+
+class Wanted(NamedTuple):
+    """The target of a published port.
+
+    Attributes:
+        workload_id: The workload.
+        target: The port of its replicas, or ``None`` for their own.
+        address: The only address to listen on, or an empty text for that of the coordinator.
+    """
+
+    workload_id: str
+    target: int | None
+    address: str = ""
+
+
+class PortProxy:
+    """Serves the published ports of a cluster.
+
+    Args:
+        cluster: The cluster state.
+        open_stream: Opens a stream to a target on a node.
+        bind: The address to listen on.
+        tasks: The group that owns the tasks for connections.
+        agent: The agent that may hold a port on this machine, and gives it up.
+    """
+
+    def __init__(
+        self,
+        cluster: ClusterState,
+        open_stream: OpenStream,
+        bind: str,
+        tasks: asyncio.TaskGroup,
+        agent: LocalAgent | None = None,
+    ) -> None:
+        self._cluster = cluster
+        self._open_stream = open_stream
+        self._bind = bind
+        self._tasks = tasks
+        self._agent = agent
+        self._wanted: dict[PublishedPort, Wanted] = {}
+        self._servers: dict[PublishedPort, asyncio.Task[None]] = {}
+        self._next_replica: dict[PublishedPort, int] = {}
+        #: The tasks of open connections, by port.
+        self._connections: defaultdict[PublishedPort, set[asyncio.Task[None]]] = defaultdict(set)
+        #: The number of connections that each node carries.
+        self._carried: Counter[str] = Counter()
+        #: The reasons why ports are not served now.
+        self.troubles: dict[PublishedPort, str] = {}
+        #: For a port that the agent gave up: the workload and its version then, and the agent's new port.
+        self._given_up: dict[PublishedPort, tuple[tuple[str, int], int]] = {}
+        #: Whether no port is opened: a trial of a backup must not take those of the living cluster.
+        self.is_off = False
+
+    def begin(self) -> None:
+        """Serve the ports that were published before the start."""
+        for workload_id in self._cluster.workloads:
+            self._update_ports(workload_id, take=True)
+
+    def changed(self, _command: AnyCommand, result: Result) -> None:
+        """Update the ports after a command."""
+        # Close old ports first: another workload of the same command may need them.
+        for take in (False, True):
+            for workload_id in (*result.workloads, *result.gone_workloads):
+                self._update_ports(workload_id, take=take)
+
+    def names(self) -> dict[str, int]:
+        """Return the mDNS names of published ports, each with its port."""
+        workloads = {
+            entry.workload_id: self._cluster.workloads.get(entry.workload_id)
+            for entry in self._wanted.values()
+        }
+        ports = (
+            port for workload in workloads.values() if workload is not None for port in workload.spec.ports
+        )
+        return {
+            entry.mdns: entry.publish
+            for entry in ports
+            if entry.mdns and entry.publish and place_of(entry) in self._wanted
+        }
+
+    def notes(self) -> list[str]:
+        """Return a warning for each node that can hardly take further connections."""
+        return [
+            f"{self._cluster.called(node_uid)} carries {count} connections to published ports, and takes"
+            f" at most {MOST_TO_PORTS}; restart a workload that hangs, or run replicas on more nodes"
+            for node_uid, count in self._carried.items()
+            if count >= _WARN_OF_NODE_AT
+        ]
+
+    def refuse_taken(self, specs: Iterable[WorkloadSpec]) -> None:
+        """Refuse workloads that need a port of another workload, unless that one is submitted too.
+
+        Raises:
+            SwarmletError: ``SWL-530`` for a port that is taken.
+        """
+        submitted = list(specs)
+        for port in (
+            place_of(port_spec) for spec in submitted for port_spec in spec.ports if port_spec.publish
+        ):
+            holder = self._holder(port)
+            if holder is not None and all(spec.name != holder.spec.name for spec in submitted):
+                held = holder.spec
+                has_namesake = held.app and any(spec.own_name == held.own_name for spec in submitted)
+                name = f"{held.app}/{held.own_name}" if has_namesake else shown_name(self._cluster, held)
+                raise error(Code.PORT_PUBLISHED, port=str(port.number), workload=name)
+
+    def refuse_shared(self, specs: Iterable[WorkloadSpec]) -> None:
+        """Refuse programs that need a port of this machine that the coordinator publishes there.
+
+        On other machines the port is free, so a program is refused only if no other node can ever run it.
+
+        Raises:
+            SwarmletError: ``SWL-533`` for such a program.
+        """
+        for spec in specs:
+            demand = demand_of(spec)
+            if not demand.published:
+                continue
+            elsewhere = demand._replace(published=NO_PORTS)
+            failing = self._cluster.conditions.unmet(demand.constraints)
+            fitting_nodes = {
+                facts.here: node_ref.name
+                for facts, groups in self._cluster.groups.kinds()
+                if barred(elsewhere, facts._replace(**_AT_BEST)) is None
+                for group in groups
+                for node_ref in group.node_refs
+                if node_ref.node_uid not in failing
+            }
+            if fitting_nodes.keys() == {True}:
+                raise error(
+                    Code.PORT_SHARED,
+                    port=str(min(demand.published)),
+                    workload=spec.name,
+                    node=fitting_nodes[True],
+                )
+
+    def unserved(self, workload: WorkloadRecord) -> dict[int, str]:
+        """Return the ports of a workload that the coordinator cannot serve now, with the reasons."""
+        ports = [place_of(port_spec) for port_spec in workload.spec.ports if port_spec.publish]
+        return {
+            port.number: self.troubles[port]
+            for port in ports
+            if port in self.troubles and self._wanted[port].workload_id == workload.workload_id
+        }
+
+    def agent_moved_to(self, workload: WorkloadRecord) -> int | None:
+        """Return the new port of the agent's local API, if it moved for this version of a workload."""
+        return dict(self._given_up.values()).get((workload.workload_id, workload.version))
+
+    async def unavailable(self, spec: WorkloadSpec) -> dict[int, str]:
+        """Return the ports that the coordinator could not open for a workload now, with the reasons."""
+        reasons = {}
+        for entry in spec.ports:
+            port = place_of(entry)
+            if not entry.publish or (port in self._servers and port not in self.troubles):
+                continue
+            address = entry.address or self._bind
+            try:
+                (bind_udp if port.is_udp else listen_tcp)(address, port.number).close()
+            except OSError as failure:
+                agent = self._agent if is_taken_tcp(port, failure) else None
+                if agent is None or not await agent.yields(address, port.number):
+                    reasons[port.number] = await why_closed(port, address, failure)
+        return reasons
+
+    def stop(self) -> None:
+        """Close all ports and connections."""
+        for task in (*self._servers.values(), *chain.from_iterable(self._connections.values())):
+            task.cancel()
+        self._servers.clear()
+
+    def _update_ports(self, workload_id: str, *, take: bool) -> None:
+        workload = self._cluster.workloads.get(workload_id)
+        published = {} if workload is None or workload.stopping else dict(published_by(workload))
+        old_ports = [
+            port
+            for port, target_workload in self._wanted.items()
+            if target_workload.workload_id == workload_id
+        ]
+        for port in old_ports:
+            if port not in published or published[port].address != self._wanted[port].address:
+                del self._wanted[port]
+                self._servers.pop(port).cancel()
+                self.troubles.pop(port, None)
+                self._given_up.pop(port, None)
+        for port, wanted in published.items() if take and not self.is_off else ():
+            # The first workload keeps a port until it ends; a second one is refused at its submission.
+            holder = self._holder(port)
+            if holder is None or holder.workload_id == workload_id:
+                if port in self._wanted and self._wanted[port].address != wanted.address:
+                    self._servers.pop(port).cancel()
+                self._wanted[port] = wanted
+                if port not in self._servers:
+                    self._servers[port] = self._tasks.create_task(self._serve(port))
+
+    def _holder(self, port: PublishedPort) -> WorkloadRecord | None:
+        """Return the workload to which a port leads, unless that has ended."""
+        wanted = self._wanted.get(port)
+        holder = None if wanted is None else self._cluster.workloads.get(wanted.workload_id)
+        return None if holder is None or is_over(self._cluster, holder) else holder
+
+    # ---- connections
+
+    async def _serve(self, port: PublishedPort) -> None:
+        """Accept connections on a port while it is published."""
+        logged = ""
+        with contextlib.suppress(asyncio.CancelledError):
+            while True:
+                try:
+                    await (self._pass_datagrams(port) if port.is_udp else self._accept(port))
+                except OSError as failure:
+                    address = self._wanted[port].address or self._bind
+                    logged = logged if port in self.troubles else ""
+                    self.troubles.setdefault(port, _reason(failure))  # at once; the holder's name follows
+                    if is_taken_tcp(port, failure) and await self._take_from_agent(address, port):
+                        continue
+                    reason = await why_closed(port, address, failure)
+                    if logged != reason:
+                        logger.warning(
+                            "a published port is not served", extra={"port": port.number, "why": reason}
+                        )
+                    self.troubles[port] = logged = reason
+                    await asyncio.sleep(_RETRY_S)
+
+    async def _take_from_agent(self, address: str, port: PublishedPort) -> bool:
+        """Ask the agent of this machine for a port; return whether it gave the port up."""
+        moved_to = await self._agent.give_up(address, port.number) if self._agent else None
+        workload = self._holder(port)
+        if moved_to and workload:
+            self._given_up[port] = (workload.workload_id, workload.version), moved_to
+        return moved_to is not None
+
+    async def _accept(self, port: PublishedPort) -> None:
+        loop, slots = asyncio.get_running_loop(), asyncio.Semaphore(MOST_CONNECTIONS)
+        tasks, is_warned = self._connections[port], False
+        address = self._wanted[port].address or self._bind
+        with listen_tcp(address, port.number) as server, mark(address, port.number, Use.PUBLISHED):
+            self.troubles.pop(port, None)
+            while True:
+                await slots.acquire()
+                client, _ = await loop.sock_accept(server)
+                task = self._tasks.create_task(self._forward(client, port))
+                tasks.add(task)
+                task.add_done_callback(tasks.discard)
+                task.add_done_callback(lambda _: slots.release())
+                if len(tasks) >= _WARN_AT and not is_warned:
+                    extra = {"port": port.number, "open": len(tasks), "most": MOST_CONNECTIONS}
+                    logger.warning("a published port has nearly as many connections as it can", extra=extra)
+                is_warned = len(tasks) >= (_WARN_AT // 2 if is_warned else _WARN_AT)
+
+    async def _forward(self, client: socket.socket, port: PublishedPort) -> None:
+        """Forward one connection to the next replica that accepts it; a new replica may need a moment."""
+        task = cast("asyncio.Task[None]", asyncio.current_task())
+        # A client that gave up on a program that hangs would keep its place for ever.
+        with client, contextlib.suppress(asyncio.CancelledError), watched(client, task.cancel):
+            prepare(client)
+            for _ in range(int(_REPLICA_TIMEOUT_S / _PAUSE_S)):
+                if await self._try_replicas(client, port):
+                    return
+                await asyncio.sleep(_PAUSE_S)
+
+    async def _try_replicas(self, client: socket.socket, port: PublishedPort) -> bool:
+        """Try a few replicas; return whether one accepted it, or the port is closed."""
+        wanted = self._wanted.get(port)
+        if wanted is None:
+            return True
+        attempts = (
+            partial(self._try_replica, client, port, wanted, record) for record in self._next(port, wanted)
+        )
+        return await stagger(attempts, _NEXT_REPLICA_S)
+
+    async def _try_replica(
+        self,
+        client: socket.socket,
+        port: PublishedPort,
+        wanted: Wanted,
+        record: AssignmentRecord,
+        accepted: Callable[[], None],
+    ) -> None:
+        """Carry a connection to a replica; call ``accepted`` before the first byte."""
+        target = PortTarget(record.assignment_id, wanted.target)
+        try:
+            async with self._open_stream(record.node_uid, target) as node_stream:
+                accepted()
+                with self._counted(record.node_uid):
+                    await node_stream.carry(client.fileno(), client.fileno())
+        except SwarmletError as failure:
+            extra = {"port": port.number, "replica": record.replica, "why": str(failure)}
+            logger.debug("a replica did not take a connection", extra=extra)
+
+    @contextlib.contextmanager
+    def _counted(self, node_uid: str) -> Iterator[None]:
+        """Count a connection through a node for the length of a ``with`` block."""
+        self._carried[node_uid] += 1
+        if self._carried[node_uid] == _WARN_OF_NODE_AT:
+            extra = {"node": self._cluster.called(node_uid), "open": _WARN_OF_NODE_AT, "most": MOST_TO_PORTS}
+            logger.warning("a node carries nearly as many connections as it can", extra=extra)
+        try:
+            yield
+        finally:
+            self._carried[node_uid] -= 1
+
+    async def _pass_datagrams(self, port: PublishedPort) -> None:
+        """Pass the datagrams of a port to one replica, from the first datagram on, while that is well."""
+        loop = asyncio.get_running_loop()
+        with bind_udp(self._wanted[port].address or self._bind, port.number) as server:
+            self.troubles.pop(port, None)
+            while True:
+                arrived = asyncio.Event()
+                loop.add_reader(server, arrived.set)
+                try:
+                    await arrived.wait()
+                finally:
+                    loop.remove_reader(server)
+                for record in self._next(port, self._wanted[port]):
+                    if await self._joined(server, port, record):
+                        break
+                else:
+                    await asyncio.sleep(_PAUSE_S)
+
+    async def _joined(self, server: socket.socket, port: PublishedPort, record: AssignmentRecord) -> bool:
+        """Pass datagrams to a replica as long as it is well; return whether it took them at all."""
+        target = DatagramsTarget(record.assignment_id, self._wanted[port].target)
+        here, there = socket.socketpair()
+        with here, there:
+            try:
+                async with self._open_stream(record.node_uid, target) as node_stream:
+                    _native.listen_datagrams(there.fileno(), server.fileno())
+                    there.close()
+                    carrying = asyncio.ensure_future(node_stream.carry(here.fileno(), here.fileno()))
+                    try:
+                        while not carrying.done() and self._is_well(record):
+                            await asyncio.wait([carrying], timeout=_CHECK_S)
+                    finally:
+                        carrying.cancel()
+                    return True
+            except SwarmletError as failure:
+                extra = {"port": port.number, "replica": record.replica, "why": str(failure)}
+                logger.debug("a replica did not take datagrams", extra=extra)
+                return False
+
+    def _is_well(self, record: AssignmentRecord) -> bool:
+        workload = self._cluster.workloads.get(record.workload_id)
+        current = self._cluster.assignments.get(record.assignment_id)
+        if workload is None or current is None or current.stop:
+            return False
+        return is_well(current, workload.spec, self._cluster.nodes.get(record.node_uid))
+
+    def _next(self, port: PublishedPort, wanted: Wanted) -> Iterator[AssignmentRecord]:
+        """Yield the replicas to try; each connection starts with the next replica."""
+        workload = self._cluster.workloads.get(wanted.workload_id)
+        if workload is None:
+            return
+        nodes, latest = self._cluster.nodes, self._cluster.latest(wanted.workload_id)
+        healthy = [
+            record
+            for _, record in sorted(latest.items())
+            if is_well(record, workload.spec, nodes.get(record.node_uid))
+        ]
+        start = self._next_replica[port] = self._next_replica.get(port, -1) + 1
+        for step in range(min(len(healthy), _TRIES)):
+            yield healthy[(start + step) % len(healthy)]
+
+
+def place_of(port: Port) -> PublishedPort:
+    """Return the port of the coordinator at which a port of a workload is published."""
+    return PublishedPort(port.publish or 0, port.is_udp)
+
+
+def _reason(failure: OSError) -> str:
+    """Return why a port cannot be opened."""
+    if failure.errno == errno.EADDRINUSE:
+        return "taken"
+    if failure.errno == errno.EADDRNOTAVAIL:
+        return "closed (the coordinator that leads does not have the address that it is published at)"
+    return f"closed ({os.strerror(failure.errno or errno.EIO).lower()})"
+
+
+def is_taken_tcp(port: PublishedPort, failure: OSError) -> bool:
+    """Return whether a port did not open because another program listens on it by TCP."""
+    return failure.errno == errno.EADDRINUSE and not port.is_udp
+
+
+async def why_closed(port: PublishedPort, address: str, failure: OSError) -> str:
+    """Return why a port cannot be opened at an address, with the program that has it if that is known."""
+    if failure.errno != errno.EADDRINUSE:
+        return _reason(failure)
+    return _reason(failure) + await asyncio.to_thread(holder_of, port.number, address, udp=port.is_udp)
+
+
+def published_by(workload: WorkloadRecord) -> Iterator[tuple[PublishedPort, Wanted]]:
+    """Yield each published port of a workload with its target."""
+    for port_spec in workload.spec.ports:
+        if port_spec.publish is not None:
+            target = port_spec.port if workload.spec.kind.has_own_network else None
+            yield place_of(port_spec), Wanted(workload.workload_id, target, port_spec.address or "")
+
+
+def forwarded_ports(workloads: Iterable[WorkloadRecord]) -> frozenset[PublishedPort]:
+    """Return the published ports on which a follower listens.
+
+    A port with an address of its own is not meant for other machines, and a port that replicas need for
+    themselves stays free for those that run beside the follower.
+    """
+    active = [workload for workload in workloads if not workload.stopping]
+    needed = frozenset[int]().union(*(own_ports(workload.spec) for workload in active))
+    return frozenset(
+        port
+        for workload in active
+        for port, wanted in published_by(workload)
+        if not wanted.address and port.number not in needed
+    )

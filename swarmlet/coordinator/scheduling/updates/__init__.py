@@ -1,0 +1,1 @@
+"""Decides how the replicas of a workload change to a new version."""

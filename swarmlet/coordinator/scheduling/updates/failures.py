@@ -1,0 +1,202 @@
+"""Decides whether a new version, or the new copy of a replica that moves, has failed. Pure.
+
+A version fails only for what it did itself. Its replicas are judged while their nodes are connected and able
+to run them, and each reason names the replica and its node.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from swarmlet.coordinator.scheduling.updates.copies import Copy, Now, copies_of
+from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.errors import Code
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.workload import AssignmentState
+
+#: Restarts after which a replica of a new version counts as failed.
+MOST_RESTARTS: Final = 3
+#: The node's announcement of the next try, which is void once the copy is taken back.
+_AGAIN: Final = re.compile(r"; ((starts|is tried) again in \d+ s|is being tried again)\Z")
+#: The beginnings of reasons that lie with the node: its disk, its engine, its room, a device, a volume.
+_OF_THE_NODE: Final = (
+    Code.DATA_DIR_UNWRITABLE,
+    Code.DISK_FULL,
+    Code.ENGINE_MISSING,
+    Code.OVER_LIMIT,
+    Code.DISK_NOEXEC,
+    Code.DEVICE_MISSING,
+    Code.VOLUME_LOST,
+)
+#: The beginning of the reason of an image that does not come; a replica that still waits may yet get it.
+_NO_IMAGE: Final = Code.IMAGE_NOT_FOUND
+#: The beginning of the reason of a replica whose health check has used up its retries.
+_UNHEALTHY: Final = "health check failed"
+
+
+def failure(workload: WorkloadRecord, copies: list[Copy], observed: Now) -> str:
+    """Return why the wanted version fails; an empty text while it may succeed."""
+    if fault := _first_fault(workload, copies, observed, workload.version):
+        return fault
+    for copy, end_ms in deadlines(workload, copies):
+        if observed.now_ms > end_ms:
+            return f"no replica got further in {_patience_s(workload):g} s; {unhealthy_reason(copy)}"
+    return ""
+
+
+def deadlines(workload: WorkloadRecord, copies: list[Copy]) -> Iterator[tuple[Copy, float]]:
+    """Yield the new copies whose time runs, each with its end in Unix milliseconds."""
+    for copy in copies:
+        record, node = copy.record, copy.node
+        if copy.well or copy.stale or record is None or node is None or not copy.ready:
+            continue
+        if not is_live(record) or record.stop or is_proven(workload, copy):
+            continue
+        if hindrance(workload, copy) or _awaits_image(workload, record):
+            continue
+        began_ms = record.state_since_ms if record.state is AssignmentState.RUNNING else record.created_ms
+        start_ms = max(workload.rollout.since_ms, node.state_since_ms, began_ms)
+        yield copy, start_ms + _patience_s(workload) * 1000
+
+
+def _patience_s(workload: WorkloadRecord) -> float:
+    """Return the seconds that a copy has to become healthy: not fewer than its check allows for the start."""
+    check = workload.spec.health
+    return max(workload.spec.update.deadline_s, 0 if check is None else check.start_s)
+
+
+def _awaits_image(workload: WorkloadRecord, record: AssignmentRecord) -> bool:
+    """Return whether a container is being prepared while the old copy still serves."""
+    is_first = record.state is AssignmentState.PREPARING and not record.restarts and not record.reason
+    return is_first and workload.spec.kind.needs_engine and record.replica not in workload.rollout.reserved
+
+
+def is_proven(workload: WorkloadRecord, copy: Copy) -> bool:
+    """Return whether a copy was healthy when the update began to wait for others: it is not judged again."""
+    return copy.record is not None and 0 < copy.record.created_ms <= workload.rollout.proven_ms
+
+
+def hindrance(workload: WorkloadRecord, copy: Copy) -> str:
+    """Return the trouble of a node that keeps a copy from starting; an empty text when there is none."""
+    record = copy.record
+    if record is None or not is_live(record) or record.stop or record.state is AssignmentState.RUNNING:
+        return ""
+    # Where the old copy has ended, its version is the way out of a registry that does not answer.
+    costs_nothing = copy.number not in workload.rollout.reserved
+    if record.reason.startswith(_OF_THE_NODE) or (costs_nothing and record.reason.startswith(_NO_IMAGE)):
+        return unhealthy_reason(copy)
+    return ""
+
+
+def unhealthy_reason(copy: Copy) -> str:
+    """Return the replica, its node, and why it is not healthy."""
+    record = copy.record
+    if record is None:
+        return f"{copy.name}: no node takes it"
+    if copy.sidecar:
+        return f"{copy.name}: its sidecar {copy.sidecar} is not healthy"
+    is_running = record.state is AssignmentState.RUNNING
+    silent = "it has not answered its health check well" if is_running else f"it is {record.state}"
+    return f"{copy.name}: {_AGAIN.sub('', record.reason) or silent}"
+
+
+def fault_of(workload: WorkloadRecord, observed: Now, version: int) -> str:
+    """Return why a replica of a version fails; an empty text while all may become healthy."""
+    return _first_fault(workload, copies_of(workload, observed), observed, version)
+
+
+def runs_nothing(workload: WorkloadRecord, observed: Now) -> bool:
+    """Return whether no replica ever started, or all that did have failed repeatedly since."""
+    deadline_ms = workload.spec.update.deadline_s * 1000
+    return all(
+        copy.record is None
+        or (
+            not copy.record.stop
+            and (copy.record.state is AssignmentState.FAILED or _restarts_often(workload, copy.record))
+            and not copy.away
+            and observed.now_ms - copy.record.created_ms < deadline_ms * (copy.record.restarts + 1)
+        )
+        for copy in copies_of(workload, observed)
+    )
+
+
+def _first_fault(workload: WorkloadRecord, copies: list[Copy], observed: Now, version: int) -> str:
+    candidates = (
+        copy
+        for copy in copies
+        if not copy.well
+        and copy.record is not None
+        and copy.record.version == version
+        and not is_proven(workload, copy)
+    )
+    return next(filter(None, (_fault(workload, copy, observed) for copy in candidates)), "")
+
+
+def _fault(workload: WorkloadRecord, copy: Copy, observed: Now) -> str:
+    """Return why a copy fails; an empty text while it may become healthy."""
+    record = copy.record
+    if record is None or record.stop:
+        return ""
+    if record.state is not AssignmentState.FAILED:
+        if not _is_its_own_doing(workload, copy, record, observed):
+            return ""
+        if not (_crashes(workload, record) or _has_failed_its_check(workload, record, observed)):
+            return ""
+    return f"{copy.name}: {_AGAIN.sub('', record.reason) or 'it does not go on running'}"
+
+
+def _is_its_own_doing(workload: WorkloadRecord, copy: Copy, record: AssignmentRecord, observed: Now) -> bool:
+    """Return whether a copy came into its state while its node, and what it depends on, were there."""
+    if copy.node is None or not copy.ready or observed.served_ms is None or hindrance(workload, copy):
+        return False
+    return is_live(record) and record.state_since_ms >= max(copy.node.state_since_ms, observed.served_ms)
+
+
+def _restarts_often(workload: WorkloadRecord, record: AssignmentRecord) -> bool:
+    return record.restarts >= MOST_RESTARTS and workload.spec.mode is not Mode.CRON  # those do by intent
+
+
+def _crashes(workload: WorkloadRecord, record: AssignmentRecord) -> bool:
+    """Return whether a copy has ended by itself once more; a boot of its node counts as a restart, too."""
+    has_ended = record.exit_code is not None or _AGAIN.search(record.reason) is not None
+    return has_ended and _restarts_often(workload, record)
+
+
+def _has_failed_its_check(workload: WorkloadRecord, record: AssignmentRecord, observed: Now) -> bool:
+    """Return whether a copy whose predecessor has ended gets no second chance to pass its health check.
+
+    A check that only tells also fails while a program migrates its data, which must not be cut off.
+    """
+    check = workload.spec.health
+    if check is None or record.replica not in workload.rollout.reserved:
+        return False
+    runs_on = (check.readiness if record.state is AssignmentState.RUNNING else check).only_tells
+    return record.reason.startswith(_UNHEALTHY) and not (runs_on and observed.has_data)
+
+
+def faults_of_moves(workload: WorkloadRecord, copies: list[Copy], observed: Now) -> dict[int, str]:
+    """Return why new copies of moving replicas fail, by number."""
+    surplus = len(copies) - workload.wanted
+    if surplus <= 0 or not any(copy.stale for copy in copies):
+        return {}
+    deadline_s = workload.spec.update.deadline_s
+    is_late = observed.now_ms - workload.rollout.since_ms > deadline_s * 1000
+    faults: dict[int, str] = {}
+    for copy in sorted((copy for copy in copies if not copy.stale), key=_newest_first)[:surplus]:
+        if copy.well:
+            continue
+        if fault := _fault(workload, copy, observed):
+            faults[copy.number] = fault
+        elif is_late:
+            faults[copy.number] = (
+                f"its new copy did not get well in {deadline_s:g} s; {unhealthy_reason(copy)}"
+            )
+    return faults
+
+
+def _newest_first(copy: Copy) -> tuple[bool, int]:
+    """Return the key that sorts copies without a node first, then the latest ones."""
+    return (False, 0) if copy.record is None else (True, -copy.record.created_ms)

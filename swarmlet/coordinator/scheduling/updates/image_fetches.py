@@ -1,0 +1,91 @@
+"""Lets nodes fetch the images of new versions before their old copies are stopped.
+
+The results are only in memory: the next coordinator asks again, and a node with the image answers at once.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Final
+
+from swarmlet.coordinator.nodes.image_requests import FetchedImage
+from swarmlet.coordinator.scheduling.replica_steps import ImageKey, ImageNews
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.model.steps import all_images
+from swarmlet.model.workload import WorkloadSpec
+
+#: Seconds until a node is asked again after a failure that may pass; doubles with each one in a row.
+RETRY_S: Final = 5.0
+RETRY_MOST_S: Final = 300.0
+
+#: Returns once a node, given by its uid, has the image of a workload or cannot have it.
+Fetch = Callable[[str, WorkloadSpec], Awaitable[FetchedImage]]
+
+logger = logging.getLogger("swarmlet.coordinator.planning")
+
+
+class ImageFetches:
+    """The images that nodes were asked for; ``changed`` requests a plan."""
+
+    def __init__(self, cluster: ClusterState, fetch: Fetch, changed: Callable[[], None]) -> None:
+        self._cluster = cluster
+        self._fetch = fetch
+        self._changed = changed
+        self.news: dict[ImageKey, ImageNews] = {}
+        self._tasks: dict[ImageKey, asyncio.Task[None]] = {}
+        self._failures: Counter[ImageKey] = Counter()
+
+    def follow(self, wanted: Iterable[ImageKey]) -> None:
+        """Ask for the images that a plan waits for, and forget those of updates that have ended."""
+        for key in [key for key in self.news if not self._is_needed(key)]:
+            self._forget(key)
+        for key in filter(self._is_needed, wanted):
+            task = self._tasks.get(key)
+            if task is None or (task.done() and self.news[key].may_pass):
+                self.news.setdefault(key, ImageNews())
+                self._tasks[key] = asyncio.create_task(self._ask(key))
+
+    def close(self) -> None:
+        """End all requests."""
+        for key in list(self.news):
+            self._forget(key)
+
+    def _is_needed(self, key: ImageKey) -> bool:
+        cluster = self._cluster
+        return (
+            key.workload_id in cluster.rolling and cluster.workloads[key.workload_id].version == key.version
+        )
+
+    def _forget(self, key: ImageKey) -> None:
+        del self.news[key], self._failures[key]
+        self._tasks.pop(key).cancel()
+
+    async def _ask(self, key: ImageKey) -> None:
+        try:
+            image = await self._fetch_all(key)
+            news = ImageNews(is_over=True, failure=str(image.failure or ""), may_pass=image.may_pass)
+        except Exception as fault:
+            # A fault of the coordinator must not leave an update waiting for ever.
+            logger.exception("a node could not be asked for an image", extra={"node": key.node_uid})
+            news = ImageNews(is_over=True, failure=f"it was not asked: {type(fault).__name__}", may_pass=True)
+        self.news[key] = news
+        self._tell(key)
+        if news.may_pass:
+            await asyncio.sleep(min(RETRY_S * 2 ** min(self._failures[key], 16), RETRY_MOST_S))
+            self._failures[key] += 1
+            self._tell(key)
+
+    async def _fetch_all(self, key: ImageKey) -> FetchedImage:
+        """Let a node fetch the images of a version and of its steps; return the first failure, if any."""
+        for spec in all_images(self._cluster.version(key.workload_id, key.version).spec):
+            image = await self._fetch(key.node_uid, spec)
+            if image.failure is not None:
+                break
+        return image
+
+    def _tell(self, key: ImageKey) -> None:
+        self._cluster.mark_dirty([key.workload_id])
+        self._changed()

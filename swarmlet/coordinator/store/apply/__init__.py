@@ -1,0 +1,1 @@
+"""Applies commands to the database, deterministically over a connection and a command."""

@@ -1,0 +1,110 @@
+"""Applies a deployment: changes several workloads in one step.
+
+Application functions: deterministic over a connection and a command.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+
+from msgspec import UnsetType
+from msgspec.structs import replace
+
+from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store.apply.rollouts import become, keep, steer
+from swarmlet.coordinator.store.apply.workloads import check_needs, stop, submit
+from swarmlet.coordinator.store.effects import Effects
+from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, SteerWorkload
+from swarmlet.errors import Code, error, invalid_request
+from swarmlet.model.pulls import Pulled
+from swarmlet.model.records import VersionRecord, WorkloadRecord
+from swarmlet.model.rollout import Phase, begun, sized, waiting_rollout
+from swarmlet.model.spec import Mode
+
+
+def deploy(db: sqlite3.Connection, command: Deploy, effects: Effects) -> None:
+    """Change the workloads of an application; stopped workloads free their names first."""
+    for workload_id in command.stop:
+        stop(db, workload_id, effects)
+    for request in command.submit:
+        submit(db, request, command, effects)
+    for request in command.update:
+        update(db, request, command.at_ms, effects)
+    for rollout_change in command.steer:
+        steer(db, rollout_change, effects)
+    for change in command.adjust:
+        _adjust(db, change, command.at_ms, effects)
+
+
+def update(db: sqlite3.Connection, request: Asked, at_ms: int, effects: Effects) -> None:
+    """Give a workload its next version."""
+    workload = queries.workload(db, request.workload_id)
+    if workload is None or workload.stopping:
+        raise error(Code.WORKLOAD_NOT_FOUND, name=request.spec.name)
+    check_needs(db, request.spec)
+    rollout = begun(workload.rollout, workload.version, at_ms, canary=request.spec.update.canary > 0)
+    if request.spec.mode is not Mode.DAEMON and request.spec.replicas != workload.wanted:
+        rollout = sized(rollout, workload.numbers, request.spec.replicas)
+    rollout = replace(rollout, revision=workload.rollout.revision + 1)
+    wanted = VersionRecord(request.workload_id, rollout.newest, request.spec, request.env)
+    if request.at_once:
+        rollout = replace(rollout, at_once=True, next=workload.rollout.next)
+    interim = _interim_version(db, workload, rollout.good) if request.opens_ms else None
+    if interim is not None:
+        keep(db, wanted)
+        rollout = waiting_rollout(rollout, wanted.version, request.opens_ms, request.reason)
+        if workload.rollout.failed == workload.version:  # a failed version is reverted at once
+            rollout = replace(rollout, phase=Phase.REVERTING)
+    become(db, workload, interim or wanted, rollout, effects)
+
+
+def _interim_version(
+    db: sqlite3.Connection, workload: WorkloadRecord, good: int | None
+) -> VersionRecord | None:
+    """Return the last good version, which runs while the next one waits, if there is one."""
+    if good == workload.version:
+        return VersionRecord(workload.workload_id, workload.version, workload.spec, workload.env)
+    return None if good is None else queries.version(db, workload.workload_id, good)
+
+
+def _adjust(db: sqlite3.Connection, adjustment: Adjust, at_ms: int, effects: Effects) -> None:
+    """Change a specification in parts that nodes do not get; the replicas continue."""
+    workload = queries.workload(db, adjustment.workload_id)
+    if workload is None or workload.stopping:
+        raise error(Code.WORKLOAD_NOT_FOUND, name=adjustment.spec.name)
+    if workload.version != adjustment.version:
+        detail = f"{adjustment.spec.name} became another version at the same moment"
+        raise invalid_request(detail, "try again")
+    rollout = workload.rollout
+    if adjustment.spec.mode is not Mode.DAEMON and adjustment.spec.replicas != workload.wanted:
+        rollout = sized(rollout, workload.numbers, adjustment.spec.replicas)
+    rollout = replace(rollout, revision=workload.rollout.revision + 1)
+    # Nodes get the original number of replicas, so keep it in the specification.
+    spec = replace(
+        adjustment.spec, replicas=workload.spec.replicas, pulled=_pulled(db, workload, adjustment, at_ms)
+    )
+    become(
+        db,
+        workload,
+        VersionRecord(workload.workload_id, workload.version, spec, workload.env),
+        rollout,
+        effects,
+    )
+
+
+def _pulled(
+    db: sqlite3.Connection, workload: WorkloadRecord, adjustment: Adjust, at_ms: int
+) -> Pulled | UnsetType:
+    """Return ``pulled`` of an adjusted version: a digest stays, and a new one is for later assignments."""
+    before, after = workload.spec.pulled, adjustment.spec.pulled
+    if before and before.digest:
+        return replace(after or Pulled(), digest=before.digest, since_ms=before.since_ms)
+    if not after or not after.digest:
+        return after
+    records = queries.assignments(db, workload_id=workload.workload_id)
+    return replace(after, since_ms=max([at_ms, *(record.created_ms for record in records)]) + 1)
+
+
+def steer_workload(db: sqlite3.Connection, command: SteerWorkload, effects: Effects) -> None:
+    """Apply an administrator's change of a workload's replicas."""
+    steer(db, command.steer, effects)

@@ -1,0 +1,84 @@
+"""Changes the version and the replicas of a workload.
+
+Application functions: deterministic over a connection and a command.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+
+from swarmlet.coordinator.store import queries, rows
+from swarmlet.coordinator.store.effects import Effects
+from swarmlet.coordinator.store.work_commands import Steer
+from swarmlet.errors import Code, error, invalid_request
+from swarmlet.model.records import AssignmentRecord, VersionRecord, WorkloadRecord
+from swarmlet.model.rollout import Rollout, numbers_of
+from swarmlet.model.workload import TERMINAL
+
+
+def steer(db: sqlite3.Connection, command: Steer, effects: Effects) -> None:
+    """Store a workload's new rollout, unless it was computed from an outdated one."""
+    workload = queries.workload(db, command.workload_id)
+    if workload is None or workload.stopping:
+        raise error(Code.WORKLOAD_NOT_FOUND, name=command.workload_id)
+    if command.rollout.revision != workload.rollout.revision + 1:
+        detail = f"the replicas of {workload.spec.name} changed at the same moment"
+        raise invalid_request(detail, "try again")
+    wanted = VersionRecord(workload.workload_id, workload.version, workload.spec, workload.env)
+    if command.version != workload.version:
+        stored = queries.version(db, command.workload_id, command.version)
+        if stored is None:
+            detail = f"version {command.version} of {workload.spec.name} is not kept any more"
+            raise invalid_request(detail, "deploy it again")
+        wanted = stored
+    become(db, workload, wanted, command.rollout, effects)
+
+
+def become(
+    db: sqlite3.Connection,
+    workload: WorkloadRecord,
+    wanted: VersionRecord,
+    rollout: Rollout,
+    effects: Effects,
+) -> None:
+    """Change the replicas and the version of a workload; the earlier version is kept."""
+    if wanted.version != workload.version:
+        keep(db, VersionRecord(workload.workload_id, workload.version, workload.spec, workload.env))
+    db.execute(
+        "UPDATE workload SET version = ?, spec = ?, env = ?, rollout = ? WHERE workload_id = ?",
+        (
+            wanted.version,
+            rows.text(wanted.spec),
+            None if wanted.env is None else rows.packed(wanted.env),
+            rows.text(rollout),
+            workload.workload_id,
+        ),
+    )
+    effects.workload(workload.workload_id)
+    numbers = numbers_of(rollout, wanted.spec.replicas)
+    for record in queries.assignments(db, workload_id=workload.workload_id, live=True):
+        if record.replica not in numbers:
+            ask_to_stop(db, record, effects)
+        elif rollout.asked != workload.rollout.asked:
+            effects.assignment(record.assignment_id, record.node_uid, desired=True)
+
+
+def keep(db: sqlite3.Connection, version: VersionRecord) -> None:
+    """Store a version of a workload other than the current one: an earlier one or the next."""
+    db.execute(
+        "INSERT OR REPLACE INTO version (workload_id, version, spec, env) VALUES (?, ?, ?, ?)",
+        (
+            version.workload_id,
+            version.version,
+            rows.text(version.spec),
+            None if version.env is None else rows.packed(version.env),
+        ),
+    )
+
+
+def ask_to_stop(db: sqlite3.Connection, assignment: AssignmentRecord, effects: Effects) -> None:
+    """Request the stop of a replica, unless that was done or the replica has ended."""
+    if assignment.stop or assignment.state in TERMINAL:
+        return
+    db.execute("UPDATE assignment SET stop = 1 WHERE assignment_id = ?", (assignment.assignment_id,))
+    effects.assignment(assignment.assignment_id, assignment.node_uid, desired=True)

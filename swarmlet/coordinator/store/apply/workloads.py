@@ -1,0 +1,257 @@
+"""Applies commands about workloads and assignments.
+
+Application functions: deterministic over a connection and a command. A node's generation grows with every
+change of the set of assignments that have not ended, or of their ``stop``.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+
+from swarmlet.coordinator.store import queries, rows
+from swarmlet.coordinator.store.apply.removal import end
+from swarmlet.coordinator.store.apply.rollouts import ask_to_stop, steer
+from swarmlet.coordinator.store.command import Command
+from swarmlet.coordinator.store.effects import Effects
+from swarmlet.coordinator.store.work_commands import (
+    Asked,
+    Place,
+    PlanAssignments,
+    ReportObserved,
+    StopWorkload,
+    SubmitWorkload,
+)
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.model.membership import NodeState
+from swarmlet.model.records import AssignmentRecord
+from swarmlet.model.rollout import Rollout
+from swarmlet.model.runs import last_runs
+from swarmlet.model.spec import Mode
+from swarmlet.model.workload import (
+    TERMINAL,
+    AssignmentState,
+    Observation,
+    WorkloadSpec,
+    may_advance,
+    pushed_images,
+)
+
+#: States in which a node may run its replicas.
+_LEASED = frozenset({NodeState.READY, NodeState.SUSPECT})
+
+
+def submit_workload(db: sqlite3.Connection, command: SubmitWorkload, effects: Effects) -> None:
+    """Add a workload, unless another one with its name is active."""
+    submit(db, Asked(command.workload_id, command.spec, command.env), command, effects)
+
+
+def submit(db: sqlite3.Connection, request: Asked, command: Command, effects: Effects) -> None:
+    """Insert a workload of ``command``."""
+    name = request.spec.name
+    same_name = db.execute("SELECT workload_id FROM workload WHERE name = ? AND stopping = 0", (name,))
+    if any(not queries.is_over(db, workload_id) for (workload_id,) in same_name.fetchall()):
+        raise error(Code.NAME_TAKEN, name=name)
+    check_needs(db, request.spec)
+    db.execute(
+        """
+        INSERT INTO workload (workload_id, name, spec, env, created_ms, created_by, rollout)
+        VALUES (?, ?, ?, ?, ?, ?, ?)
+        """,
+        (
+            request.workload_id,
+            name,
+            rows.text(request.spec),
+            None if request.env is None else rows.packed(request.env),
+            command.at_ms,
+            command.actor,
+            # The scheduler adds a replica for each node.
+            rows.text(Rollout(numbers="")) if request.spec.mode is Mode.DAEMON else None,
+        ),
+    )
+    effects.workload(request.workload_id)
+
+
+def check_needs(db: sqlite3.Connection, spec: WorkloadSpec) -> None:
+    """Check that the image and the secrets of a specification are still there.
+
+    Raises:
+        SwarmletError: ``SWL-608`` if one of them was changed or removed since its name was looked up.
+    """
+    for name, image in pushed_images(spec).items():
+        row = db.execute("SELECT 1 FROM image WHERE digest = ?", (image.digest,)).fetchone()
+        if row is None:
+            raise invalid_request(f"the image {name} was removed at the same moment", "try again")
+    for item in spec.secrets:
+        if queries.secret(db, item.name, item.version or None) is None:
+            raise invalid_request(f"the secret {item.name} was changed at the same moment", "try again")
+
+
+def stop_workload(db: sqlite3.Connection, command: StopWorkload, effects: Effects) -> None:
+    """Stop a workload on every node that still runs a replica."""
+    stop(db, command.workload_id, effects)
+
+
+def stop(db: sqlite3.Connection, workload_id: str, effects: Effects) -> None:
+    """Mark a workload as stopping, and request the stop of its replicas."""
+    if queries.workload(db, workload_id) is None:
+        raise error(Code.WORKLOAD_NOT_FOUND, name=workload_id)
+    changed = db.execute(
+        "UPDATE workload SET stopping = 1, pending_reason = '' WHERE workload_id = ? AND stopping = 0",
+        (workload_id,),
+    )
+    if changed.rowcount:
+        effects.workload(workload_id)
+    live = queries.assignments(db, workload_id=workload_id, live=True)
+    for assignment in live:
+        ask_to_stop(db, assignment, effects)
+
+
+def plan_assignments(db: sqlite3.Connection, command: PlanAssignments, effects: Effects) -> None:
+    """Apply the scheduler's decisions, all or none."""
+    for rollout_change in command.steer:
+        steer(db, rollout_change, effects)
+    for assignment_id in command.lose:
+        _lose(db, _require_assignment(db, assignment_id), command.at_ms, effects)
+    for assignment_id in command.stop:
+        ask_to_stop(db, _require_assignment(db, assignment_id), effects)
+    for place in command.place:
+        _place(db, place, command.at_ms, effects)
+    for workload_id, reason in sorted(command.pending.items()):
+        _set_pending_reason(db, workload_id, reason, effects)
+
+
+def _lose(db: sqlite3.Connection, assignment: AssignmentRecord, at_ms: int, effects: Effects) -> None:
+    """Declare an assignment lost with its node, unless the node came back since the plan was made (N4)."""
+    if assignment.state in TERMINAL:
+        return
+    (state,) = db.execute("SELECT state FROM node WHERE node_uid = ?", (assignment.node_uid,)).fetchone()
+    if NodeState(state) in _LEASED:
+        detail = f"{assignment.assignment_id} cannot be given up: its node is {state}"
+        raise invalid_request(detail, "plan again")
+    end(
+        db,
+        effects,
+        assignment.assignment_id,
+        state=AssignmentState.LOST,
+        at_ms=at_ms,
+        reason="its node is down",
+    )
+
+
+def _place(db: sqlite3.Connection, place: Place, at_ms: int, effects: Effects) -> None:
+    workload = queries.workload(db, place.workload_id)
+    if workload is None or workload.stopping:
+        raise _not_placed(place, "its workload is not wanted any more")
+    if place.replica not in workload.numbers:
+        raise _not_placed(place, "this replica is not wanted")
+    node = db.execute("SELECT removed_ms FROM node WHERE node_uid = ?", (place.node_uid,)).fetchone()
+    if node is None or node[0] is not None:
+        raise _not_placed(place, "the node is no member")
+    newest = queries.epoch(db, place.workload_id, place.replica)
+    if place.epoch <= newest:
+        raise _not_placed(place, f"epoch {place.epoch} does not follow {newest}")
+    db.execute(
+        """
+        INSERT INTO replica (workload_id, replica, epoch) VALUES (?, ?, ?)
+        ON CONFLICT (workload_id, replica) DO UPDATE SET epoch = excluded.epoch
+        """,
+        (place.workload_id, place.replica, place.epoch),
+    )
+    db.execute(
+        """
+        INSERT INTO assignment
+            (assignment_id, workload_id, replica, epoch, node_uid, state, state_since_ms, created_ms, version)
+        VALUES (?1, ?2, ?3, ?4, ?5, 'assigned', ?6, ?6, ?7)
+        """,
+        (
+            place.assignment_id,
+            place.workload_id,
+            place.replica,
+            place.epoch,
+            place.node_uid,
+            at_ms,
+            place.version or workload.version,
+        ),
+    )
+    effects.assignment(place.assignment_id, place.node_uid, desired=True)
+
+
+def _not_placed(place: Place, reason: str) -> SwarmletError:
+    detail = f"replica {place.replica} of {place.workload_id} cannot be placed: {reason}"
+    return invalid_request(detail, "plan again")
+
+
+def _set_pending_reason(db: sqlite3.Connection, workload_id: str, reason: str, effects: Effects) -> None:
+    changed = db.execute(
+        "UPDATE workload SET pending_reason = ?1 WHERE workload_id = ?2 AND pending_reason <> ?1",
+        (reason, workload_id),
+    )
+    if changed.rowcount:
+        effects.workload(workload_id)
+
+
+def _require_assignment(db: sqlite3.Connection, assignment_id: str) -> AssignmentRecord:
+    assignment = queries.assignment(db, assignment_id)
+    if assignment is None:
+        raise invalid_request(f"there is no assignment {assignment_id}", "plan again")
+    return assignment
+
+
+# ---- observations
+
+
+def report_observed(db: sqlite3.Connection, command: ReportObserved, effects: Effects) -> None:
+    """Record each observation that is news about an assignment of this node and epoch (N2).
+
+    Observations that are repeated, reordered, about another node's or an older assignment, or would move a
+    state backwards change nothing. All are acknowledged, because sending them again would not help.
+    """
+    for observation in command.observations:
+        assignment = queries.assignment(db, observation.assignment_id)
+        if assignment is not None and is_news(assignment, command.node_uid, observation):
+            _record_observation(db, assignment, observation, effects)
+    effects.taken = tuple(
+        (observation.assignment_id, observation.epoch, observation.sequence)
+        for observation in command.observations
+    )
+
+
+def is_news(assignment: AssignmentRecord, node_uid: str, observation: Observation) -> bool:
+    """Return whether ``observation`` from ``node_uid`` changes the record of ``assignment``."""
+    # A lower count also means a restart: a node that lost its journal counts from 0. The sequence detects old
+    # observations, and a lost journal does not reset it.
+    restarted = observation.restarts != assignment.restarts
+    return (
+        assignment.node_uid == node_uid
+        and assignment.epoch == observation.epoch
+        and observation.sequence > assignment.sequence
+        and may_advance(assignment.state, observation.state, restarted=restarted)
+    )
+
+
+def _record_observation(
+    db: sqlite3.Connection, assignment: AssignmentRecord, observation: Observation, effects: Effects
+) -> None:
+    ended = observation.state in TERMINAL
+    db.execute(
+        """
+        UPDATE assignment SET state = ?, ended = ?, sequence = ?, state_since_ms = ?, reason = ?,
+            exit_code = ?, restarts = ?, healthy_ms = ?, runs = ?
+        WHERE assignment_id = ?
+        """,
+        (
+            observation.state.value,
+            ended,
+            observation.sequence,
+            observation.since_ms,
+            observation.reason,
+            observation.exit_code,
+            observation.restarts,
+            observation.healthy_ms,
+            rows.text(last_runs((*assignment.runs, *observation.runs)))
+            if assignment.runs or observation.runs
+            else None,
+            observation.assignment_id,
+        ),
+    )
+    effects.assignment(observation.assignment_id, assignment.node_uid, desired=ended)

@@ -1,0 +1,1 @@
+"""Turns the cluster's records into the views that users see."""

@@ -1,0 +1,105 @@
+"""Reads the output that the coordinator keeps, also of workloads that the cluster has forgotten."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict, deque
+from collections.abc import AsyncGenerator, Callable, Collection
+from typing import NamedTuple
+
+from swarmlet.coordinator.log_collector import LogCollector
+from swarmlet.coordinator.log_store import BEGINNING
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
+from swarmlet.model.lines import Joiner, Line, LineKind, Range, Seen, encode
+from swarmlet.model.names import few
+
+#: Most nodes in a remark.
+_NAMED = 3
+#: Seconds between two checks for newly kept lines, and the checks without any after which a node is given up.
+_LOOK_S = 0.1
+_QUIET_LOOKS = 30
+
+
+def not_here_yet(
+    cluster: ClusterState, workload_id: str, replica: int | None, silent: Collection[str] = ()
+) -> str:
+    """Return a remark on nodes that may send more output, but are away or ``silent``; empty without any."""
+    latest = cluster.latest(workload_id)
+    live = {
+        record.node_uid for number, record in latest.items() if is_live(record) and replica in {None, number}
+    }
+    nodes = (cluster.nodes[uid] for uid in live if uid in cluster.nodes)
+    names = sorted(node.name for node in nodes if node.state not in HEARD_OF)
+    verb = "is away" if len(names) == 1 else "are away"
+    if not names:
+        connected = (cluster.nodes[uid] for uid in silent if uid in cluster.nodes)
+        names = sorted(node.name for node in connected if node.state in HEARD_OF)
+        verb = "does not answer" if len(names) == 1 else "do not answer"
+    if not names:
+        return ""
+    return f"{few(names, _NAMED)} {verb}: this is what the coordinator has kept, and the rest follows later"
+
+
+class KeptSource(NamedTuple):
+    """The output to read: that of a workload, or of one replica.
+
+    While ``goes_on()`` is true, the reader follows the kept output, which has no gaps however slow it reads.
+    """
+
+    collecting: LogCollector
+    workload_id: str
+    replica: int | None = None
+    goes_on: Callable[[], bool] = bool
+
+
+async def kept_lines(
+    kept: KeptSource, wanted: Range, seen: Seen, silent: set[str] | None = None
+) -> AsyncGenerator[bytes, None]:
+    """Yield the kept lines of a workload, and add them to ``seen``.
+
+    With ``silent``, nodes are asked for lines that are not kept yet, and those that do not answer are added
+    to it.
+    """
+    tails: defaultdict[int, deque[Line]] = defaultdict(lambda: deque(maxlen=wanted.tail))
+    joiner = Joiner()  # the tail counts lines, not their parts
+    async for lines in _batches(kept, wanted, seen, silent):
+        batch = []
+        for line in lines:
+            seen.add_stored(line)
+            is_requested = line.kind is not LineKind.SO_FAR and kept.replica in {None, line.replica}
+            if is_requested and line.at_ms >= (wanted.since_ms or 0):
+                batch.append(line)
+        if wanted.tail is not None:
+            for line in joiner.feed(batch):
+                tails[line.replica].append(line)
+        elif batch:
+            yield b"".join(map(encode, batch))
+    for line in joiner.rest():
+        tails[line.replica].append(line)
+    if tails:
+        newest = sorted((line for lines in tails.values() for line in lines), key=lambda line: line.at_ms)
+        yield b"".join(map(encode, newest))
+
+
+async def _batches(
+    kept: KeptSource, requested: Range, seen: Seen, silent: set[str] | None
+) -> AsyncGenerator[list[Line], None]:
+    """Yield the kept lines, and then the nodes' lines that are not in ``seen``."""
+    collecting, workload_id, replica, goes_on = kept
+    begin, quiet = BEGINNING, 0
+    while True:
+        follows, has_more = goes_on(), collecting.reads_rest(workload_id)
+        end = await collecting.stored_end(workload_id)
+        quiet = 0 if follows or end != begin else quiet + 1
+        batches = collecting.logbook.read(workload_id, requested.since_ms or 0, begin, end)
+        while end != begin and (lines := await asyncio.to_thread(next, batches, None)) is not None:
+            yield lines
+        if not (follows or has_more) or quiet > _QUIET_LOOKS or collecting.is_stuck(workload_id):
+            break
+        begin = end
+        await asyncio.sleep(_LOOK_S)
+    if silent is not None:
+        newer, unanswered = await collecting.unsent_lines(workload_id, replica, seen)
+        silent |= unanswered
+        yield newer

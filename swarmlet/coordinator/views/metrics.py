@@ -1,0 +1,227 @@
+"""Defines every metric of a cluster: name, type and meaning.
+
+prometheus_client writes the exposition format, and is imported at the first scrape. Series are few and fixed:
+no label holds a node, a workload, an image or a token.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from swarmlet.model.membership import PAST, NodeState
+from swarmlet.model.text import printable
+from swarmlet.model.views import ClusterView, WorkloadState
+
+if TYPE_CHECKING:
+    from prometheus_client.core import Metric
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final
+
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_well
+from swarmlet.model.health import Reading
+from swarmlet.model.mesh import MeshView
+from swarmlet.model.node_conditions import Ailment
+from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.workload import AssignmentState
+
+
+class Disk(NamedTuple):
+    """Bytes of the file system that the coordinator's data is on."""
+
+    size: int
+    free: int
+
+
+class Snapshot(NamedTuple):
+    """The input of the metrics.
+
+    Attributes:
+        view: The cluster at a glance.
+        tally: The counts of its nodes and replicas.
+        waiting: The number of devices that wait for approval.
+        disk: The file system of the coordinator's data; ``None`` is unknown.
+    """
+
+    view: ClusterView
+    tally: Tally
+    waiting: int
+    disk: Disk | None = None
+
+
+#: Metric, counter of the network engine, meaning.
+COUNTERS: tuple[tuple[str, str, str], ...] = (
+    ("stratoswarm_joins", "door_joins", "Devices that joined."),
+    ("stratoswarm_refused_joins", "door_refused_joins", "Requests to join that were refused or put off."),
+    ("stratoswarm_heartbeats", "heartbeats_in", "Heartbeats of nodes."),
+    ("stratoswarm_handshakes", "handshakes", "TLS handshakes that succeeded."),
+    ("stratoswarm_connections_accepted", "accepted", "Connections that were accepted."),
+    ("stratoswarm_refused_handshakes", "refused_handshake", "Handshakes that failed."),
+    ("stratoswarm_refused_certificates", "refused_certificate", "Certificates that were refused."),
+    ("stratoswarm_refused_addresses", "refused_address", "Connections beyond what one address may have."),
+    ("stratoswarm_refused_slow", "refused_slow", "Connections that did not prove themselves in time."),
+    ("stratoswarm_protocol_errors", "protocol_errors", "Connections closed for breaking the protocol."),
+    ("stratoswarm_link_received_bytes", "bytes_in", "Bytes received over TLS connections."),
+    ("stratoswarm_link_sent_bytes", "bytes_out", "Bytes sent over TLS connections."),
+    ("stratoswarm_gossip_received", "gossip_in", "Gossip packets of members."),
+    ("stratoswarm_gossip_sent", "gossip_out", "Gossip packets sent."),
+    ("stratoswarm_gossip_dropped", "gossip_dropped", "Datagrams that were no gossip of a member."),
+)
+
+
+def exposition(snapshot: Snapshot) -> bytes:
+    """Return the metrics in the text format 0.0.4 of Prometheus."""
+    from prometheus_client.exposition import generate_latest  # noqa: PLC0415 - see the module's header
+    from prometheus_client.registry import Collector, CollectorRegistry  # noqa: PLC0415
+
+    class Once(Collector):
+        def collect(self) -> Iterable[Metric]:
+            return families(snapshot)
+
+    registry = CollectorRegistry(auto_describe=False)
+    registry.register(Once())
+    return generate_latest(registry)
+
+
+def families(snapshot: Snapshot) -> Iterator[Metric]:
+    """Yield ``snapshot`` as metric families."""
+    from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily  # noqa: PLC0415
+
+    view, tally = snapshot.view, snapshot.tally
+    yield _labelled("stratoswarm_nodes", "Nodes by state, as their leases tell.", _every_state(view.nodes))
+    yield _labelled(
+        "stratoswarm_nodes_seen",
+        "Nodes by state and by what their peers say: suspect or down and alive is cut off from here alone.",
+        tally.seen,
+        "state",
+        "peers",
+    )
+    yield _labelled(
+        "stratoswarm_nodes_classified", "Nodes by class and state.", tally.classes, "class", "state"
+    )
+    yield _labelled(
+        "stratoswarm_nodes_ailing", "Ready nodes by what is wrong with them.", tally.ailments, "ailment"
+    )
+    yield _labelled(
+        "stratoswarm_silence_seconds",
+        "Seconds since the last heartbeat of the node that is silent for longest, by state.",
+        {state: age_ms / 1000 for state, age_ms in tally.silence_ms.items()},
+    )
+    zeros = {state.value: 0 for state in WorkloadState}
+    yield _labelled("stratoswarm_workloads", "Workloads by state.", zeros | view.workloads)
+    for name, meaning, value in _gauges(snapshot):
+        yield GaugeMetricFamily(name, meaning, value=float(value))
+    for name, counter, meaning in COUNTERS:
+        yield CounterMetricFamily(name, meaning, value=float(view.stats.get(counter, 0)))
+    build = GaugeMetricFamily(
+        "stratoswarm_build_info", "Always 1; the version is a label.", labels=["version"]
+    )
+    build.add_metric([view.version], 1.0)
+    yield build
+
+
+def _gauges(snapshot: Snapshot) -> Iterator[tuple[str, str, float]]:
+    """Yield name, meaning and value of each metric that is a single number."""
+    view, tally = snapshot.view, snapshot.tally
+    uptime_s = max(0, view.now_ms - view.started_ms) / 1000
+    yield "stratoswarm_uptime_seconds", "Seconds since this coordinator started.", uptime_s
+    yield "stratoswarm_replicas_wanted", "Replicas that should run now.", tally.wanted
+    yield "stratoswarm_replicas_running", "Replicas that run, healthy where that is checked.", tally.running
+    yield "stratoswarm_nodes_behind", "Nodes with a lower version than the cluster's agent.", tally.behind
+    suspended = view.reassignment_suspended is not None
+    yield "stratoswarm_reassignment_suspended", "1 while most nodes are away and no work moves.", suspended
+    yield "stratoswarm_pairing", "1 while devices without a token may ask to be approved.", view.pairing
+    yield "stratoswarm_pairings_waiting", "Devices that wait to be approved.", snapshot.waiting
+    meaning = "What the coordinator says is unusual now; see cluster status."
+    yield "stratoswarm_troubles", meaning, len(view.notes)
+    yield "stratoswarm_connections", "Connections there are.", view.stats.get("connections", 0)
+    yield (
+        "stratoswarm_connections_unproven",
+        "Those without an identity so far.",
+        view.stats.get("unproven", 0),
+    )
+    if snapshot.disk is not None:
+        file_system = "the file system that the coordinator's data is on"
+        yield "stratoswarm_disk_size_bytes", f"Size of {file_system}.", snapshot.disk.size
+        yield "stratoswarm_disk_free_bytes", f"Free space in {file_system}.", snapshot.disk.free
+
+
+def _every_state(counts: Mapping[str, int]) -> dict[str, int]:
+    """Return counts with a zero for states without nodes, so that a graph falls to zero."""
+    return {state.value: counts.get(state.value, 0) for state in NodeState if state not in PAST}
+
+
+def _labelled(name: str, meaning: str, counts: Mapping[Any, float], *labels: str) -> Metric:
+    """Return a gauge with one series for each key, which has a value for each label (``state`` alone)."""
+    from prometheus_client.core import GaugeMetricFamily  # noqa: PLC0415 - see the module's header
+
+    family = GaugeMetricFamily(name, meaning, labels=labels or ("state",))
+    for key, count in sorted(counts.items()):
+        values = [key] if isinstance(key, str) else key
+        family.add_metric(
+            [printable(value) for value in values], float(count)
+        )  # nodes send their class themselves
+    return family
+
+
+#: The peers' state of a node that they do not know: it does not gossip, or UDP does not reach it.
+_NOTHING: Final = "unknown"
+#: States of nodes without heartbeats.
+SILENT: Final = (NodeState.SUSPECT, NodeState.DOWN)
+
+
+class Tally:
+    """The counts so far.
+
+    Attributes:
+        seen: Members by the state of their lease and by the state that their peers see.
+        classes: Members by class and state.
+        ailments: Ready members by their ailments.
+        silence_ms: The longest time without a heartbeat, by state.
+        behind: Members with a lower version than the cluster's agent.
+        wanted: Replicas that should run now. Those that ended by themselves do not count, nor those that
+            wait for their schedule.
+        running: Wanted replicas that run, and are healthy where that is checked.
+    """
+
+    def __init__(self) -> None:
+        self.seen: Counter[tuple[str, str]] = Counter()
+        self.classes: Counter[tuple[str, str]] = Counter()
+        self.ailments: Counter[str] = Counter({ailment.value: 0 for ailment in Ailment})
+        self.silence_ms: dict[str, int] = {state.value: 0 for state in SILENT}
+        self.behind = 0
+        self.wanted = 0
+        self.running = 0
+
+    def add_node(self, node: NodeRecord, peer: MeshView | None, ailments: Sequence[str]) -> None:
+        """Count a node, unless it is a past one."""
+        if node.state in PAST:
+            return
+        state = node.state.value
+        self.seen[state, peer.state if peer is not None and peer.udp else _NOTHING] += 1
+        self.classes[node.profile.classification.node_class, state] += 1
+        if node.state is NodeState.READY:
+            self.ailments.update(ailment for ailment in ailments if ailment in self.ailments)
+
+    def add_silent(self, node: NodeRecord, heartbeat: tuple[int, Reading] | None, now_ms: int) -> None:
+        """Record how long a silent node had no heartbeat: since its state began, if no heartbeat is known."""
+        age_ms = max(0, now_ms - node.state_since_ms) if heartbeat is None else heartbeat[0]
+        self.silence_ms[node.state.value] = max(self.silence_ms[node.state.value], age_ms)
+
+    def add_workload(
+        self, row: WorkloadRecord, latest: Mapping[int, AssignmentRecord], nodes: Mapping[str, NodeRecord]
+    ) -> None:
+        """Count the replicas of a workload."""
+        if row.stopping:
+            return
+        current = [latest[number] for number in row.numbers if number in latest]
+        self.wanted += max(0, row.wanted - sum(_is_idle(row, record) for record in current))
+        self.running += sum(is_well(record, row.spec, nodes.get(record.node_uid)) for record in current)
+
+
+def _is_idle(row: WorkloadRecord, record: AssignmentRecord) -> bool:
+    """Return whether a replica has nothing to do now."""
+    waits = row.spec.mode is Mode.CRON and record.state is AssignmentState.PREPARING
+    return waits or record.state in ENDED_ITSELF

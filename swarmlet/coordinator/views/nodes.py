@@ -1,0 +1,313 @@
+"""Turns rows and readings into the views that users see (``model/views.py``, ``model/brief.py``). Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from swarmlet import _native
+from swarmlet.coordinator.feasibility.filters import OVERDUE
+from swarmlet.coordinator.joining.admission_rules import GRACE_MS, counts_from_ms
+from swarmlet.coordinator.joining.pairings import Pairing
+from swarmlet.model.brief import NodeRow, TokenRow
+from swarmlet.model.health import Reading
+from swarmlet.model.membership import PAST, Availability, NodeState
+from swarmlet.model.mesh import MeshView, peers_remark
+from swarmlet.model.node_conditions import advice, current, explain, is_ill
+from swarmlet.model.records import AssignmentRecord, NodeRecord, TokenRecord
+from swarmlet.model.releases import is_higher
+from swarmlet.model.views import (
+    MeshNodeView,
+    NodeName,
+    NodeView,
+    PairingView,
+    TokenState,
+    TokenView,
+)
+from swarmlet.tokens.claims import Claims
+
+#: Bytes of a token's signature.
+_SIGNATURE = 64
+#: The value in heartbeats for an unknown temperature.
+_NO_TEMPERATURE = -32768
+_HEALTH = {0: "ok", 1: "degraded", 2: "failing"}
+
+#: The next step for a node that is not ready.
+_NEXT_STEP = {
+    NodeState.JOINED: "on the node run  swarmlet run",
+    NodeState.SUSPECT: "wait: its work stays there until it is back or counts as down",
+    NodeState.DOWN: "check its power and network; on the node run  swarmlet status",
+    NodeState.LEFT: "to get it back, join the device again with a new token",
+    NodeState.REVOKED: "to get it back, run  swarmlet leave  on the device, then join it with a new token",
+}
+
+
+class _Report(NamedTuple):
+    """A node's last heartbeat, lease and peers, put together."""
+
+    age_ms: int | None
+    reading: Reading | None
+    ailments: tuple[str, ...]
+    reason: str
+    mesh: MeshNodeView | None
+
+
+def _report_of(
+    node: NodeRecord,
+    heartbeat: tuple[int, Reading] | None,
+    twice: str | None,
+    peers: MeshView | None,
+    reported: tuple[str, ...],
+) -> _Report:
+    age_ms, reading = (None, None) if heartbeat is None else heartbeat
+    ailments = () if reading is None else current(reported, reading.health, reading.disk_free)
+    mesh = None if peers is None else _mesh_view(node, peers)
+    if twice is not None:
+        reason = two_speak(twice)
+    elif ailments or (mesh is not None and mesh.note):
+        notes = (node.state_reason, "" if mesh is None else mesh.note, explain(ailments))
+        reason = "; ".join(note for note in notes if note)
+    else:
+        reason = node.state_reason
+    return _Report(age_ms, reading, ailments, reason, mesh)
+
+
+def is_behind(node: NodeRecord, newest: str) -> bool:
+    """Return whether a member's agent has a lower version than ``newest``."""
+    return node.version != newest and node.state not in PAST and is_higher(newest, node.version)
+
+
+def two_speak(why: str) -> str:
+    """Return the reason for a node whose identity two devices seem to use; ``why`` is the sign of it."""
+    return f"two devices seem to use this node's identity: {why}"
+
+
+def node_view(  # noqa: PLR0913, PLR0917 - one value per thing that is known
+    node: NodeRecord,
+    live: Iterable[AssignmentRecord],
+    heartbeat: tuple[int, Reading] | None,
+    twice: str | None = None,
+    peers: MeshView | None = None,
+    now_ms: int = 0,
+    ailments: tuple[str, ...] = (),
+    newest: str = "",
+) -> NodeView:
+    """Return the view of one node.
+
+    Args:
+        node: The record of the node.
+        live: The assignments of the node that have not ended.
+        heartbeat: Age in milliseconds and reading of the last heartbeat, if one came since the start.
+        twice: The sign that two devices use the node's identity, if there is one.
+        peers: The view of the node in the coordinator's mesh, if there is one.
+        now_ms: Cluster time.
+        ailments: The ailments that the node reports.
+        newest: The version of the cluster's agent.
+    """
+    report = _report_of(node, heartbeat, twice, peers, ailments)
+    reading, hardware, classification = report.reading, node.profile.hardware, node.profile.classification
+    overdue = node.state is NodeState.READY and now_ms > node.not_after_ms
+    return NodeView(
+        node_uid=node.node_uid,
+        name=node.name,
+        state=node.state,
+        since_ms=node.state_since_ms,
+        reason=f"{report.reason}; {OVERDUE}" if overdue else report.reason,
+        next_step=_step(node, now_ms, twice, report.ailments),
+        availability=node.availability,
+        health=None if reading is None else _HEALTH.get(reading.health),
+        node_class=classification.node_class,
+        suitability=classification.suitability,
+        class_reason=classification.reason,
+        arch=hardware.architecture,
+        cpu_cores=hardware.cpu_cores,
+        cpu_permille=None if reading is None else reading.cpu_permille,
+        memory_used=(reading.memory_used if reading else 0) or None,
+        memory_total=_memory_total(node, reading),
+        temperature_c=_temperature(reading),
+        disk_free=None if reading is None else reading.disk_free,
+        net_rx=None if reading is None else reading.net_rx,
+        net_tx=None if reading is None else reading.net_tx,
+        workloads=len(list(live)),
+        heartbeat_age_ms=report.age_ms,
+        version=node.version,
+        behind=newest if is_behind(node, newest) else None,
+        labels=node.labels,
+        capabilities=node.capabilities,
+        limits=node.limits,
+        seen=node.seen,
+        boot_id=node.boot_id,
+        joined_ms=node.joined_ms,
+        token=node.jti,
+        certificate_serial=node.serial,
+        certificate_expires_ms=node.not_after_ms,
+        replaced_by=node.replaced_by,
+        mesh=report.mesh,
+        profile=node.profile,
+        ailments=report.ailments,
+    )
+
+
+def node_row(  # noqa: PLR0913, PLR0917 - as above
+    node: NodeRecord,
+    live: Iterable[AssignmentRecord],
+    heartbeat: tuple[int, Reading] | None,
+    twice: str | None = None,
+    peers: MeshView | None = None,
+    ailments: tuple[str, ...] = (),
+    now_ms: int = 0,
+    newest: str = "",
+) -> NodeRow:
+    """Return the table row of one node, with the parameters of :func:`node_view`."""
+    report = _report_of(node, heartbeat, twice, peers, ailments)
+    reading, hardware = report.reading, node.profile.hardware
+    return NodeRow(
+        node_uid=node.node_uid,
+        name=node.name,
+        state=node.state,
+        reason=report.reason,
+        availability=node.availability,
+        health=None if reading is None else _HEALTH.get(reading.health),
+        node_class=node.profile.classification.node_class,
+        arch=hardware.architecture,
+        cpu_cores=hardware.cpu_cores,
+        cpu_permille=None if reading is None else reading.cpu_permille,
+        memory_used=(reading.memory_used if reading else 0) or None,
+        memory_total=_memory_total(node, reading),
+        temperature_c=_temperature(reading),
+        disk_free=None if reading is None else reading.disk_free,
+        workloads=len(list(live)),
+        heartbeat_age_ms=report.age_ms,
+        version=node.version,
+        behind=newest if is_behind(node, newest) else None,
+        labels=node.labels,
+        seen=node.seen,
+        mesh=report.mesh,
+        ailments=report.ailments,
+        since_ms=node.state_since_ms,
+        next_step=_step(node, now_ms, twice, report.ailments),
+    )
+
+
+_FIND_THE_COPY = (
+    "find the copy of its data directory and end it; if that may be a thief's: stratoswarm nodes rm {name},"
+    " and join again"
+)
+
+
+def _mesh_view(node: NodeRecord, peers: MeshView) -> MeshNodeView:
+    return MeshNodeView(
+        state=peers.state,
+        why=peers.why,
+        age_ms=peers.age_ms,
+        address=peers.address,
+        udp=peers.udp,
+        rtt_ms=peers.rtt_us / 1000 if peers.rtt_us else None,
+        note=peers_remark(node.state, peers),
+    )
+
+
+def _step(node: NodeRecord, now_ms: int, twice: str | None, ailments: tuple[str, ...]) -> str:
+    return _next_step(node, now_ms, ailments) if twice is None else _FIND_THE_COPY.format(name=node.name)
+
+
+def _next_step(node: NodeRecord, now_ms: int, ailments: tuple[str, ...]) -> str:
+    if node.replaced_by is not None:
+        return "none: the same device joined again as another node"
+    if node.state in {NodeState.SUSPECT, NodeState.DOWN} and now_ms - counts_from_ms(node) > GRACE_MS:
+        return f"it was away for too long to come back by itself: stratoswarm nodes readmit {node.name}"
+    if node.state is not NodeState.READY:
+        return _NEXT_STEP[node.state]
+    if node.availability is not Availability.ACTIVE:
+        return f"to give it work again: stratoswarm nodes uncordon {node.name}"
+    if not is_ill(ailments):
+        return ""
+    return f"{advice(ailments)}; on the node  swarmlet health  shows more".lstrip("; ")
+
+
+def _memory_total(node: NodeRecord, reading: Reading | None) -> int | None:
+    if reading is not None and reading.memory_total:
+        return reading.memory_total
+    known_gb = node.profile.hardware.memory_gb
+    return None if known_gb is None else int(known_gb * 1e9)
+
+
+def _temperature(reading: Reading | None) -> float | None:
+    if reading is None or reading.temperature_centi == _NO_TEMPERATURE:
+        return None
+    return reading.temperature_centi / 100
+
+
+def pairing_view(pairing: Pairing, now: float) -> PairingView:
+    """Return the view of a device without a token at ``now`` (seconds on the boot clock)."""
+    request = pairing.asking
+    return PairingView(
+        pairing_id=pairing.pairing_id,
+        code=pairing.code,
+        state=pairing.state.value,
+        name=request.name,
+        node_class=request.node_class,
+        hardware=request.hardware,
+        version=request.version,
+        seen=pairing.seen,
+        left_ms=pairing.left_ms(now),
+        silent_ms=pairing.silent_ms(now),
+        token=pairing.jti,
+    )
+
+
+def claims_of(token: TokenRecord) -> Claims:
+    """Return the decoded claims of a token."""
+    # The record has no signature, but the decoder reads claims only with one.
+    return Claims.from_tuple(_native.decode_claims(token.claims + bytes(_SIGNATURE)))
+
+
+def token_view(token: TokenRecord, claims: Claims, nodes: Mapping[str, NodeRecord], now_ms: int) -> TokenView:
+    """Return the view of one token, with the limits from its claims."""
+    return TokenView(
+        jti=token.jti,
+        state=token_state(token, now_ms),
+        created_ms=token.created_ms,
+        created_by=token.created_by,
+        expires_ms=token.expires_ms,
+        max_uses=token.max_uses,
+        uses=token.uses,
+        revoked_ms=token.revoked_ms,
+        endpoints=claims.endpoints,
+        node_classes=claims.node_classes,
+        allow=claims.allow,
+        cidrs=claims.cidrs,
+        name_pattern=claims.name_pattern,
+        nodes=tuple(_node_name(uid, nodes) for uid in token.nodes),
+        labels=token.labels,
+        replaces=None if token.replaces is None else _node_name(token.replaces, nodes),
+    )
+
+
+def token_row(token: TokenRecord, claims: Claims, now_ms: int) -> TokenRow:
+    """Return the table row of one token."""
+    return TokenRow(
+        jti=token.jti,
+        state=token_state(token, now_ms),
+        expires_ms=token.expires_ms,
+        max_uses=token.max_uses,
+        uses=token.uses,
+        node_classes=claims.node_classes,
+        allow=claims.allow,
+    )
+
+
+def _node_name(node_uid: str, nodes: Mapping[str, NodeRecord]) -> NodeName:
+    node = nodes.get(node_uid)
+    if node is None:
+        return NodeName(node_uid, node_uid, NodeState.REVOKED)
+    return NodeName(node_uid, node.name, node.state)
+
+
+def token_state(token: TokenRecord, now_ms: int) -> TokenState:
+    """Return the current state of a token."""
+    if token.revoked_ms is not None:
+        return TokenState.REVOKED
+    if token.uses >= token.max_uses:
+        return TokenState.USED_UP
+    return TokenState.EXPIRED if now_ms >= token.expires_ms else TokenState.USABLE

@@ -1,0 +1,228 @@
+"""Turns rows and decisions into the views of workloads that users see. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.coordinator.feasibility.facts import demand_of
+from swarmlet.coordinator.scheduling.daemons import NO_NODE, why_left_out
+from swarmlet.coordinator.scheduling.pending_reasons import Prospect, remedy
+from swarmlet.coordinator.sealing.copies import masked
+from swarmlet.coordinator.sealing.environment import shown_spec
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.losses import loss_on, why_lost
+from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.replicas import is_in_place, is_live
+from swarmlet.coordinator.state.workload_status import WorkloadStatus, workload_status
+from swarmlet.model.brief import PlaceRow, RunRow, WorkloadRow
+from swarmlet.model.coordinators import NO_ROOM
+from swarmlet.model.health import Health
+from swarmlet.model.membership import NodeState
+from swarmlet.model.records import AssignmentRecord, NodeRecord, VersionRecord, WorkloadRecord
+from swarmlet.model.rollout import Phase, UpdateView
+from swarmlet.model.spec import Mode
+from swarmlet.model.views import AssignmentView, PlacementView, WorkloadState, WorkloadView
+from swarmlet.model.workload import OnPartition, WorkloadSpec
+
+#: The scores of decisions are only in memory: decisions can be repeated, and nothing depends on the scores.
+_NOT_KEPT = (
+    "why it was placed there is not known any more: the scores of decisions are kept in memory, since the"
+    " coordinator's last start and for the newest 1000 workloads"
+)
+_EVERYWHERE = "it has one replica on every node that fits (--global, mode: daemon), so no nodes were compared"
+
+
+def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadStatus:
+    """Return the current status of a workload; that of one that runs names a volume that has vanished."""
+    status = workload_status(
+        workload,
+        cluster.latest(workload.workload_id),
+        cluster.nodes,
+        cluster.of_workload(workload.workload_id) if workload.stopping else (),
+        {uid for uid, health in cluster.health.items() if health is Health.FAILING},
+    )
+    if cluster.whole.replicas(workload.workload_id).seeking and not workload.stopping:
+        status = status._replace(state=WorkloadState.STARTING, reason="", exit_code=None)
+    if status.state is WorkloadState.STARTING and not status.reason and cluster.is_disk_full():
+        return status._replace(reason=f"the coordinator's disk is full: {NO_ROOM}")
+    if workload.spec.on_partition is OnPartition.STOP:
+        for record in cluster.latest(workload.workload_id).values():
+            node = cluster.nodes.get(record.node_uid)
+            if node is not None and node.state is NodeState.READY and (reason := cluster.why_held(record)):
+                return status._replace(reason=reason)
+    if status.state is not WorkloadState.RUNNING or workload.spec.name not in cluster.homes.lost():
+        return status
+    live = (record for record in cluster.latest(workload.workload_id).values() if is_live(record))
+    found = ((record, loss_on(cluster, workload, record.replica, record.node_uid)) for record in live)
+    loss = next((loss for record, loss in found if loss and loss.node_uid == record.node_uid), None)
+    return status if loss is None else status._replace(reason=why_lost(cluster, loss))
+
+
+def _whole(cluster: ClusterState, record: WorkloadRecord | VersionRecord) -> WorkloadSpec:
+    return record.spec if record.env is None else cluster.whole_spec(record.workload_id, record.version)
+
+
+def workload_view(  # noqa: PLR0913 - listings leave some out
+    cluster: ClusterState,
+    workload: WorkloadRecord,
+    placement: tuple[PlacementView, ...],
+    status: WorkloadStatus | None = None,
+    prospect: Prospect | None = None,
+    *,
+    is_admin: bool = False,
+) -> WorkloadView:
+    """Return the view of one workload.
+
+    Args:
+        cluster: The state of the cluster.
+        workload: The record of the workload.
+        placement: The last decision about its replicas.
+        status: The current status, if the caller has it already.
+        prospect: The reason why a replica without a node waits; listings leave it out.
+        is_admin: Whether commands are shown with the values of variables that were copied into them.
+    """
+    status = status or current_status(cluster, workload)
+    records = _current_first(cluster, workload.workload_id)
+    next_version = cluster.next_version(workload.workload_id)
+    return WorkloadView(
+        workload_id=workload.workload_id,
+        name=shown_name(cluster, workload.spec),
+        state=status.state,
+        since_ms=status.since_ms,
+        reason=status.reason,
+        wanted=workload.wanted,
+        running=status.running,
+        exit_code=status.exit_code,
+        created_ms=workload.created_ms,
+        created_by=workload.created_by,
+        spec=shown_spec(_whole(cluster, next_version or workload), with_copies=is_admin),
+        assignments=tuple(_assignment_view(cluster, record) for record in records),
+        placement=placement,
+        placement_note=_placement_note(workload) if records and not placement else "",
+        succeeded=status.succeeded,
+        waits_for=UNSET if prospect is None else prospect.waits_for,
+        remedy=UNSET if prospect is None else prospect.remedy,
+        version=(next_version or workload).version,
+        update=update_view(cluster, workload),
+        leaving=workload.rollout.leaving,
+        stuck=workload.rollout.stuck,
+    )
+
+
+def with_left_out(view: WorkloadView, cluster: ClusterState, workload: WorkloadRecord) -> WorkloadView:
+    """Return the view of a daemon workload with the reasons of the nodes that have no replica."""
+    reasons = why_left_out(cluster, workload)
+    if reasons and view.reason == NO_NODE:
+        return replace(view, reason=reasons, remedy=remedy(cluster, demand_of(workload.spec)))
+    return replace(view, placement_note=f"{_EVERYWHERE}. These do not fit: {reasons}") if reasons else view
+
+
+def _placement_note(workload: WorkloadRecord) -> str:
+    """Return why a workload with replicas has no scores of nodes."""
+    return _EVERYWHERE if workload.spec.mode is Mode.DAEMON else _NOT_KEPT
+
+
+def update_view(cluster: ClusterState, workload: WorkloadRecord) -> UpdateView | None:
+    """Return the progress of the update to the workload's version; ``None`` if it is the first one."""
+    rollout, latest = workload.rollout, cluster.latest(workload.workload_id)
+    if rollout.newest == 1:
+        return None
+    next_version = cluster.next_version(workload.workload_id)
+    target = next_version or workload
+    updated = sum(
+        (record := latest.get(number)) is not None
+        and record.version == target.version
+        and is_in_place(record, target.spec, cluster.nodes.get(record.node_uid))
+        for number in workload.numbers
+    )
+    return UpdateView(
+        phase=Phase.PAUSED if next_version else rollout.phase,
+        version=target.version,
+        updated=updated,
+        wanted=workload.wanted,
+        since_ms=rollout.since_ms or workload.created_ms,
+        good=workload.version if next_version else rollout.good,
+        failed=rollout.failed,
+        reason=rollout.reason,
+        opens_ms=rollout.opens_ms or None,
+        obstacle=rollout.obstacle if rollout.active else None,
+        why=rollout.why if rollout.active else "",
+    )
+
+
+def workload_row(
+    cluster: ClusterState, workload: WorkloadRecord, status: WorkloadStatus, *, is_admin: bool = False
+) -> WorkloadRow:
+    """Return the table row of one workload; ``is_admin`` as for :func:`workload_view`."""
+    whole, nodes = _whole(cluster, workload), cluster.nodes
+    spec = whole if is_admin else masked(whole)
+    return WorkloadRow(
+        workload_id=workload.workload_id,
+        name=shown_name(cluster, spec),
+        state=status.state,
+        since_ms=status.since_ms,
+        reason=status.reason,
+        wanted=workload.wanted,
+        running=status.running,
+        spec=RunRow(spec.command, spec.image),
+        assignments=tuple(
+            PlaceRow(
+                _name_of(record.node_uid, nodes),
+                record.state,
+                _state_of(record.node_uid, nodes),
+                record.restarts,
+            )
+            for record in _current_first(cluster, workload.workload_id)
+        ),
+        succeeded=status.succeeded,
+    )
+
+
+def _current_first(cluster: ClusterState, workload_id: str) -> list[AssignmentRecord]:
+    """Return the newest assignment of each replica, then the older ones."""
+    records = cluster.of_workload(workload_id)  # by replica, the newest first
+    newest = {record.replica: record for record in reversed(records)}
+    if len(newest) == len(records):
+        return records
+    return sorted(records, key=lambda record: newest[record.replica] is not record)
+
+
+def _name_of(node_uid: str, nodes: Mapping[str, NodeRecord]) -> str:
+    node = nodes.get(node_uid)
+    return node_uid if node is None else node.name
+
+
+def _state_of(node_uid: str, nodes: Mapping[str, NodeRecord]) -> NodeState | None:
+    node = nodes.get(node_uid)
+    return None if node is None else node.state
+
+
+def _assignment_view(cluster: ClusterState, record: AssignmentRecord) -> AssignmentView:
+    nodes, spec = cluster.nodes, cluster.version(record.workload_id, record.version).spec
+    node = nodes.get(record.node_uid)
+    return AssignmentView(
+        assignment_id=record.assignment_id,
+        replica=record.replica,
+        epoch=record.epoch,
+        node=_name_of(record.node_uid, nodes),
+        node_uid=record.node_uid,
+        state=record.state,
+        since_ms=record.state_since_ms,
+        reason=_assignment_reason(record, node),
+        exit_code=record.exit_code,
+        restarts=record.restarts,
+        stop=record.stop,
+        node_state=None if node is None else node.state,
+        version=record.version,
+        healthy=None if spec.health is None else record.healthy_ms is not None,
+        runs=record.runs,
+    )
+
+
+def _assignment_reason(record: AssignmentRecord, node: NodeRecord | None) -> str:
+    if not is_live(record) or node is None or node.state in (NodeState.READY, NodeState.SUSPECT):
+        return record.reason
+    return f"last heard of before the node was {node.state.in_words}"

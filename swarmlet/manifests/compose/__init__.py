@@ -1,0 +1,1 @@
+"""Converts Compose files to deploy files, and lists what is not kept. Pure."""

@@ -1,0 +1,234 @@
+"""From a Compose file to one of our own, with what of it is lost and what cannot be. Pure.
+
+Each value keeps its line and its path, so that whatever is wrong with it later is told where it stands.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from types import MappingProxyType
+from typing import Final, NamedTuple
+
+from swarmlet.manifests.budget import Budget, TooLargeError
+from swarmlet.manifests.compose.build import Build, build_of
+from swarmlet.manifests.compose.fields import Ask, ProjectContext
+from swarmlet.manifests.compose.interpolation import Missing, fill
+from swarmlet.manifests.compose.keys import misspelt
+from swarmlet.manifests.compose.mounts import NO_PATHS, Paths
+from swarmlet.manifests.compose.ports import Taken, with_free_ports
+from swarmlet.manifests.compose.secrets import keep_secrets
+from swarmlet.manifests.compose.service import Service
+from swarmlet.manifests.compose.together import connected, is_spread, unordered
+from swarmlet.manifests.compose.values import items_of, parts_of, text_of
+from swarmlet.manifests.compose.volumes import placed
+from swarmlet.manifests.deploy.workloads import count_workloads, too_many
+from swarmlet.manifests.document import Fault, Value
+from swarmlet.model.names import to_node_name
+
+_PROJECT: Final = "COMPOSE_PROJECT_NAME"
+
+
+class Converted(NamedTuple):
+    """A file of ours that a Compose file stands for: ``lost`` is not kept, ``faults`` cannot be.
+
+    ``secrets`` has, by their names in the cluster, the secrets whose values come from here; ``builds``, by
+    workload, the images that are built here; ``asks`` what owners of devices have to allow;
+    ``volumes`` the names of the volumes that belong to the whole project; ``spare`` as in
+    ``compose_volumes.Placed``.
+    """
+
+    root: Value
+    lost: list[Fault]
+    faults: list[Fault]
+    secrets: Mapping[str, Value] = MappingProxyType({})
+    builds: Mapping[str, Build] = MappingProxyType({})
+    asks: Sequence[Ask] = ()
+    volumes: tuple[str, ...] = ()
+    spare: Mapping[Fault, bool] = MappingProxyType({})
+
+
+def is_compose(root: Value) -> bool:
+    """Return whether a file is one of Compose."""
+    top = parts_of(root)
+    return ("services" in top or "include" in top) and "workloads" not in top
+
+
+def convert(  # noqa: PLR0913 - one parameter for each thing around the file
+    root: Value,
+    variables: Mapping[str, str],
+    load: Callable[[str, bool], Mapping[str, str]],
+    project: str,
+    *,
+    missing: Missing | None = None,
+    paths: Paths = NO_PATHS,
+    taken: Callable[[str], Taken] = lambda _app: {},
+) -> Converted:
+    """Return what a Compose file asks for.
+
+    Args:
+        root: The file, into which ``assembly.py`` has put what it includes and extends.
+        variables: What ``${NAME}`` stands for.
+        load: Returns the variables of an ``env_file``, raw or not; raises ``ValueError`` with what is wrong.
+        project: Its name, unless the file says another.
+        missing: Gets the variables that are not set, and is asked for its report later.
+        paths: The paths of this machine.
+        taken: Returns the published ports that other applications than the named one have.
+
+    Raises:
+        TooLargeError: It has too many services, or they grow too large.
+    """
+    top = parts_of(root)
+    services = parts_of(top["services"])
+    lost, faults = list[Fault](), list[Fault]()
+    is_own = missing is None
+    missing = missing or Missing(lost, faults)
+    budget = Budget()
+    app = fill(top.get("name", Value(1, "name", project)), variables, missing, budget)
+    variables = _with_project(app, variables, lost if "name" in top else [])
+    running, left_out = _running(services, variables, budget)
+    _count(top["services"], running, budget)
+    secrets, sources = keep_secrets(
+        parts_of(fill(top.get("secrets", app), variables, missing, budget)), text_of(app)
+    )
+    context = ProjectContext(
+        variables,
+        load,
+        lost,
+        faults,
+        parts_of(top.get("configs")),
+        secrets,
+        missing,
+        parts_of(fill(top.get("networks", app), variables, Missing([], []), budget)),
+        budget,
+    )
+    ending = set(_ending(services))
+    workloads: dict[str, Value] = {}
+    node_names: dict[str, Value] = {}
+    readers: dict[str, Service] = {}
+    builds: dict[str, Build] = {}
+    for name, value in running.items():
+        service = readers[name] = Service(name, value, context, ends=name in ending)
+        node_name = to_node_name(name) or name
+        if node_name in node_names:
+            faults.append(value.fault(f"it would have the name of {node_names[node_name].path}: {node_name}"))
+        node_names[node_name] = value
+        fields = service.workload(parts_of(value))
+        if build := fields.pop("build", None):
+            lose = lambda entry: lost.append(entry.fault("is not kept"))  # noqa: E731
+            builds[node_name] = build_of(build, variables, lose)
+        elif not text_of(fields.get("image")):
+            written = text_of(parts_of(value).get("image"))
+            lack = f"its image {written[:80]} has no value" if written else "it has neither image nor build"
+            faults.append(value.fault(lack))
+            fields["image"] = value._replace(content="missing")  # the one fault is enough
+        workloads[name] = value._replace(content=fields)
+    lost += left_out
+    free_ports = {name: service.free_ports for name, service in readers.items()}
+    workloads = with_free_ports(workloads, free_ports, lambda: taken(text_of(app)), lost)
+    if is_spread(top, lost):
+        lost += unordered(readers)
+    else:
+        workloads = connected(workloads, readers, faults)
+    workloads = {to_node_name(name) or name: workload for name, workload in workloads.items()}
+    volumes = parts_of(fill(top.get("volumes", app), variables, Missing([], []), budget))
+    workloads, not_kept, refused, named, spare = placed(workloads, volumes, paths, text_of(app))
+    lost += not_kept
+    backup = {"backup": fill(top["x-backup"], variables, missing, budget)} if "x-backup" in top else {}
+    if is_own:
+        missing.report()
+    used = {
+        text_of(name) for fields in workloads.values() for name in items_of(parts_of(fields).get("secrets"))
+    }
+    typos = list(misspelt(root))
+    places = {value.path for value in typos}
+    return Converted(
+        Value(1, "", {"app": app, "workloads": top["services"]._replace(content=workloads), **backup}),
+        [value for value in lost if value.path not in places],
+        faults + refused + typos,
+        {name: source for name, source in sources.items() if name in used},
+        builds,
+        [ask for service in readers.values() for ask in service.asks],
+        named,
+        spare,
+    )
+
+
+def grouped(notices: Iterable[Fault]) -> Iterator[Fault]:
+    """Yield notices in the order of their lines, those that say the same of several values as one."""
+    groups: defaultdict[tuple[str, str], list[Fault]] = defaultdict(list)
+    for notice in sorted(set(notices)):
+        groups[_key(notice).split(".", 2)[-1], notice.text].append(notice)
+    for (key, text), group in groups.items():
+        first, services = group[0], {notice.path.split(".")[1] for notice in group if "." in notice.path}
+        entries = f"{len(group)} entries" if "[" in first.path else ""
+        if len(group) == 1:
+            yield first
+        elif len(services) == 1:
+            yield Fault(first.line, f"{_key(first)} ({entries})", text)
+        else:
+            place = f"{key} ({entries} of {len(services)} services)"
+            yield Fault(first.line, place if entries else f"{key} of {len(services)} services", text)
+
+
+def _with_project(app: Value, variables: Mapping[str, str], lost: list[Fault]) -> Mapping[str, str]:
+    """Return the variables with that of Compose for the name of the application."""
+    if variables.get(_PROJECT, text_of(app)) != text_of(app):
+        lost.append(app.fault(f"names the application, and {_PROJECT} does not: leave one of them out"))
+    return {_PROJECT: text_of(app), **variables}
+
+
+def _count(section: Value, running: Mapping[str, Value], budget: Budget) -> None:
+    """Refuse too many services, and too large ones, before any is converted."""
+    if problem := too_many(len(running)):
+        raise TooLargeError(problem, section.line, section.path)
+    count_workloads(running.values(), budget, ("configs", "devices", "ports", "secrets", "tmpfs", "volumes"))
+
+
+def _key(notice: Fault) -> str:
+    """Return the path of a notice without positions in lists."""
+    return re.sub(r"\[\d+\]", "", notice.path)
+
+
+def _running(
+    services: Mapping[str, Value], variables: Mapping[str, str], budget: Budget
+) -> tuple[dict[str, Value], list[Fault]]:
+    """Return the services that are to run, and notices about the others."""
+    active = set(variables.get("COMPOSE_PROFILES", "").split(","))
+    running, notices = dict[str, Value](), list[Fault]()
+    inactive: list[tuple[Value, str]] = []
+    for name, value in services.items():
+        profiles = {str(profile.content) for profile in items_of(parts_of(value).get("profiles"))}
+        if profiles and not profiles & active and "*" not in active:
+            inactive.append((value, min(profiles)))
+        elif _has_no_replicas(value, variables, budget):
+            notices.append(value.fault("is left out: it has 0 replicas"))
+        else:
+            running[name] = value
+    return running, [*notices, *_left_out(inactive)]
+
+
+def _has_no_replicas(service: Value, variables: Mapping[str, str], budget: Budget) -> bool:
+    keys = parts_of(service)
+    count = keys.get("scale") or parts_of(keys.get("deploy")).get("replicas")
+    return count is not None and text_of(fill(count, variables, Missing([], []), budget)) == "0"
+
+
+def _left_out(services: Sequence[tuple[Value, str]]) -> Iterator[Fault]:
+    """Yield one notice for all services whose profiles are not active; each has the name of one profile."""
+    if services:
+        names = sorted({profile for _, profile in services})
+        verb = (
+            f"and {len(services) - 1} more are left out: they are" if services[1:] else "is left out: it is"
+        )
+        profiles = f"profile{'s' if names[1:] else ''} {', '.join(names)}"
+        yield services[0][0].fault(f"{verb} for the {profiles} (COMPOSE_PROFILES={','.join(names)})")
+
+
+def _ending(services: Mapping[str, Value]) -> Iterator[str]:
+    """Yield the services for whose good end another one waits."""
+    for service in services.values():
+        for name, condition in parts_of(parts_of(service).get("depends_on")).items():
+            if text_of(parts_of(condition).get("condition")) == "service_completed_successfully":
+                yield name

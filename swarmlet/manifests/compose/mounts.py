@@ -1,0 +1,171 @@
+"""Reads the entries of a service's ``volumes``, and says what has to be known of their paths. Pure."""
+
+from __future__ import annotations
+
+import enum
+import posixpath
+from collections.abc import Sequence
+from typing import Final, NamedTuple, Protocol
+
+from swarmlet.manifests.compose.values import parts_of, text_of
+from swarmlet.manifests.document import Value
+from swarmlet.model.spec import Access
+
+
+class PathKind(enum.Enum):
+    """What a path of this machine leads to."""
+
+    MISSING = "nothing"
+    FILE = "a file"
+    FOLDER = "a folder"
+    EMPTY = "an empty folder"
+
+
+class LentPath(NamedTuple):
+    """A folder that the owner of a device lends: its name, and whether containers may only read."""
+
+    name: str
+    read_only: bool = False
+
+
+class Paths(Protocol):
+    """The paths of this machine, and those that devices lend."""
+
+    def kind(self, path: str) -> PathKind:
+        """Return what a path leads to; a relative one begins at the folder of the Compose file."""
+        ...
+
+    def access(self, path: str) -> Access:
+        """Return the mode and the owner of a file."""
+        ...
+
+    def trouble(self, path: str) -> str:
+        """Return why a folder cannot be brought to a node; empty when it can."""
+        ...
+
+    def whole(self, path: str) -> str:
+        """Return a path without ``~``; one beside the file as the user's shell needs it."""
+        ...
+
+    def real(self, path: str) -> str:
+        """Return a path from the root, without the links that this machine has in it."""
+        ...
+
+    def spellings(self, path: str) -> Sequence[str]:
+        """Return other paths to the same place; a relative one only inside the folder of the Compose file."""
+        ...
+
+    def lent(self, path: str) -> LentPath | None:
+        """Return the folder that a device lends under a path from the root, if there is one."""
+        ...
+
+    def lent_around(self, path: str) -> str:
+        """Return the path of a lent folder that holds a path from the root, or lies in it; else nothing."""
+        ...
+
+    def has_volume(self, app: str, volume: str) -> bool:
+        """Return whether an application has a volume, whatever it began with."""
+        ...
+
+    def was_file(self, app: str, volume: str) -> bool:
+        """Return whether an application has a volume that holds one file."""
+        ...
+
+    def has_data(self, app: str, volume: str) -> bool:
+        """Return whether a volume of an application has its data otherwise than from its folder here."""
+        ...
+
+    def volumes_of_others(self, app: str) -> set[str]:
+        """Return the names of the volumes of all other applications."""
+        ...
+
+
+class NoPaths:
+    """A machine where nothing is there."""
+
+    # ruff: noqa: D102 - as in ``Paths``
+    def kind(self, path: str) -> PathKind:  # noqa: ARG002 - as above
+        return PathKind.MISSING
+
+    def access(self, path: str) -> Access:  # noqa: ARG002 - as above
+        return Access()
+
+    def trouble(self, path: str) -> str:  # noqa: ARG002 - as above
+        return ""
+
+    def whole(self, path: str) -> str:
+        return path
+
+    def lent(self, path: str) -> LentPath | None:  # noqa: ARG002 - as above
+        return None
+
+    def real(self, path: str) -> str:
+        return path
+
+    def spellings(self, path: str) -> Sequence[str]:  # noqa: ARG002 - as above
+        return ()
+
+    def lent_around(self, path: str) -> str:  # noqa: ARG002 - as above
+        return ""
+
+    def has_volume(self, app: str, volume: str) -> bool:  # noqa: ARG002 - as above
+        return False
+
+    def was_file(self, app: str, volume: str) -> bool:  # noqa: ARG002 - as above
+        return False
+
+    def has_data(self, app: str, volume: str) -> bool:  # noqa: ARG002 - as above
+        return False
+
+    def volumes_of_others(self, app: str) -> set[str]:  # noqa: ARG002 - as above
+        return set()
+
+
+NO_PATHS: Final = NoPaths()
+
+
+class Mount(NamedTuple):
+    """One entry of a service's ``volumes``.
+
+    Attributes:
+        where: The entry.
+        source: The name of a volume, or a path; empty for a volume without a name.
+        target: The path in the container.
+        read_only: Whether the service may only read.
+        is_path: Whether the source is a path.
+    """
+
+    where: Value
+    source: str
+    target: str
+    read_only: bool = False
+    is_path: bool = False
+
+    @property
+    def is_beside(self) -> bool:
+        """Whether the source is a path from the folder of the Compose file."""
+        return self.is_path and not self.source.startswith(("/", "~"))
+
+    def option(self, kind: str, name: str) -> str:
+        """Return an option of the long form in lower case, such as ``nocopy`` of ``volume``."""
+        return text_of(parts_of(parts_of(self.where).get(kind)).get(name)).lower()
+
+
+def mount_of(entry: Value) -> Mount:
+    """Return an entry of ``volumes``, in either form."""
+    parts = parts_of(entry)
+    if parts:
+        source, target = (text_of(parts.get(key)) for key in ("source", "target"))
+        read_only = text_of(parts.get("read_only")) == "true"
+    else:
+        first, *others = text_of(entry).split(":")
+        source, target = (first, others[0]) if others else ("", first)
+        read_only = "ro" in ",".join(others[1:]).split(",")
+    is_path = text_of(parts.get("type")) == "bind" or source.startswith(("/", ".", "~"))
+    return Mount(entry, normal_path(source) if is_path else source, target, read_only, is_path)
+
+
+def normal_path(path: str) -> str:
+    """Return a path in one form; a relative one begins with a dot, which no name of a volume does."""
+    path = posixpath.normpath(path)
+    return path if path.startswith(("/", "~", "..")) or path == "." else f"./{path}"

@@ -1,0 +1,49 @@
+"""Reads what the networks of a Compose file ask for; all services share one network here. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from swarmlet.manifests.compose.values import is_external, items_of, parts_of, text_of
+from swarmlet.manifests.document import Fault, Value
+
+_BINDING: Final = "com.docker.network.bridge.host_binding_ipv4"
+#: Keys with which a service asks for an address of its own in a network.
+_ADDRESSES: Final = ("ipv4_address", "ipv6_address", "mac_address")
+
+
+def networks_of(service: Mapping[str, Value], networks: Mapping[str, Value]) -> list[Value | None]:
+    """Return the networks that a service joins; ``None`` for one that the file does not describe."""
+    joined = service.get("networks")
+    names = [*parts_of(joined)] or [text_of(entry) for entry in items_of(joined)]
+    return [networks.get(name) for name in names or ["default"]]
+
+
+def is_internal(network: Value | None) -> bool:
+    """Return whether a network has no way in or out."""
+    return text_of(parts_of(network).get("internal")) == "true"
+
+
+def binding_address(networks: Sequence[Value | None]) -> str:
+    """Return the address at which these networks publish a port that names none; empty for all addresses."""
+    options = (parts_of(parts_of(network).get("driver_opts")) for network in networks)
+    return next(filter(None, (text_of(option.get(_BINDING)) for option in options)), "")
+
+
+def unkept(service: Mapping[str, Value], networks: Sequence[Value | None]) -> Iterator[Fault]:
+    """Yield a notice for each thing that a service has in its networks under Docker, and lacks here."""
+    for entry in parts_of(service.get("networks")).values():
+        for value in filter(None, map(parts_of(entry).get, _ADDRESSES)):
+            yield value.fault("is not kept: services find each other by name, at addresses that change")
+    is_cut_off = all(map(is_internal, networks))
+    for network in networks:
+        parts = parts_of(network)
+        if is_cut_off:
+            yield parts["internal"].fault("is not kept: its services can reach the internet")
+        if text_of(parts.get("driver")) in {"macvlan", "ipvlan"}:
+            yield parts["driver"].fault(
+                "is not kept: services get no address in your LAN; publish their ports"
+            )
+        elif is_external(network):
+            yield parts["external"].fault("is not kept: other applications reach only published ports")

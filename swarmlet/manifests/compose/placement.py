@@ -1,0 +1,188 @@
+"""How long a service of a Compose file lives, how much it gets, how many there are, and where. Pure."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from swarmlet.manifests.compose.fields import Fields
+from swarmlet.manifests.compose.values import items_of, parts_of, text_of
+from swarmlet.manifests.document import Value
+from swarmlet.model.spec import MOST_PIDS
+from swarmlet.model.update_policy import MOST_UNAVAILABLE
+
+_ALL_GPUS: Final = "nodes have different numbers of GPUs: say how many each replica needs,  count: 1"
+#: Keys in ``deploy`` that change nothing here: Swarm's network, its pace, and what it sets aside.
+_SILENT_DEPLOY: Final = frozenset({
+    "delay", "endpoint_mode", "labels", "max_failure_ratio", "preferences", "rollback_config", "window",
+})  # fmt: skip
+#: A delay between two starts up to which the growing pauses here do the same.
+_SHORT_DELAY_S: Final = 10
+_ENDLESS: Final = "a service starts again however often it fails"
+_RESTARTS: Final = {
+    "no": "never",
+    "false": "never",
+    "none": "never",
+    "any": "always",
+    "unless-stopped": "always",
+}
+_ORDERS: Final = {"rollback": "revert", "pause": "pause"}
+
+
+class Placement(Fields):
+    """Turns the keys about restarts, limits, numbers and nodes into fields of ours."""
+
+    #: Whether the file says that it starts again however it ends.
+    _goes_on = False
+
+    def _settle_restart(self) -> None:
+        """Let a service start again only after a failure, unless the file says otherwise."""
+        if not self._goes_on and "mode" not in self._fields:
+            self._fields["restart"] = self._where._replace(content="on-failure", quoted=True)
+
+    def _on_restart(self, value: Value) -> None:
+        policy, _, times = text_of(value).partition(":")
+        policy = _RESTARTS.get(policy.lower(), policy.lower())
+        if policy == "always":
+            self._goes_on = True
+            return
+        if policy == "never" or self._ends:
+            self._fields["mode"] = value._replace(content="batch")
+            self._fields["restart"] = value._replace(content=policy)
+            self._fields["retries"] = value._replace(content=times or "0")
+        elif policy != "on-failure":
+            self._refuse(
+                value, f"{policy[:40]!r} is not known: it may be no, always, on-failure, unless-stopped"
+            )
+        elif times:
+            self._lost.append(value.fault(f"sets no limit here: {_ENDLESS}"))
+
+    def _on_stop_grace_period(self, value: Value) -> None:
+        self._fields["stop_grace_s"] = self._time(value)
+
+    def _on_platform(self, value: Value) -> None:
+        arch = text_of(value).split("/")[1:2] or [text_of(value)]
+        self._constrain(value, f"arch=={arch[0]}")
+
+    def _lose_deploy(self, name: str, value: Value) -> None:
+        """Warn of a key in ``deploy``, unless it changes nothing here."""
+        if name not in _SILENT_DEPLOY:
+            self._lose(value)
+
+    def _on_cpus(self, value: Value) -> None:
+        self._part("resources", value, cpu=value)
+
+    def _on_mem_limit(self, value: Value) -> None:
+        if size := self._megabytes(value):
+            self._part("resources", value, memory_mb=size)
+
+    def _on_pids_limit(self, value: Value) -> None:
+        """Accept ``-1`` and 0 for no limit, which is as many as its device can have."""
+        is_unlimited = text_of(value) in {"-1", "0"}
+        self._part("container", value, pids=str(MOST_PIDS) if is_unlimited else value)
+
+    def _on_gpus(self, value: Value) -> None:
+        """Take both forms: ``gpus`` of a service, and ``devices`` of what is reserved."""
+        total = 0
+        for entry in items_of(value):
+            parts = parts_of(entry)
+            kinds, driver = items_of(parts.get("capabilities")), text_of(parts.get("driver"))
+            if kinds and "gpu" not in map(text_of, kinds) and driver != "nvidia":
+                self._refuse(entry, "GPUs alone can be reserved;  devices  of the service names others")
+                continue
+            device_ids = items_of(parts.get("device_ids"))
+            # Without a number all are meant.
+            count = (
+                text_of(entry)
+                or text_of(parts.get("count"))
+                or (str(len(device_ids)) if device_ids else "all")
+            )
+            if re.match(r"[0-9]{1,4}\Z", count):
+                total += int(count)
+            else:
+                self._refuse(parts.get("count", entry), _ALL_GPUS)
+            for name, lost in parts.items():
+                if name == "device_ids":
+                    self._lose(lost, "each node chooses free ones")
+                elif name == "options":
+                    self._lose(lost)
+        if total:
+            self._part("resources", value, gpus=str(total))
+
+    def _on_deploy(self, value: Value) -> None:
+        for name, entry in parts_of(value).items():
+            convert = getattr(self, f"_deploy_{name}", None)
+            if entry.content is not None and convert is not None:
+                convert(entry)
+            elif entry.content is not None:
+                self._lose_deploy(name, entry)
+        if text_of(self._fields.get("mode")) == "daemon":  # never has two copies side by side
+            parts_of(self._fields.get("update")).pop("order", None)
+
+    def _deploy_replicas(self, value: Value) -> None:
+        self._fields["replicas"] = value
+
+    def _deploy_mode(self, value: Value) -> None:
+        modes = {
+            "replicated": None,
+            "global": "daemon",
+            "replicated-job": "batch",
+            "global-job": "global-job",
+        }
+        mode = modes.get(text_of(value), text_of(value))
+        if mode is not None:
+            self._fields["mode"] = value._replace(content=mode)
+
+    def _deploy_restart_policy(self, value: Value) -> None:
+        parts = dict(parts_of(value))
+        condition, times = parts.pop("condition", None), parts.pop("max_attempts", None)
+        if times is not None and text_of(condition) == "on-failure":
+            self._on_restart(times._replace(content=f"on-failure:{text_of(times)}"))
+        elif condition is not None:
+            self._on_restart(condition)
+        if times is not None and text_of(condition) in {"", "any"}:
+            self._lose(times, _ENDLESS)
+        if (delay := parts.pop("delay", None)) and float(text_of(self._time(delay))) > _SHORT_DELAY_S:
+            self._lose(delay, "the pauses between two starts begin at a second, and grow")
+        for name, entry in parts.items():
+            self._lose_deploy(name, entry)
+
+    def _deploy_resources(self, value: Value) -> None:
+        parts = parts_of(value)
+        for name, entry in parts_of(parts.get("limits")).items():
+            convert = {"cpus": self._on_cpus, "memory": self._on_mem_limit, "pids": self._on_pids_limit}
+            convert.get(name, self._lose)(entry)
+        for name, entry in parts_of(parts.get("reservations")).items():
+            if name == "devices":
+                self._on_gpus(entry)
+            elif name not in {"cpus", "memory"}:  # limits are what is set aside
+                self._lose(entry)
+
+    def _deploy_placement(self, value: Value) -> None:
+        parts = parts_of(value)
+        for entry in items_of(parts.get("constraints")):
+            text = re.sub(r"\s*([!=]=)\s*", r"\1", text_of(entry)).removeprefix("node.")
+            for theirs, ours in (("labels.", ""), ("hostname", "name"), ("platform.arch", "arch")):
+                text = ours + text.removeprefix(theirs) if text.startswith(theirs) else text
+            if text.startswith(("role", "platform.os")):
+                self._lose(entry, "every node takes work")
+            else:
+                self._constrain(entry, text)
+        for name, entry in parts.items():
+            if name != "constraints":
+                self._lose_deploy(name, entry)
+
+    def _deploy_update_config(self, value: Value) -> None:
+        for name, entry in parts_of(value).items():
+            if name == "parallelism":
+                # 0 means all at once.
+                count = entry._replace(content=str(MOST_UNAVAILABLE)) if text_of(entry) == "0" else entry
+                self._part("update", value, max_unavailable=count)
+            elif name == "order":
+                self._part("update", value, order=entry)
+            elif name == "monitor":
+                self._part("update", value, healthy_for_s=self._time(entry))
+            elif name == "failure_action" and text_of(entry) in _ORDERS:
+                self._part("update", value, on_failure=entry._replace(content=_ORDERS[text_of(entry)]))
+            else:
+                self._lose_deploy(name, entry)

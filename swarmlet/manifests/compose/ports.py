@@ -1,0 +1,89 @@
+"""Publishes the ports of a Compose file for which it names no port of the coordinator. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+
+from swarmlet.manifests.compose.values import items_of, parts_of
+from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.short_forms import published
+
+#: The holders of published ports, by number and by whether they are for UDP.
+Taken = Mapping[tuple[int, bool], str]
+
+
+def with_free_ports(
+    workloads: Mapping[str, Value],
+    wanted: Mapping[str, list[Value]],
+    taken: Callable[[], Taken],
+    lost: list[Fault],
+) -> dict[str, Value]:
+    """Return workloads that publish each wanted port under its own number, unless somebody has that.
+
+    Compose takes any port that is free, so that such a file is never refused.
+
+    Args:
+        workloads: The fields of each workload, with the ports that the file names in ``ports``.
+        wanted: The further ports of each workload, as ``80:80/tcp``.
+        taken: Returns the ports that other applications have.
+        lost: Gets the ports that are not published.
+    """
+    if not any(wanted.values()):
+        return dict(workloads)
+    holders: dict[tuple[int, bool] | None, str] = dict(taken().items())
+    for name, fields in workloads.items():
+        holders |= {_place(entry): name for entry in items_of(parts_of(fields).get("ports"))}
+    holders.pop(None, None)
+    settled = dict(workloads)
+    refused: list[tuple[Value, int, str]] = []
+    for name, entries in wanted.items():
+        free = []
+        for entry in entries:
+            place = _place(entry)
+            if place not in holders:
+                holders[place] = name
+                free.append(entry)
+            elif place is not None and holders[place] != name:
+                refused.append((entry, place[0], holders[place]))
+        if free:
+            parts = parts_of(settled[name])
+            ports = parts.get("ports", free[0])
+            every = ports._replace(content=[*items_of(parts.get("ports")), *free])
+            settled[name] = settled[name]._replace(content={**parts, "ports": every})
+    if refused:
+        entry, port, holder = refused[0]
+        verb = f"and {len(refused) - 1} more are" if refused[1:] else "is"
+        why = f"{holder} has port {port}. For another one, write  PORT:{port}"
+        lost.append(entry.fault(f"{verb} not published: {why}"))
+    return settled
+
+
+def distinct(entries: Iterable[Value]) -> list[Value]:
+    """Return the entries of ``ports`` without those that mean the same as an earlier one.
+
+    Files name a port once for IPv4 and once for IPv6, and the coordinator opens both anyway.
+    """
+    ports: dict[object, Value] = {}
+    for entry in entries:
+        try:
+            ports.setdefault(published(str(entry.content)), entry)
+        except ValueError:  # is told later
+            ports[entry.path] = entry
+    return list(ports.values())
+
+
+def at_address(entries: Iterable[Value], address: str) -> list[Value]:
+    """Return entries of ``ports`` with an address before each ``8080:80``, which names none."""
+    return [
+        entry._replace(content=f"{address}:{entry.content}") if str(entry.content).count(":") == 1 else entry
+        for entry in entries
+    ]
+
+
+def _place(entry: Value) -> tuple[int, bool] | None:
+    """Return the number and protocol under which an entry is published; ``None`` when it is faulty."""
+    try:
+        port = published(str(entry.content))
+    except ValueError:
+        return None
+    return port.publish or 0, port.is_udp

@@ -1,0 +1,532 @@
+"""From one service of a Compose file to a workload of ours. Pure.
+
+What has no counterpart is lost with a warning; what would run without something that it needs, or with more
+than work may have, is refused.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections import defaultdict
+from collections.abc import Mapping
+from functools import partial
+from typing import Final
+
+from swarmlet.manifests.compose import networks as compose_networks
+from swarmlet.manifests.compose.devices import device_of, is_read_only
+from swarmlet.manifests.compose.fields import ProjectContext
+from swarmlet.manifests.compose.placement import Placement
+from swarmlet.manifests.compose.ports import at_address, distinct
+from swarmlet.manifests.compose.secrets import secrets_of
+from swarmlet.manifests.compose.values import items_of, pairs_of, parts_of, text_of
+from swarmlet.manifests.document import Value, spend_on
+from swarmlet.manifests.short_forms import OPEN_SCRATCH, scratch_of
+from swarmlet.model.names import few
+from swarmlet.model.pulls import PULL
+from swarmlet.model.spec import HOSTNAME, NETWORK_CAPABILITIES, ROOT_CAPABILITIES, Ulimit
+
+_NO_DEVICE: Final = "it has to be below /dev, or named as its owner lends it:  devices: [zigbee]"
+_NO_HOST: Final = "work never shares the device's own: most programs run without it"
+#: Capabilities that an owner may allow for a container's own network.
+_NETWORK: Final = frozenset(NETWORK_CAPABILITIES)
+#: Capabilities that change nothing: the kernel loads its own parts, and programs have the usual priority.
+_NEEDLESS: Final = frozenset({"SYS_MODULE", "SYS_NICE"})
+_NO_SETTING: Final = "this setting of the kernel belongs to the device's owner: most programs run without it"
+#: Keys of a service that would make it more than work may be, or less than it needs.
+_REFUSED: Final[Mapping[str, str]] = {
+    "device_cgroup_rules": "work may use what  devices  names: leave it out",
+    "privileged": "work never has all rights on a device: most programs need no more than their  devices",
+    "volumes_from": "each service has volumes of its own: name them as  volumes",
+}
+#: Keys that change nothing here, or are kept anyway.
+_SILENT: Final = frozenset({
+    "annotations", "attach", "cap_drop", "develop", "extends", "labels",
+    "profiles", "version",
+    # Shares, priorities and reserves beside the limits, and notes for engines:
+    "blkio_config", "cgroup_parent", "cpu_shares", "isolation", "label_file", "mem_reservation",
+    "mem_swappiness", "memswap_limit", "oom_kill_disable", "oom_score_adj", "storage_opt",
+})  # fmt: skip
+_CONDITIONS: Final = {
+    "": "started",
+    "service_started": "started",
+    "service_healthy": "healthy",
+    "service_completed_successfully": "succeeded",
+}
+#: Ranges of ports as ``[ADDRESS:][PUBLISHED-PUBLISHED:]TARGET-TARGET[/PROTOCOL]``.
+_PORT_RANGES: Final = (
+    r"(?:(\S+:)(?=[0-9]+-[0-9]+:))?(?:([0-9]{1,5}-[0-9]{1,5}):)?([0-9]{1,5}-[0-9]{1,5})(/[a-z]+)?\Z"
+)
+#: A port for which any of the coordinator will do, as ``[ADDRESS::]TARGET[/PROTOCOL]``.
+_ANY_PORT: Final = r"(?:(\S+:)?:)?([0-9]{1,5})(/[a-z]+)?\Z"
+#: A template that Swarm fills in for each replica.
+_TEMPLATE: Final = r"\{\{ *\.(Node|Service|Task)\."
+_NO_TEMPLATE: Final = "has a template of Swarm, which is not filled in; see $SWARM_NODE_NAME and $SWARM_INDEX"
+#: Most ports of a workload, which its field allows.
+_MOST_PORTS: Final = 64
+
+
+class Service(Placement):
+    """Turns the keys of one service into fields of ours."""
+
+    def __init__(self, name: str, service: Value, context: ProjectContext, *, ends: bool) -> None:
+        """Begin with nothing; ``ends`` says that another service waits for its end."""
+        super().__init__(service, context, ends=ends)
+        self._name = name
+        self._scratch_mb = 0
+        #: Further names under which services find each other, by service.
+        self.names: defaultdict[str, list[str]] = defaultdict(list)
+        #: The services that have to come first, each with how far.
+        self.after: dict[str, Value] = {}
+        #: Those of them that may be missing.
+        self.optional: set[str] = set()
+        #: The service or container whose network it has.
+        self.network_of: Value | None = None
+        #: The ports for which the file names no port of the coordinator (``ports.py``).
+        self.free_ports: list[Value] = []
+        # Compose starts programs as process 1, which some have to be.
+        self._part("container", service, init="false")
+
+    def workload(self, keys: Mapping[str, Value]) -> dict[str, Value]:
+        """Return the fields; what is lost or refused is added to the lists."""
+        keys = self._without_built_image(keys)
+        is_pulled = text_of(keys.get("image")) != ""
+        keys_filled = {
+            name: value if name == "build" and is_pulled else self._filled(value)
+            for name, value in keys.items()
+        }
+        if "env_file" in keys_filled or "environment" in keys_filled:
+            self._environment(keys_filled.pop("env_file", None), keys_filled.pop("environment", None))
+        for name, value in keys_filled.items():
+            convert = getattr(self, f"_on_{name}", None)
+            if value.content is None or name in _SILENT or (name.startswith("x-") and name not in _AS_IT_IS):
+                continue
+            if name == "build" and is_pulled:
+                self._lose(value, "the image that it names is pulled. To build it here, leave  image  out")
+            elif name in _REFUSED and text_of(value) != "false":
+                self._refuse(value, _REFUSED[name])
+            elif name in _AS_IT_IS:
+                self._fields[_AS_IT_IS[name]] = value
+            elif convert is not None:
+                convert(value)
+            else:
+                self._lose(value)
+        self._settle_restart()
+        self._settle_network(keys_filled)
+        self._check_dropped_rights(keys_filled)
+        return self._fields
+
+    def _settle_network(self, keys: Mapping[str, Value]) -> None:
+        """Publish ports only where Docker would, and warn of what its networks would do besides."""
+        networks = [] if "network_mode" in keys else compose_networks.networks_of(keys, self._networks)
+        self._lost += compose_networks.unkept(keys, networks)
+        why = ""
+        if text_of(self._fields.get("network")) == "host":
+            why = "with the host's network it has all ports of its device"
+        elif text_of(self._fields.get("network")) == "none":
+            why = "it has no network"
+        elif networks and all(map(compose_networks.is_internal, networks)):
+            why = "its networks are internal, and Docker publishes nothing of those"
+        if why:
+            self.free_ports.clear()
+            if ports := self._fields.pop("ports", None):
+                self._lose(ports, why)
+        elif address := compose_networks.binding_address(networks):
+            self.free_ports[:] = at_address(self.free_ports, address)
+            if ports := self._fields.get("ports"):
+                self._fields["ports"] = ports._replace(content=at_address(items_of(ports), address))
+
+    def _check_dropped_rights(self, keys: Mapping[str, Value]) -> None:
+        """Warn if a service that may begin as root keeps a capability that the file drops."""
+        dropped, added = (set(map(_capability, items_of(keys.get(key)))) for key in ("cap_drop", "cap_add"))
+        kept = {name for name in ROOT_CAPABILITIES if dropped & {name, "ALL"}} - added
+        if kept and text_of(keys.get("user")).partition(":")[0] in {"", "0", "root"}:
+            self._lose(
+                keys["cap_drop"], "an image that begins as root has its usual rights; with  user  it has none"
+            )
+
+    # ---- what it runs and with what
+
+    def _without_built_image(self, keys: Mapping[str, Value]) -> Mapping[str, Value]:
+        """Return the keys without ``image``, if ``pull_policy`` says that it is built."""
+        policy = text_of(self._filled(keys["pull_policy"])) if "pull_policy" in keys else ""
+        is_built = policy == "build" and "build" in keys
+        return {name: value for name, value in keys.items() if name != "image" or not is_built}
+
+    def _on_build(self, value: Value) -> None:
+        """Keep ``build`` for whoever converts the file: the image gets its name when it is built."""
+        self._fields |= {"build": value, "image": value._replace(content="built")}
+
+    def _on_pull_policy(self, value: Value) -> None:
+        if re.search(PULL, text_of(value)):
+            self._fields["pull"] = value
+        elif text_of(value) not in {"", "missing", "if_not_present", "build"}:
+            self._lose(value, "it may be always, daily, weekly, every_12h, missing, never or build")
+
+    def _environment(self, files: Value | None, environment: Value | None) -> None:
+        variables: dict[str, Value] = {}
+        for entry in items_of(files):
+            path = parts_of(entry).get("path", entry)
+            try:
+                loaded = self._load(str(path.content), text_of(parts_of(entry).get("format")) == "raw")
+            except ValueError as fault:
+                if text_of(parts_of(entry).get("required")) != "false":
+                    is_env = posixpath.normpath(text_of(path)) == ".env"
+                    self._missing.needed(path, ".env" if is_env else "", str(fault))
+                continue
+            self._budget.spend(values=len(loaded), size=sum(map(len, (*loaded, *loaded.values()))))
+            variables |= {
+                name: Value(path.line, path.path, text, quoted=True) for name, text in loaded.items()
+            }
+        source = environment or files or self._where
+        self._fields["env"] = source._replace(content=variables | self._variables_of(environment))
+
+    def _variables_of(self, environment: Value | None) -> dict[str, Value]:
+        variables: dict[str, Value] = {}
+        for name, value in pairs_of(environment):
+            if value.content is not None:
+                variables[name] = value
+                if re.search(_TEMPLATE, text_of(value)):
+                    self._lost.append(value.fault(_NO_TEMPLATE))
+            elif name in self._variables:  # a name alone stands for the variable around the program
+                variables[name] = value._replace(content=self._variables[name])
+                spend_on(variables[name], self._budget)
+        return variables
+
+    def _on_pre_start(self, value: Value) -> None:
+        steps = []
+        for entry in items_of(value):
+            step: dict[str, Value] = {}
+            for key, part in parts_of(entry).items():
+                if key in _OF_STEPS:
+                    step[_OF_STEPS[key]] = part
+                elif key == "environment":
+                    step["env"] = part._replace(content=self._variables_of(part))
+                elif key == "privileged" and text_of(part) != "false":
+                    self._refuse(part, _REFUSED[key])
+                elif key not in {"per_replica", "privileged"}:
+                    self._lose(part)
+            steps.append(entry._replace(content=step))
+        self._fields["before"] = value._replace(content=steps)
+
+    def _on_tmpfs(self, value: Value) -> None:
+        paths = []
+        for entry in items_of(value):
+            path, size, unkept = scratch_of(text_of(entry))
+            paths.append(entry._replace(content=path))
+            if size:
+                self._add_scratch_size(entry._replace(content=size))
+            if unkept:
+                self._lost.append(entry.fault(f"is without {few(unkept, 4)}: {OPEN_SCRATCH}"))
+        scratch = self._fields.get("scratch", value._replace(content=[]))
+        self._fields["scratch"] = scratch._replace(content=[*items_of(scratch), *paths])
+
+    def _add_scratch_size(self, value: Value) -> None:
+        if size := self._megabytes(value):
+            self._scratch_mb += int(text_of(size))
+            self._part("container", value, scratch_mb=str(self._scratch_mb))
+
+    def _on_volumes(self, value: Value) -> None:
+        """Keep the entries for ``volumes.py``, which sees those of all services."""
+        volumes = []
+        for entry in items_of(value):
+            parts = parts_of(entry)
+            if text_of(parts.get("type")) == "tmpfs" and "target" in parts:
+                self._on_tmpfs(parts["target"])
+                if (size := parts_of(parts.get("tmpfs")).get("size")) and text_of(size) != "0":
+                    self._add_scratch_size(size)
+            elif subpath := parts_of(parts.get("volume")).get("subpath"):
+                self._refuse(subpath, "a service gets all of a volume: give each folder a volume of its own")
+            elif (kind := text_of(parts.get("type"))) in {"cluster", "image", "npipe"}:
+                self._refuse(
+                    parts["type"],
+                    f"there are no mounts of type {kind}: use a volume, a folder, or files in the image",
+                )
+            else:
+                volumes.append(entry)
+        self._fields["volumes"] = value._replace(content=volumes)
+
+    def _on_configs(self, value: Value) -> None:
+        files: dict[str, Value] = {}
+        for entry in items_of(value):
+            parts = parts_of(entry)
+            name = text_of(entry) or text_of(parts.get("source"))
+            file = self._file(entry, name)
+            if text_of(parts.get("mode")).endswith(("5", "7", "1")):
+                file["executable"] = entry._replace(content="true")
+            is_private = text_of(parts.get("mode")).endswith("0")
+            for key in parts.keys() & {"uid", "gid", *["mode"] * is_private}:
+                self._lose(
+                    parts[key], "the file belongs to root, and every user of the container can read it"
+                )
+            files[text_of(parts.get("target")) or name] = entry._replace(content=file)
+        self._fields["files"] = value._replace(content=files)
+
+    def _file(self, entry: Value, name: str) -> dict[str, Value]:
+        """Return a file of the top of the file as one of ours."""
+        if name not in self._configs:
+            self._refuse(entry, f"there is no {name!r} among the configs at the top of the file")
+            return {"content": entry._replace(content="")}
+        spend_on(self._configs[name], self._budget)
+        parts = parts_of(self._filled(self._configs[name]))
+        if "template_driver" in parts:
+            self._lose(parts["template_driver"], "templates of Swarm are not filled in")
+        variable = text_of(parts.get("environment"))
+        if variable in self._variables:
+            self._budget.spend(size=len(self._variables[variable]))
+            return {"content": entry._replace(content=self._variables[variable])}
+        content = {key: item for key, item in parts.items() if key in {"file", "content"}}
+        if not content:
+            self._refuse(entry, f"the config {name} has to have a file or a content in this file")
+        return content or {"content": entry._replace(content="")}
+
+    def _on_secrets(self, value: Value) -> None:
+        lose = partial(self._lose, why="the program can read the file, and nobody can write it")
+        self._fields |= secrets_of(value, self._secrets, self._faults, lose)
+
+    def _on_expose(self, value: Value) -> None:
+        """Take the first port as that of the workload; Compose opens none of them either."""
+        first = (items_of(value) or [value])[0]
+        self._fields["port"] = first._replace(content=re.split("[-/]", text_of(first))[0])
+
+    def _on_ports(self, value: Value) -> None:
+        """Take both forms: ``8080:80``, and a map of ``target`` and ``published``."""
+        ports: list[Value] = []
+        for entry in items_of(value):
+            parts = parts_of(entry)
+            if match := re.match(_PORT_RANGES, text_of(entry)):
+                (ports if match[2] else self.free_ports).extend(self._each_port(entry, match))
+                continue
+            if parts:
+                target, published = text_of(parts.get("target")), text_of(parts.get("published"))
+                kind = text_of(parts.get("protocol")) or "tcp"
+                address = f"[{text_of(parts['host_ip'])}]:" if parts.get("host_ip") else ""
+                entry = entry._replace(content=f"{address}{published}:{target}/{kind}")  # noqa: PLW2901 - the other form
+            if match := re.match(_ANY_PORT, text_of(entry)):
+                address, target, kind = (text or "" for text in match.groups())
+                self.free_ports.append(entry._replace(content=f"{address}{target}:{target}{kind}"))
+            else:
+                ports.append(entry)
+        if ports:
+            self._fields["ports"] = value._replace(content=distinct(ports))
+
+    def _each_port(self, entry: Value, ranges: re.Match[str]) -> list[Value]:
+        """Return an entry for each port of ``8000-8002:80-82``."""
+        address, published, target, kind = (text or "" for text in ranges.groups())
+        first, last = (int(port) for port in target.split("-"))
+        begin, end = (int(port) for port in (published or target).split("-"))
+        if not 0 <= last - first == end - begin < _MOST_PORTS:
+            self._refuse(entry, f"both ranges have to be of one length, of at most {_MOST_PORTS} ports")
+            return []
+        self._budget.spend(values=end - begin)
+        pairs = zip(range(begin, end + 1), range(first, last + 1), strict=True)
+        return [entry._replace(content=f"{address}{outer}:{inner}{kind}") for outer, inner in pairs]
+
+    # ---- the other services
+
+    def _on_depends_on(self, value: Value) -> None:
+        """Take both forms: a list of services, and a map with a condition for each."""
+        needed = parts_of(value) or {text_of(entry): entry for entry in items_of(value)}
+        for name, entry in needed.items():
+            condition = text_of(parts_of(entry).get("condition"))
+            if condition not in _CONDITIONS:
+                self._refuse(entry, f"{condition[:40]!r} is not known: it may be {', '.join(_CONDITIONS)}")
+            self.after[name] = entry._replace(content=_CONDITIONS.get(condition, "started"), quoted=True)
+            if text_of(parts_of(entry).get("required")) == "false":
+                self.optional.add(name)
+
+    def _on_container_name(self, value: Value) -> None:
+        self._add_name(self._name, text_of(value), value)
+
+    def _on_networks(self, value: Value) -> None:
+        """Keep the aliases; all services share one network."""
+        for network in parts_of(value).values():
+            for alias in items_of(parts_of(network).get("aliases")):
+                self._add_name(self._name, text_of(alias), alias)
+
+    def _on_links(self, value: Value) -> None:
+        """Give other services the names that this one calls them."""
+        for entry in items_of(value):
+            service, _, name = text_of(entry).partition(":")
+            if name:
+                self._add_name(service, name, entry)
+
+    def _add_name(self, service: str, name: str, value: Value) -> None:
+        if re.search(HOSTNAME, name):
+            self.names[service].append(name)
+        else:
+            self._lose(value, "a host name has letters, digits, and inner . _ -")
+
+    # ---- how long it lives
+
+    def _on_healthcheck(self, value: Value) -> None:
+        parts = dict(parts_of(value))
+        test = parts.pop("test", None)
+        command = [] if text_of(parts.pop("disable", None)) == "true" else self._asking(test)
+        if not command:
+            return
+        self._part("health", value, command=value._replace(content=command))
+        # Compose asks every 30 s and waits as long for an answer, unless the file says another time. It never
+        # restarts a service for its answer: databases take longer to begin than the file's checks do.
+        times = {"interval": "every_s", "timeout": "timeout_s", "start_period": "start_s"}
+        self._part(
+            "health",
+            value,
+            every_s="30",
+            timeout_s="30",
+            retries=parts.pop("retries", None),
+            restart="false",
+        )
+        for name, entry in parts.items():
+            if name in times:
+                self._part("health", value, **{times[name]: self._time(entry)})
+            elif name != "start_interval":
+                self._lose(entry)
+
+    def _asking(self, test: Value | None) -> list[Value]:
+        """Return the command of a health check; nothing when there is to be none."""
+        if test is None:
+            return []
+        form, words = "CMD-SHELL", items_of(test)
+        if isinstance(test.content, list):
+            form, words = text_of(words[0]) if words else "NONE", words[1:]
+        if form == "CMD-SHELL":
+            return [test._replace(content=word, quoted=True) for word in ("/bin/sh", "-c")] + words
+        if form not in {"CMD", "NONE"}:
+            self._refuse(test, "it has to begin with CMD, CMD-SHELL or NONE")
+        return words if form == "CMD" else []
+
+    # ---- how it starts
+
+    def _on_entrypoint(self, value: Value) -> None:
+        self._part("container", value, entrypoint=value)
+
+    def _on_init(self, value: Value) -> None:
+        self._part("container", value, init=value)
+
+    def _on_stdin_open(self, value: Value) -> None:
+        if text_of(value).lower() not in {"false", "no", "n", "off"}:
+            self._part("container", value, stdin=value)
+
+    def _on_tty(self, value: Value) -> None:
+        self._on_stdin_open(value)  # a terminal keeps a shell from ending, and so does an open input
+
+    def _on_working_dir(self, value: Value) -> None:
+        self._part("container", value, directory=value)
+
+    def _on_read_only(self, value: Value) -> None:
+        self._part("container", value, read_only=value)
+
+    def _on_hostname(self, value: Value) -> None:
+        if re.search(_TEMPLATE, text_of(value)):
+            self._lose(value, "templates of Swarm are not filled in")
+        else:
+            self._part("container", value, hostname=value)
+
+    def _on_shm_size(self, value: Value) -> None:
+        if size := self._megabytes(value):
+            self._part("container", value, shm_mb=size)
+
+    def _on_extra_hosts(self, value: Value) -> None:
+        """Accept ``[name:address]``, ``[name=address]`` and ``{name: address}``."""
+        hosts = dict(parts_of(value))
+        for entry in [] if hosts else items_of(value):
+            name, address = re.split("[:=]", f"{text_of(entry)}:", maxsplit=1)
+            if not address.rstrip(":"):
+                self._refuse(entry, "it has to be a name and an address, such as nas:192.168.1.2")
+            hosts[name] = entry._replace(content=address.removesuffix(":").strip("[]"))
+        self._part("container", value, hosts=value._replace(content=hosts))
+
+    # ---- what is shared with the device
+
+    def _on_devices(self, value: Value) -> None:
+        """Accept devices by the names that owners lend them under, and by paths below ``/dev``."""
+        devices: dict[str, Value] = {}
+        for entry in items_of(value):
+            device = device_of(entry)
+            if device is None:
+                self._refuse(entry, _NO_DEVICE)
+            else:
+                devices[device] = entry._replace(content=device, quoted=True)
+                if is_read_only(entry):
+                    self._lost.append(entry.fault("can be written too: a device is lent with both rights"))
+        self._fields["devices"] = value._replace(content=list(devices.values()))
+
+    def _on_cap_add(self, value: Value) -> None:
+        """Accept the capabilities that a container has anyway if it begins as root; judge each by itself."""
+        for entry in items_of(value):
+            name = _capability(entry)
+            if name in _NETWORK:
+                self._ask(entry, "net-admin", "changes the settings of its network")
+                self._part("container", value, net_admin="true")
+            elif name == "SYS_TIME":
+                self._lose(entry, "the device sets its own clock")
+            elif name not in {*ROOT_CAPABILITIES, *_NEEDLESS}:
+                self._refuse(entry, "work has no privileges: most programs run without it")
+
+    def _on_sysctls(self, value: Value) -> None:
+        settings = dict(pairs_of(value))
+        for name in [name for name in settings if not name.startswith("net.")]:
+            self._refuse(settings.pop(name), _NO_SETTING)
+        if settings:
+            self._ask(value, "net-admin", "changes the settings of its network")
+            self._part("container", value, sysctls=value._replace(content=settings))
+
+    def _on_ulimits(self, value: Value) -> None:
+        """Accept limits of processes; where one has two numbers, the higher one counts."""
+        known: dict[str, Value] = {}
+        for name, limit in parts_of(value).items():
+            if name in {*Ulimit}:
+                known[name] = parts_of(limit).get("hard", limit)
+            else:
+                self._lose(limit)
+        self._part("container", value, ulimits=value._replace(content=known))
+
+    def _on_network_mode(self, value: Value) -> None:
+        if text_of(value) == "none":
+            self._fields["network"] = value
+        elif text_of(value) == "host":
+            self._ask(value, "host-network", "reaches every port of its device")
+            self._fields["network"] = value
+        elif text_of(value).startswith(("service:", "container:")):
+            self.network_of = value._replace(content=text_of(value).partition(":")[2], quoted=True)
+        elif text_of(value) not in {"bridge", "default"}:
+            self._lose(value)
+
+    def _on_pid(self, value: Value) -> None:
+        if text_of(value) == "host":
+            self._refuse(value, _NO_HOST)
+        elif text_of(value).startswith(("service:", "container:")):
+            self._refuse(value, "services share only networks and volumes: most programs run without it")
+        else:
+            self._lose(value)
+
+    _on_ipc = _on_userns_mode = _on_uts = _on_cgroup = _on_pid
+
+    def _on_logging(self, value: Value) -> None:
+        driver = parts_of(value).get("driver")
+        if driver is not None and text_of(driver) not in {"json-file", "local", "journald"}:
+            self._lose(driver, "its output is in  stratoswarm logs,  and only there")
+
+    def _on_group_add(self, value: Value) -> None:
+        """Warn, unless the service has devices: it gets their groups anyway."""
+        if "devices" not in parts_of(self._where):
+            self._lose(value)
+
+    def _on_security_opt(self, value: Value) -> None:
+        for entry in items_of(value):
+            if not text_of(entry).startswith("no-new-privileges"):
+                self._lose(entry, "the sandbox is the same for all work, and most programs run in it")
+
+
+def _capability(entry: Value) -> str:
+    return text_of(entry).upper().removeprefix("CAP_")
+
+
+#: Keys of a step of ``pre_start``, with their names here.
+_OF_STEPS: Final = {"command": "command", "image": "image", "user": "user", "working_dir": "directory"}
+#: Keys that have the same meaning here, under another name at most.
+_AS_IT_IS: Final[Mapping[str, str]] = {
+    "image": "image", "command": "command", "user": "user", "stop_signal": "stop_signal", "scale": "replicas",
+    "x-backup": "backup", "x-secret_env": "secret_env", "x-health": "health",
+}  # fmt: skip

@@ -1,0 +1,109 @@
+"""Places the services of a Compose file on one node, where they find and wait for each other. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+
+from swarmlet.manifests.compose.service import Service
+from swarmlet.manifests.compose.values import parts_of, text_of
+from swarmlet.manifests.document import Fault, Value
+
+
+def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:
+    """Return whether the services spread over nodes; ``lost`` gets what becomes of their networks."""
+    choice = top.get("x-together")
+    if choice is not None and text_of(choice).lower() == "false":
+        text = "spreads the services over nodes, where they do not find each other by name yet"
+        lost.append(choice.fault(text))
+        return True
+    networks = [value for name, value in parts_of(top.get("networks")).items() if name != "default"]
+    if len(networks) > 1:
+        lost.append(networks[0].fault("and the other networks are one here: all services reach each other"))
+    return False
+
+
+def unordered(services: Mapping[str, Service]) -> Iterator[Fault]:
+    """Yield what is lost of the order of services on several nodes."""
+    for service in services.values():
+        for place in service.after.values():
+            if text_of(place) != "started":
+                yield place.fault("it begins at once, and is started again until what it needs answers")
+        if service.network_of is not None:
+            yield service.network_of.fault("is not kept: services on several nodes share no network")
+
+
+def connected(
+    workloads: Mapping[str, Value], services: Mapping[str, Service], faults: list[Fault]
+) -> dict[str, Value]:
+    """Return workloads that run together; one on every node stays as it is.
+
+    Args:
+        workloads: The workloads by the names of their services.
+        services: The services, with the names that they give each other.
+        faults: Gets services that wait for one that is not there, or for themselves.
+    """
+    for service in services.values():
+        for name in service.optional - services.keys():
+            del service.after[name]
+    names: defaultdict[str, dict[str, None]] = defaultdict(dict)
+    for service in services.values():
+        for other, given in service.names.items():
+            names[other] |= dict.fromkeys(given)
+    known = {name: {name, *names[name]} for name in services}
+    for name, service in services.items():
+        if service.network_of is not None:
+            _share_network(name, service, service.network_of, known, faults)
+    faults += _unreachable(services)
+    return {
+        name: workload
+        if text_of(parts_of(workload).get("mode")) == "daemon"
+        else _placed(workload, (name, *names[name]), services[name])
+        for name, workload in workloads.items()
+    }
+
+
+def _share_network(
+    name: str, service: Service, place: Value, known: Mapping[str, set[str]], faults: list[Fault]
+) -> None:
+    """Let a service begin after the one whose network it has; add to ``faults`` when there is none."""
+    wanted = text_of(place)
+    other = next((candidate for candidate, names in known.items() if wanted in names), name)
+    if other == name:
+        missing = f"there is no other service {wanted[:63]} in this file, whose network it could have"
+        # Not at the key itself, which can be left out: a program behind a VPN must not get past it.
+        faults.append(Fault(place.line, f"services.{name}", missing))
+        return
+    service.after.setdefault(other, place._replace(content="started"))
+
+
+def _placed(workload: Value, names: tuple[str, ...], service: Service) -> Value:
+    listed = [workload._replace(content=name, quoted=True) for name in dict.fromkeys(names)]
+    together = {"names": workload._replace(content=listed)}
+    if service.after:
+        together["after"] = workload._replace(content=dict(service.after))
+    if service.network_of is not None:
+        together["network_of"] = service.network_of
+    return workload._replace(content={**parts_of(workload), "together": workload._replace(content=together)})
+
+
+def _unreachable(services: Mapping[str, Service]) -> Iterator[Fault]:
+    """Yield a fault for each service that would wait for ever."""
+    needed = {name: _needed_by(name, services) for name in services}
+    for name, service in services.items():
+        for other, place in service.after.items():
+            if other not in services:
+                yield place.fault(f"there is no service {other}, or its profile is not active")
+            elif name in needed[other]:
+                yield place.fault(f"{name} and {other} wait for each other")
+
+
+def _needed_by(name: str, services: Mapping[str, Service]) -> set[str]:
+    """Return the services for which one waits, also by way of others."""
+    needed, left = set[str](), [name]
+    while left:
+        service = services.get(left.pop())
+        new = service.after.keys() - needed if service is not None else set()
+        needed |= new
+        left += new
+    return needed

@@ -1,0 +1,456 @@
+"""From the volumes of a Compose file, folders and files among them, to volumes and files of ours. Pure."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import asdict
+
+from swarmlet.manifests.compose.mounts import LentPath, Mount, PathKind, Paths, mount_of
+from swarmlet.manifests.compose.sources import in_one_spelling
+from swarmlet.manifests.compose.top_volumes import begun_empty, is_adopted, unshared
+from swarmlet.manifests.compose.values import items_of, parts_of, text_of
+from swarmlet.manifests.document import Fault, Value
+from swarmlet.model.names import few, to_node_name
+from swarmlet.model.paths import is_in
+from swarmlet.model.volume_paths import free_name, name_of
+from swarmlet.model.workload import MOST_VOLUMES
+
+_ENGINE: Final = (
+    "with the engine's socket it could do anything on the device. Instead,  ports  publishes services, "
+    " stratoswarm ui  shows them, and  stratoswarm deploy --pull --every night  updates them"
+)
+_MEASURED: Final = "the cluster measures its nodes itself:  stratoswarm top, and its metrics for Prometheus"
+#: Endings of names that files have, and folders do not.
+_FILE_NAME: Final = re.compile(
+    r"\.(cer|cfg|cnf|conf|crt|css|csv|db|env|html|ini|js|json|jwk|key|lua|p12|pem|pfx|php|properties|py|sh|sql"
+    r"|sqlite3?|toml|txt|xml|ya?ml)\Z"
+)
+#: Most folders that one notice names.
+_NAMED: Final = 5
+#: Notices about one volume, and about several.
+_ARE_MISSING: Final = (
+    "is empty: there is no {paths} here",
+    "and others are empty: {paths} are not here",
+)
+_ARE_UNLENT: Final = (
+    "begins empty. To use {paths} of a device, set  SWARM_FOLDERS={every}  there",
+    "and others begin empty. To use these folders of a device, set  SWARM_FOLDERS={every}  there",
+)
+_ARE_COPIED: Final = (
+    "begins with what is in {paths} now. To bring later changes:  {first}",
+    "and others begin with what is in {paths} now. To bring later changes of the first:  {first}",
+)
+_IS_COPIED: Final = "nocopy  is not kept: a new volume begins with what the image has in that folder"
+_IS_PLAIN: Final = (
+    "does not keep what is written to it, because {why}. Write  :ro  if the file is only read, or else"
+    " keep it in a volume"
+)
+#: Folders of a device whose files no service expects to find.
+_TEMPORARY: Final = ("/tmp", "/var/tmp", "/var/cache", "/run", "/var/run")  # noqa: S108 - not used here
+
+_ZONE: Final = "does not bring the device's time zone: write  TZ: Europe/Berlin  in  environment"
+#: Paths of a device that containers do without, with what changes.
+_LEFT_OUT: Final = {
+    "/etc/localtime": _ZONE,
+    "/etc/timezone": _ZONE,
+    "/run/dbus": "is not kept: containers do not speak with the device's own services",
+}
+#: Paths that no container needs here: the node finds devices, and the kernel loads its own parts.
+_NEEDLESS: Final = {"/run/udev": "devices", "/lib/modules": "parts of the kernel"}
+_OF_ENGINE: Final = (
+    "these files belong to the engine:  stratoswarm logs  shows what workloads write, and  stratoswarm top "
+    " what they use"
+)
+#: Paths that no container gets, with what takes their place.
+_CLOSED: Final = {
+    "/run/docker.sock": _ENGINE,
+    "/run/podman": _ENGINE,
+    "/run/containerd": _ENGINE,
+    "/var/lib/docker": _OF_ENGINE,
+    "/var/lib/containers": _OF_ENGINE,
+    "/var/lib/containerd": _OF_ENGINE,
+    "/dev": "containers get devices by  devices, and  shm_size  sets the size of /dev/shm",
+    "/proc": _MEASURED,
+    "/sys": _MEASURED,
+}
+
+
+class Placed(NamedTuple):
+    """The fields of workloads with their volumes and files; ``lost`` is not kept, ``faults`` cannot be.
+
+    ``named`` has the volumes of the whole project: all that have a source. ``spare`` has the faults of
+    entries that hold no data of a service, each with whether the entry is a part of the device itself.
+    """
+
+    workloads: dict[str, Value]
+    lost: list[Fault]
+    faults: list[Fault]
+    named: tuple[str, ...]
+    spare: Mapping[Fault, bool]
+
+
+def placed(
+    workloads: Mapping[str, Value], volumes: Mapping[str, Value], paths: Paths, app: str = ""
+) -> Placed:
+    """Return workloads with volumes and files of ours in place of what their services mount.
+
+    Args:
+        workloads: The fields of each workload, with the entries of Compose in ``volumes``.
+        volumes: The volumes at the top of the file.
+        paths: The paths of this machine.
+        app: The application.
+    """
+    mounts = {
+        name: [mount_of(entry) for entry in items_of(parts_of(fields).get("volumes"))]
+        for name, fields in workloads.items()
+    }
+    as_written = {mount.source for own in mounts.values() for mount in own}
+    mounts = in_one_spelling(mounts, volumes, paths, app, _is_of_device)
+    as_paths = as_written - {mount.source for own in mounts.values() for mount in own}
+    placing = _Placing(mounts, volumes, paths, app, _plain_files(workloads, mounts))
+    changed = {name: placing.workload(name, fields) for name, fields in workloads.items()}
+    empty = [
+        value
+        for name, value in volumes.items()
+        if name not in as_paths and not is_adopted(value, name, paths, app)
+    ]
+    lost = [*placing.lost, *placing.notices(), *placing.nested(), *begun_empty(empty)]
+    lost += unshared([value for name, value in volumes.items() if name_of(name) in placing.named], paths, app)
+    return Placed(changed, lost, placing.faults, tuple(sorted(placing.named)), placing.spare)
+
+
+def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[Mount]]) -> dict[str, str]:
+    """Return the sources that cannot be volumes if they are files, each with the reason."""
+    reasons: dict[str, str] = {}
+    for name, workload in workloads.items():
+        fields = parts_of(workload)
+        others = {mount.source for other, own in mounts.items() if other != name for mount in own}
+        for source in (mount.source for mount in mounts[name]):
+            if text_of(parts_of(fields.get("update")).get("order")) == "start-first":
+                reasons[source] = f"two copies of {name} run side by side in an update (start-first)"
+            elif "together" not in fields and (
+                source in others or text_of(fields.get("replicas")) not in {"", "1"}
+            ):
+                reasons[source] = "its users are spread over nodes"
+            elif len(mounts[name]) > MOST_VOLUMES:
+                reasons[source] = f"{name} has more than {MOST_VOLUMES} entries in volumes"
+    return reasons
+
+
+class _Told(NamedTuple):
+    """A volume for a notice: its entry, its path, and a setting or command that concerns it."""
+
+    where: Value
+    path: str
+    advice: str = ""
+
+
+class _Folder(NamedTuple):
+    """A folder or a file that a service mounts, with its real path."""
+
+    service: str
+    mount: Mount
+    path: str
+    is_lent: bool
+
+
+class _Placing:
+    """Decides what becomes of each mount, by those of all services."""
+
+    def __init__(
+        self,
+        mounts: Mapping[str, Sequence[Mount]],
+        volumes: Mapping[str, Value],
+        paths: Paths,
+        app: str,
+        plain: Mapping[str, str],
+    ) -> None:
+        self._plain = plain
+        self.spare: dict[Fault, bool] = {}
+        self._app = app
+        self.lost: list[Fault] = []
+        self.faults: list[Fault] = []
+        self.named: set[str] = set()
+        self._mounts = mounts
+        self._paths = paths
+        every = [mount for of_workload in mounts.values() for mount in of_workload]
+        self._names = _names(every, volumes)
+        self._written = {mount.source for mount in every if not mount.read_only}
+        #: Volumes of which one notice tells, each with its path and what the notice has about it.
+        self._missing, self._unlent, self._copied = list[_Told](), list[_Told](), list[_Told]()
+        self._has_zone = False
+        self._folders: list[_Folder] = []
+        #: The first service that names a volume has it, and the others use that one.
+        self._owners = {
+            mount.source: name
+            for name, of_workload in reversed([*mounts.items()])
+            for mount in of_workload
+            if mount.source
+        }
+
+    def workload(self, name: str, fields: Value) -> Value:
+        """Return the fields of a workload with its volumes and files."""
+        content = dict(parts_of(fields))
+        self._has_zone = "TZ" in parts_of(content.get("env"))
+        entries = content.pop("volumes", fields)
+        volumes: list[Value] = []
+        files: dict[str, Value] = {}
+        folders: list[Value] = []
+        for mount in self._mounts[name]:
+            lent = self._lent(mount)
+            becomes = "" if lent else self._becomes(mount)
+            if lent is not None:
+                folders.append(self._folder(mount, lent))
+            if mount.is_path and (lent or becomes):
+                self._folders.append(_Folder(name, mount, self._paths.real(mount.source), lent is not None))
+            match becomes:
+                case "volume":
+                    volumes.append(self._volume(mount, name))
+                case "file":
+                    files[posixpath.normpath(mount.target)] = _map(mount.where, file=mount.source)
+        if folders:
+            content["folders"] = entries._replace(content=folders)
+        if volumes:
+            content["volumes"] = entries._replace(content=volumes)
+        if files:
+            configs = content.get("files", entries)
+            content["files"] = configs._replace(content={**parts_of(content.get("files")), **files})
+        return fields._replace(content=content)
+
+    def _lent(self, mount: Mount) -> LentPath | None:
+        """Return the folder of a device that a service means."""
+        if not mount.is_path or mount.is_beside:
+            return None
+        return self._paths.lent(self._paths.whole(mount.source))
+
+    def _folder(self, mount: Mount, lent: LentPath) -> Value:
+        if lent.read_only and not mount.read_only:
+            self.faults.append(mount.where.fault(f"its owner lends {mount.source} to read alone: write :ro"))
+        read_only = {"read_only": "true"} if mount.read_only else {}
+        return _map(mount.where, name=lent.name, path=mount.target, **read_only)
+
+    def _becomes(self, mount: Mount) -> str:
+        """Return ``volume`` or ``file``; nothing when it is left out, or refused."""
+        if not mount.is_path:
+            if _is_not_copied(mount):
+                self.lost.append(mount.where.fault(_IS_COPIED))
+            return "volume"
+        if _reason(mount.source, _NEEDLESS):
+            return ""
+        if why := _reason(mount.source, _LEFT_OUT):
+            if why != _ZONE or not self._has_zone:
+                self.lost.append(mount.where.fault(why))
+        elif why := _reason(mount.source, _CLOSED):
+            self._refuse(mount, why, is_of_device=True)
+        elif self._is_missed(mount):
+            notice = f"there is no {mount.source} here, and  create_host_path  is false: bring it first"
+            self._refuse(mount, notice)
+        elif self._paths.kind(mount.source) is PathKind.FILE:
+            return self._file(mount)
+        elif mount.source in self._written and self._paths.was_file(self._app, self._names[mount.source]):
+            self._refuse(
+                mount, f"{mount.source} was a file at the last deployment, and is none now: bring it back"
+            )
+        else:
+            return self._beside(mount) if mount.is_beside else self._elsewhere(mount)
+        return ""
+
+    def _refuse(self, mount: Mount, why: str, *, is_of_device: bool = False) -> None:
+        fault = mount.where.fault(why)
+        self.faults.append(fault)
+        is_no_file = self._paths.kind(mount.source) is PathKind.MISSING and _FILE_NAME.search(mount.source)
+        if is_of_device or is_no_file or mount.source not in self._written:
+            self.spare[fault] = is_of_device
+
+    def _file(self, mount: Mount) -> str:
+        """Return what becomes of a file: a volume, if any service may write to it."""
+        why = self._plain.get(mount.source)
+        if why and not mount.read_only:
+            self.lost.append(mount.where.fault(_IS_PLAIN.format(why=why)))
+        return "volume" if mount.source in self._written and not why else "file"
+
+    def _is_missed(self, mount: Mount) -> bool:
+        """Return whether a path is not there although the file says that it has to be."""
+        is_needed = mount.option("bind", "create_host_path") == "false"
+        return is_needed and self._paths.kind(mount.source) is PathKind.MISSING and not self._has_data(mount)
+
+    def _has_data(self, mount: Mount) -> bool:
+        """Return whether a folder that a service writes to is a volume already, whatever is in it here."""
+        return mount.source in self._written and self._paths.has_data(self._app, self._names[mount.source])
+
+    def _beside(self, mount: Mount) -> str:
+        """Return what becomes of a path from the folder of the Compose file."""
+        path, kind = mount.source, self._paths.kind(mount.source)
+        is_written = path in self._written
+        if kind is PathKind.FOLDER and self._has_data(mount):
+            return "volume"
+        if kind is PathKind.FOLDER and (trouble := self._paths.trouble(path)):
+            self._refuse(mount, trouble)
+            return ""
+        if kind is PathKind.FOLDER and not is_written:
+            return "file"
+        if kind is PathKind.MISSING and _FILE_NAME.search(path):
+            self._refuse(mount, f"there is no file {path} beside this file: bring it first")
+            return ""
+        if not is_written:
+            self._missing.append(_Told(mount.where, path))
+        return "volume"
+
+    def _elsewhere(self, mount: Mount) -> str:
+        """Return what becomes of a folder of a device that nobody lends."""
+        path = self._paths.whole(mount.source)
+        if _FILE_NAME.search(path):
+            self._refuse(mount, f"there is no file {path} on this machine: put it there, and it comes along")
+            return ""
+        name = to_node_name(posixpath.basename(path)) or "files"
+        if self._has_data(mount):
+            return "volume"
+        if mount.source in self._written and (why := self._why_expected(mount, path)):
+            lends = f"Set  SWARM_FOLDERS={name}={path}  on the device that has it, and start its agent again"
+            self._refuse(
+                mount, f"{why}. {lends}; or write  {name}:{mount.target}  to begin with an empty volume"
+            )
+            return ""
+        if mount.source in self._written:
+            if any(entry.path != path and entry.advice.startswith(f"{name}=") for entry in self._unlent):
+                name = to_node_name(self._names[mount.source]) or name
+            self._unlent.append(_Told(mount.where, path, f"{name}={path}"))
+            return "volume"
+        lends = f"SWARM_FOLDERS={name}={path}:ro"
+        notice = f"no device lends {path}. Set  {lends}  on the one that has it, and start its agent again"
+        self._refuse(mount, notice)
+        return ""
+
+    def _why_expected(self, mount: Mount, path: str) -> str:
+        """Return why a new volume in place of a folder would lack data that its service expects."""
+        if self._paths.has_volume(self._app, self._names[mount.source]):
+            return ""
+        if around := self._paths.lent_around(path):
+            return f"a device lends {around}, and none lends {path} itself, whose files would be missing"
+        if self._paths.kind(mount.source) is PathKind.FOLDER and path not in _TEMPORARY:
+            return f"no device lends {path}, and the files that it has on this machine would be missing"
+        return ""
+
+    def notices(self) -> Iterator[Fault]:
+        """Yield one notice for all volumes that begin otherwise than their paths let expect."""
+        for told, alone, several in (
+            (self._missing, *_ARE_MISSING),
+            (self._unlent, *_ARE_UNLENT),
+            (self._copied, *_ARE_COPIED),
+        ):
+            paths = [*dict.fromkeys(entry.path for entry in told)]
+            if told:
+                text = alone if len(paths) == 1 else several
+                every = ",".join(dict.fromkeys(entry.advice for entry in told))
+                notice = text.format(paths=few(paths, _NAMED), every=every, first=told[0].advice)
+                yield told[0].where.fault(notice)
+
+    def nested(self) -> Iterator[Fault]:
+        """Yield a notice for each folder that does not share its files with mounted folders inside it."""
+        told: set[str] = set()
+        for outer in self._folders:
+            inside = [inner for inner in self._folders if self._is_apart(inner, outer)]
+            if inside and outer.path not in told:
+                told.add(outer.path)
+                yield inside[0].mount.where.fault(self._apart_notice(inside, outer))
+
+    def _apart_notice(self, inside: Sequence[_Folder], outer: _Folder) -> str:
+        first, source = inside[0], outer.mount.source
+        own = next(
+            (one for one in self._folders if (one.service, one.path) == (first.service, outer.path)), None
+        )
+        entry = f"{source}:{outer.mount.target}{':ro' if first.mount.read_only else ''}"
+        change = "leave this entry out" if own else f"write  {entry}  here"
+        sources = few([*dict.fromkeys(inner.mount.source for inner in inside)], _NAMED)
+        return (
+            f"does not share its files: {source} of {outer.service} is kept apart from {sources}. "
+            f"To share them, {change}, and let {first.service} use {_place_of(first, own or outer)}"
+        )
+
+    def _is_apart(self, inner: _Folder, outer: _Folder) -> bool:
+        """Return whether one of two mounts misses what is written to the other, as it would not in Docker."""
+        is_inside = (
+            inner.path != outer.path and is_in(inner.path, outer.path) and not inner.path.endswith("/..")
+        )
+        is_written = not self._written.isdisjoint((inner.mount.source, outer.mount.source))
+        if not is_inside or not is_written or (inner.is_lent and outer.is_lent):
+            return False
+        # A service may mount the inner folder where the outer one would have it.
+        beside = ((mount.source, posixpath.normpath(mount.target)) for mount in self._mounts[outer.service])
+        return (inner.mount.source, _place_of(inner, outer)) not in beside
+
+    def _volume(self, mount: Mount, workload: str) -> Value:
+        # One without a name is called after its place, so that the next version finds it.
+        fields = {"name": self._names.get(mount.source) or name_of(mount.target), "path": mount.target}
+        if mount.source:
+            self.named.add(fields["name"])
+        owner = self._owners.get(mount.source, workload)
+        access: dict[str, Value] = {}
+        if owner != workload:
+            fields["of"] = owner
+        if mount.is_path and self._paths.kind(mount.source) is PathKind.FILE:
+            fields["initial"] = mount.source
+            parts = asdict(self._paths.access(mount.source))
+            access["file"] = _map(mount.where, **{key: str(number) for key, number in parts.items()})
+        elif (
+            owner == workload
+            and mount.is_beside
+            and self._paths.kind(mount.source) is PathKind.FOLDER
+            and not self._has_data(mount)
+        ):
+            fields["initial"] = mount.source
+            source = f"{self._paths.whole(mount.source)}/."
+            copy = shlex.join(
+                ["stratoswarm", "cp", source, f"{self._app}/{workload}:{mount.target}".lstrip("/")]
+            )
+            self._copied.append(_Told(mount.where, mount.source, copy))
+        if mount.read_only:
+            fields["read_only"] = "true"
+        return mount.where._replace(content=parts_of(_map(mount.where, **fields)) | access)
+
+
+def _place_of(inner: _Folder, outer: _Folder) -> str:
+    """Return the path at which the service of a folder would find one inside it."""
+    return posixpath.join(outer.mount.target, inner.path.removeprefix(f"{outer.path}/"))
+
+
+def _is_not_copied(mount: Mount) -> bool:
+    """Return whether an entry, in either form, asks for a volume without the files of the image."""
+    options = ",".join(text_of(mount.where).split(":")[2:]).split(",")
+    return "nocopy" in options or mount.option("volume", "nocopy") == "true"
+
+
+def _is_of_device(path: str) -> bool:
+    return any(_reason(path, table) for table in (_NEEDLESS, _LEFT_OUT, _CLOSED))
+
+
+def _reason(path: str, table: Mapping[str, str]) -> str:
+    """Return the words about a path, or a path above it; empty when the table has none."""
+    if path == "/" or path.endswith("/docker.sock"):
+        return table.get("/proc" if path == "/" else "/run/docker.sock", "")
+    path = path.removeprefix("/var") if f"{path}/".startswith("/var/run/") else path
+    if path == "/run":  # has the sockets of engines
+        return table.get("/run/docker.sock", "")
+    return next((why for place, why in table.items() if f"{path}/".startswith(f"{place}/")), "")
+
+
+def _map(where: Value, **fields: str) -> Value:
+    return where._replace(
+        content={key: where._replace(content=text, quoted=True) for key, text in fields.items()}
+    )
+
+
+def _names(mounts: Sequence[Mount], volumes: Mapping[str, Value]) -> dict[str, str]:
+    """Return the volume name of each source; two sources never have the same one."""
+    names = {source: name_of(source) for source in volumes}
+    for mount in mounts:
+        if not mount.source or mount.source in names:
+            continue
+        name = name_of(mount.source) or name_of(mount.target)
+        names[mount.source] = free_name(name, mount.source, names.values())
+    return names

@@ -1,0 +1,1 @@
+"""Converts deploy files to workloads. Pure."""

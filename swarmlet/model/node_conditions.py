@@ -1,0 +1,171 @@
+"""The table of ailments that a node can report to the coordinator. Pure.
+
+Health is only a grade: ``stratoswarm nodes ls`` shows the names of the ailments, ``nodes inspect`` their
+meaning. A released name keeps its meaning; names of newer agents are shown as they are.
+"""
+
+from __future__ import annotations
+
+import enum
+import re
+from collections.abc import Collection, Iterable
+from typing import NamedTuple
+
+from swarmlet.errors import Code
+from swarmlet.model.health import DISK_FULL_BYTES, Health
+
+
+class Ailment(enum.StrEnum):
+    """One problem of a device, the worst first."""
+
+    READ_ONLY = "disk-read-only"
+    UNWRITABLE = "disk-unwritable"
+    FULL = "disk-full"
+    CANNOT_START = "cannot-start"
+    NOEXEC = "disk-noexec"
+    BATTERY = "battery-low"
+    VOLTAGE = "low-voltage"
+    HOT = "hot"
+    NEARLY_FULL = "disk-nearly-full"
+    METERED = "metered"
+
+
+class Meaning(NamedTuple):
+    """The consequences of an ailment for a node, and the remedy.
+
+    Attributes:
+        words: The description of the ailment.
+        help: The remedy for a user.
+        idle: Whether the node gets no new workloads.
+        leaves_s: Seconds of the ailment after which a service moves to another node; each such period moves
+            one more.
+        healthy: Whether nothing is wrong, and the cluster only spares the node.
+        reaction: The cluster's reaction, where the other attributes do not say it.
+    """
+
+    words: str
+    help: str
+    idle: bool = False
+    leaves_s: int | None = None
+    healthy: bool = False
+    reaction: str = ""
+
+    @property
+    def rule(self) -> str:
+        """The cluster's reaction to the ailment."""
+        if self.healthy:
+            return "other nodes get new work first, and none moves here by itself"
+        if self.leaves_s is None:
+            return "it gets no new work" if self.idle else self.reaction
+        first = "it gets no new work"
+        if not self.idle:
+            first = "others get new work first, a batch gives it fewer tasks"
+        return f"{first}, and every {self.leaves_s // 60} min a service moves elsewhere"
+
+
+MEANINGS = {
+    Ailment.READ_ONLY: Meaning(
+        "its disk is read-only", "look into its system log, check the disk, and mount it writable", idle=True
+    ),
+    Ailment.UNWRITABLE: Meaning("it cannot write its disk", "look into its system log", idle=True),
+    Ailment.FULL: Meaning("its disk is full", "stop the workload that fills its disk", idle=True),
+    Ailment.CANNOT_START: Meaning(
+        "work did not start there by a fault of its own",
+        "run  swarmlet doctor  on the node",
+        reaction="others get new work first, and what waits there moves to them",
+    ),
+    Ailment.NOEXEC: Meaning(
+        "its data directory is mounted noexec",
+        "mount it without noexec, or set SWARM_DATA_DIR; in a unit of systemd name it in ExecPaths=",
+        reaction="it gets no work that brings its own program",
+    ),
+    Ailment.BATTERY: Meaning("its battery is nearly empty", "plug it in", idle=True, leaves_s=60),
+    Ailment.VOLTAGE: Meaning(
+        "its supply voltage is too low",
+        "give it the board's own power supply and a short cable",
+        leaves_s=600,
+    ),
+    Ailment.HOT: Meaning(
+        "its processor is so hot that it slows down", "cool it, or give it less work", leaves_s=600
+    ),
+    Ailment.NEARLY_FULL: Meaning("its disk is nearly full", "free some space there"),
+    Ailment.METERED: Meaning(
+        "its connection is metered", "if it is not, set SWARM_METERED=no on the node", healthy=True
+    ),
+}
+#: The ailments that reduce the workloads of a node while they last.
+STRAINS = frozenset(ailment for ailment, meaning in MEANINGS.items() if meaning.leaves_s is not None)
+
+#: Codes of failed starts that lie with the node alone: its disk, its engine, its kernel.
+NODE_FAULTS = (
+    Code.DATA_DIR_UNWRITABLE,
+    Code.DISK_FULL,
+    Code.ENGINE_MISSING,
+    Code.SPAWN_FAILED,
+    Code.DISK_NOEXEC,
+)
+
+#: The most names that a node can report, and their form: no name can disturb a table.
+_MOST = 8
+_WORD = r"[a-z][a-z-]{0,31}\Z"
+
+
+def plain(names: Iterable[str]) -> tuple[str, ...]:
+    """Return the valid names of a node's ailments."""
+    return tuple(name for name in names if re.match(_WORD, name))[:_MOST]
+
+
+def current(reported: tuple[str, ...], health: int, disk_free: int | None) -> tuple[str, ...]:
+    """Return the ailments of a node by its last report and heartbeat; ``c0fc4cf`` sends no report.
+
+    Args:
+        reported: The ailments in its last report.
+        health: The health in its last heartbeat.
+        disk_free: Free bytes in the file system of its data directory, by the heartbeat.
+    """
+    if health == Health.OK:
+        return tuple(name for name in reported if name in MEANINGS and MEANINGS[Ailment(name)].healthy)
+    if health != Health.FAILING or any(MEANINGS[name].idle for name in Ailment if name in reported):
+        return reported
+    # A node reports free space again at twice the bound, so that its state does not flap.
+    is_full = disk_free is not None and disk_free < 2 * DISK_FULL_BYTES
+    return (str(Ailment.FULL if is_full else Ailment.UNWRITABLE), *reported)
+
+
+def explain(names: Collection[str]) -> str:
+    """Return the ailments of a node as a sentence; empty when there are none."""
+    meanings = [MEANINGS[ailment] for ailment in Ailment if ailment in names]
+    explained = [
+        f"{meaning.words}, so {meaning.rule}" if meaning.rule else meaning.words for meaning in meanings
+    ]
+    unknown = [f"it says {name}" for name in names if name not in MEANINGS]
+    return "; ".join(explained + unknown)
+
+
+def idle_for(names: Collection[str]) -> str:
+    """Return the worst ailment that keeps new workloads off a node; empty when there is none."""
+    if not names:  # as for most nodes, at each of their changes
+        return ""
+    return next(
+        (MEANINGS[ailment].words for ailment in Ailment if ailment in names and MEANINGS[ailment].idle), ""
+    )
+
+
+def advice(names: Collection[str]) -> str:
+    """Return the remedy for the worst known ailment; empty when there is none."""
+    meanings = (MEANINGS[ailment] for ailment in Ailment if ailment in names)
+    return next((meaning.help for meaning in meanings if not meaning.healthy), "")
+
+
+def is_ill(names: Collection[str]) -> bool:
+    """Return whether something is wrong with a node, even if only a newer version knows its meaning."""
+    return any(ailment not in MEANINGS or not MEANINGS[Ailment(ailment)].healthy for ailment in names)
+
+
+def strain_of(names: Collection[str]) -> str:
+    """Return the worst ailment that reduces the workloads of a node; empty when there is none."""
+    if not names:
+        return ""
+    return next(
+        (MEANINGS[ailment].words for ailment in Ailment if ailment in names and ailment in STRAINS), ""
+    )

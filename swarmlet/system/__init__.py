@@ -1,0 +1,1 @@
+"""Reads and changes this machine: its files, users, ports and installation. Knows no settings."""

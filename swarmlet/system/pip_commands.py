@@ -1,0 +1,41 @@
+"""Words the commands that change an installation by pip, for the tool and the environment that it is in."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import sys
+from typing import Final
+
+from swarmlet.errors import Code, SwarmletError, error
+
+#: The files by which tools mark their environments, and their commands to add an extra and to uninstall.
+_TOOLS: Final = {
+    "pipx_metadata.json": ("pipx install --force {}", "pipx uninstall swarmlet"),
+    "uv-receipt.toml": ("uv tool install --force {}", "uv tool uninstall swarmlet"),
+}
+#: The packages of the extra ``coordinator`` without which commands fail, by their modules.
+PACKAGES: Final = {"cryptography": "cryptography", "aiohttp": "aiohttp", "yaml": "pyyaml", "segno": "segno"}
+
+
+def missing_package(feature: str, module: str) -> SwarmletError:
+    """Return the error for a module of :data:`PACKAGES` that is not installed (``SWL-403``)."""
+    command = _commands()[0].format("'swarmlet[coordinator]'")
+    return error(
+        Code.EXTRA_MISSING, feature=feature, package=PACKAGES[module], extra="coordinator", instead=command
+    )
+
+
+def uninstall_command() -> str:
+    """Return the command that removes this installation."""
+    return _commands()[1]
+
+
+def _commands() -> tuple[str, str]:
+    for mark, commands in _TOOLS.items():
+        if os.path.exists(f"{sys.prefix}/{mark}"):  # noqa: PTH110
+            return commands
+    # Outside an active virtual environment  pip  is the system's.
+    is_usual = sys.prefix in {sys.base_prefix, os.environ.get("VIRTUAL_ENV")}
+    pip = "pip" if is_usual else f"{shlex.quote(sys.executable)} -m pip"
+    return pip.replace("{", "{{").replace("}", "}}") + " install {}", f"{pip} uninstall swarmlet"

@@ -1,0 +1,75 @@
+"""Receives a transfer into a staging directory, and refuses listings that would lead out of their tree."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from typing import Final
+
+from swarmlet.errors import Code, error
+from swarmlet.model.sizes import amount
+from swarmlet.transfer.channel import Channel
+from swarmlet.transfer.holes import with_guessed_holes
+from swarmlet.transfer.listing import ListingCheck
+from swarmlet.transfer.messages import Chunk, Done, Entry, Offer, Stored, Tree, packed
+from swarmlet.transfer.staging import Staging, listing_name
+
+#: Bytes that stay free for the chunks in use, and for other programs; beside a small copy, its size and more.
+SPARE, _LEAST_SPARE = 96 * 1024 * 1024, 1024 * 1024
+_UNFINISHED: Final = "unfinished"
+
+
+def receive(
+    channel: Channel,
+    staged: Staging,
+    *,
+    most: int | None = None,
+    on_progress: Callable[[int, int], None] = lambda _stored, _size: None,
+) -> None:
+    """Store what a sender sends, until it is done.
+
+    Args:
+        channel: The connection to the sender.
+        staged: The directory for it.
+        most: The most bytes that may be stored beside those that are, whatever the disk has room for.
+        on_progress: Called with the stored bytes and the size that the sender names.
+
+    Raises:
+        SwarmletError: ``SWL-571``: there is no room; else as :meth:`Channel.expect`.
+        OSError: The disk cannot be written.
+    """
+    offer, check = channel.expect(Offer), ListingCheck()
+    _check_room(staged, offer.size, most)
+    staged.delete(listing_name(offer.source))
+    channel.send(packed(staged.have()))
+    with staged.create(_UNFINISHED) as listing:
+        while not isinstance(message := channel.receive(), Done):
+            if isinstance(message, Chunk):
+                staged.add(message.data)
+                on_progress(staged.size, offer.size)
+            elif isinstance(message, Tree | Entry):
+                if fault := check.fault_of(message):
+                    raise error(Code.TRANSFER_FAILED, detail=fault)
+                listing.write(packed(message if isinstance(message, Tree) else with_guessed_holes(message)))
+            else:  # the next pass begins
+                channel.send(packed(staged.have()))
+    staged.close()
+    if message.whole:
+        staged.rename(_UNFINISHED, listing_name(offer.source))
+    channel.send(packed(Stored()))
+
+
+def _check_room(staged: Staging, size: int, most: int | None) -> None:
+    spare = min(SPARE, size + _LEAST_SPARE)
+    missing, free = size - staged.size, max(0, staged.free - spare)
+    room = free if most is None else min(free, most)
+    if missing > room:
+        if room == free:
+            there = amount(staged.free + staged.size)
+            detail = f"it needs {amount(size)} and {amount(spare)} to spare, and there is room for {there}"
+        else:
+            there = amount(max(0, room + staged.size))
+            detail = f"it needs {amount(size)}, and there is room for {there} within SWARM_MAX_STORAGE_GB"
+        if staged.size < SPARE:  # so little is not worth going on with
+            staged.discard()
+        raise error(Code.NO_ROOM_FOR_COPY, path=os.path.dirname(staged.path), detail=detail)  # noqa: PTH120 - a text

@@ -1,0 +1,135 @@
+"""Sends trees to a receiver, but only the chunks that it lacks. So a later pass sends what changed."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from typing import IO, Final
+
+from msgspec.structs import replace
+
+from swarmlet.transfer.channel import Channel
+from swarmlet.transfer.holes import with_zeros
+from swarmlet.transfer.messages import (
+    CHUNK,
+    Chunk,
+    Done,
+    EntryKind,
+    Have,
+    Offer,
+    Stored,
+    Tree,
+    digest_of,
+    packed,
+    split,
+)
+from swarmlet.transfer.tree_reader import Item, Stamp
+
+#: Smaller files are read again in each pass: remembering them would take more memory than it saves time.
+_REMEMBERED_BYTES: Final = 32 * 1024
+_NEWER_KINDS: Final = frozenset({EntryKind.SOCKET, EntryKind.CHARACTER_DEVICE, EntryKind.BLOCK_DEVICE})
+
+
+class Sender:
+    """The sending end of a transfer. Its methods raise the failures of :meth:`Channel.send`."""
+
+    def __init__(
+        self,
+        channel: Channel,
+        source: str,
+        known: dict[Stamp, bytes] | None = None,
+        on_read: Callable[[int], None] = lambda _: None,
+    ) -> None:
+        """Send as ``source``.
+
+        ``known`` has the chunks of files that were read before, and gets more. ``on_read`` is called with the
+        bytes that were read so far.
+        """
+        self._channel = channel
+        self._source = source
+        self._known = {} if known is None else known
+        self._write: Callable[[bytes], object] = channel.send
+        self._have = Have(b"")
+        self._last = b""
+        #: Bytes of content that were sent in this pass.
+        self.sent = 0
+        #: Bytes of content that were read in all passes.
+        self.read = 0
+        self._on_read = on_read
+
+    def begin_pass(self, size: int) -> None:
+        """Ask the receiver what it has, and whether it has room for ``size`` bytes."""
+        self._channel.send(packed(Offer(self._source, size)))
+        self._have, self.sent = self._channel.expect(Have), 0
+
+    def send_ahead(self, items: Iterable[Item]) -> None:
+        """Send the content of a tree that may still change."""
+        for item in self._known_to_receiver(items):
+            self._send_content(item)
+
+    def send_tree(self, tree: Tree, items: Iterable[Item]) -> None:
+        """Send a tree with its content."""
+        self._write(packed(tree))
+        for item in self._known_to_receiver(items):
+            self._write(packed(replace(item.entry, chunks=self._send_content(item))))
+
+    @contextlib.contextmanager
+    def spooling(self, spool: IO[bytes]) -> Iterator[None]:
+        """Write to a file instead of the receiver during a block, so that no slow line prolongs the block."""
+        self._write = spool.write
+        try:
+            yield
+        finally:
+            self._write = self._channel.send
+
+    def send_spool(self, spool: IO[bytes]) -> None:
+        """Send what :meth:`spooling` wrote."""
+        spool.seek(0)
+        for data in iter(partial(spool.read, CHUNK), b""):
+            self._channel.check()
+            self._channel.send(data)
+
+    def finish(self, *, whole: bool) -> None:
+        """Return when the receiver has stored everything; ``whole`` says that all trees were listed."""
+        self._channel.send(packed(Done(whole)))
+        self._channel.expect(Stored)
+
+    def _known_to_receiver(self, items: Iterable[Item]) -> Iterable[Item]:
+        return items if self._have.exact else _for_older_receiver(items)
+
+    def _send_content(self, item: Item) -> bytes:
+        """Send the chunks of a file that the receiver lacks; return the digests of all."""
+        self._channel.check()
+        if item.content is None:
+            return b""
+        known = None if item.stamp is None else self._known.get(item.stamp)
+        if known is not None and all(digest in self._have for digest in split(known)):
+            return known
+        digests = b"".join(map(self._send_chunk, item.content()))
+        if item.stamp is not None and item.entry.size >= _REMEMBERED_BYTES:
+            self._known[item.stamp] = digests
+        return digests
+
+    def _send_chunk(self, data: bytes) -> bytes:
+        self._channel.check()
+        digest = digest_of(data)
+        if digest != self._last and digest not in self._have:  # equal neighbours are zeros, mostly
+            self._write(packed(Chunk(data)))
+            self.sent += len(data)
+        self._last = digest
+        self.read += len(data)
+        self._on_read(self.read)
+        return digest
+
+
+def _for_older_receiver(items: Iterable[Item]) -> Iterator[Item]:
+    """Yield entries as a receiver of 0.2.0 takes them: holes as zeros, and no sockets or devices."""
+    left_out = set[bytes]()
+    for entry, content, stamp in items:
+        if entry.kind in _NEWER_KINDS or (entry.kind is EntryKind.HARD_LINK and entry.link in left_out):
+            left_out.add(entry.path)
+        elif entry.holes and content is not None:
+            yield Item(replace(entry, holes=None), partial(with_zeros, entry, content()), stamp)
+        else:
+            yield Item(entry, content, stamp)

@@ -1,0 +1,1 @@
+"""Fetches, inspects and derives the images of containers."""

@@ -1,0 +1,1 @@
+"""Manages the volumes, scratch directories and writable layers of containers."""

@@ -1,0 +1,131 @@
+"""Reads volumes of a container engine as trees, and writes trees into new volumes."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import NamedTuple, Protocol
+from urllib.parse import quote
+
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.volumes import Key
+from swarmlet.transfer.copier import Copier, Mount, copier, mount_to_read, remove_copier
+from swarmlet.transfer.staging import unwritable
+from swarmlet.transfer.threads import in_thread
+from swarmlet.transfer.tree_reader import Item, directory_items
+from swarmlet.transfer.tree_writer import OwnerError
+from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.storage.volumes import EngineVolumes, ask_engine
+
+
+class Pass(Protocol):
+    """Reads a volume once."""
+
+    def __call__(self, *, in_use: bool) -> Iterator[Item]:
+        """Yield its entries, as ``directory_items`` does; this blocks."""
+        ...
+
+
+class Incoming(NamedTuple):
+    """A tree for a volume: the engine's name of the ``current`` volume, if any, and its entries."""
+
+    current: str
+    items: Callable[[], Iterable[Item]]
+
+
+class Copied(NamedTuple):
+    """The engine's name of a new volume, and what its file system did not keep."""
+
+    name: str
+    losses: tuple[str, ...]
+
+
+class VolumeCopies:
+    """Copies volumes out of one engine and into it."""
+
+    def __init__(self, engine: Engine, volumes: EngineVolumes) -> None:
+        self._engine = engine
+        self._volumes = volumes
+
+    @contextlib.asynccontextmanager
+    async def readers(self, names: Sequence[str]) -> AsyncIterator[dict[str, Pass]]:
+        """Yield the way to read each of these volumes that the engine has.
+
+        An agent that is root reads the volume's directory, so a later pass skips unchanged files.
+        """
+        facts = await self._engine.connect()
+        passes: dict[str, Pass] = {}
+        mounts: dict[str, Mount] = {}
+        for name in names:
+            found = await ask_engine(self._engine, "GET", f"/volumes/{quote(name)}")
+            if found is None:
+                continue
+            place = "" if found.get("Options") else str(found.get("Mountpoint") or "")
+            if not (os.geteuid() or facts.maps_root) and await asyncio.to_thread(os.path.isdir, place):
+                passes[name] = partial(directory_items, place)
+            else:
+                mounts[name] = mount_to_read(found, podman=facts.podman)
+        async with contextlib.AsyncExitStack() as running:
+            if mounts:
+                reader = await running.enter_async_context(self._copier(mounts, writes=False))
+                passes |= {name: partial(reader.items, number) for number, name in enumerate(mounts)}
+            yield passes
+
+    async def write(self, trees: Mapping[Key, Incoming]) -> dict[Key, Copied]:
+        """Write each tree into a new volume beside the current one, all or none.
+
+        Raises:
+            SwarmletError: ``SWL-571``: the disk is full; ``SWL-576``: a tree cannot be written.
+        """
+        await self._engine.connect()
+        names = {key: self._other_name(key, tree.current) for key, tree in trees.items()}
+        async with contextlib.AsyncExitStack() as unfinished:
+            for key, name in names.items():
+                await asyncio.to_thread(remove_copier, self._engine.path, _copier_name(name))
+                await self._volumes.renew(key, name)
+                unfinished.push_async_callback(self.remove, name)
+            mounts = {name: Mount("volume", name) for name in names.values()}
+            async with self._copier(mounts, writes=True) as writer:
+                copied = {
+                    key: Copied(
+                        names[key], await in_thread(partial(_write, writer, number, key, tree), writer.abort)
+                    )
+                    for number, (key, tree) in enumerate(trees.items())
+                }
+            unfinished.pop_all()
+        return copied
+
+    def _other_name(self, key: Key, current: str) -> str:
+        return next(name for side in "ab" if (name := f"{self._volumes.name_of(key)}-{side}") != current)
+
+    async def remove(self, name: str) -> None:
+        """Remove a volume that nothing needs, if the engine can; the next copy takes its place otherwise."""
+        with contextlib.suppress(SwarmletError):
+            await self._volumes.remove(name)
+
+    @contextlib.asynccontextmanager
+    async def _copier(self, mounts: Mapping[str, Mount], *, writes: bool) -> AsyncIterator[Copier]:
+        """Run a copier for the mounts of some volumes during a block."""
+        running = contextlib.ExitStack()
+        start = copier(self._engine.path, _copier_name(min(mounts)), list(mounts.values()), writes=writes)
+        try:
+            yield await in_thread(partial(running.enter_context, start))
+        finally:
+            await in_thread(running.close)
+
+
+def _copier_name(volume: str) -> str:
+    return f"{volume}-copying"
+
+
+def _write(writer: Copier, number: int, key: Key, tree: Incoming) -> tuple[str, ...]:
+    try:
+        return writer.write(number, tree.items())
+    except OwnerError as owner:
+        why = f"its files have the owner {owner}, for whom /etc/subuid of this node has no number"
+        raise error(Code.TRANSFER_FAILED, detail=f"{key[0]}/{key[2]}: {why}") from None
+    except OSError as failure:
+        raise unwritable(f"the container engine's volume {key[0]}/{key[2]}", failure) from failure

@@ -1,0 +1,1 @@
+"""Runs and judges the health checks of replicas."""

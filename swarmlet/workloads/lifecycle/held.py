@@ -1,0 +1,53 @@
+"""The replicas of this node, with an index of those that wait: it is read after every change."""
+
+from __future__ import annotations
+
+from swarmlet.model.spec import Secret
+from swarmlet.model.workload import content_of
+from swarmlet.workloads.lifecycle.replica import Key, Phase, Replica
+
+
+class Held(dict[Key, Replica]):
+    """Every replica in the journal; only :meth:`put` and :meth:`drop` change it."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        #: Waiting replicas, in the order in which they began to wait.
+        self.waiting: dict[Key, None] = {}
+
+    def put(self, replica: Replica) -> None:
+        """Add or replace a replica."""
+        key = replica.key
+        self[key] = replica
+        if replica.phase is Phase.WAITING:
+            self.waiting[key] = None
+        else:
+            self.waiting.pop(key, None)
+
+    def drop(self, key: Key) -> None:
+        """Remove a replica if it is here."""
+        self.pop(key, None)
+        self.waiting.pop(key, None)
+
+    def content(self) -> frozenset[str]:
+        """Return the digests of all content from the cluster for replicas that will start, or start again."""
+        started_phases = {Phase.RUNNING, Phase.STOPPING, Phase.KILLING}
+        specs = (
+            replica.assignment.spec
+            for replica in self.values()
+            if not replica.ended
+            and (
+                replica.phase not in started_phases
+                or replica.step
+                or replica.assignment.spec.schedule is not None
+            )
+        )
+        return frozenset().union(*map(content_of, specs))
+
+    def secrets(self) -> dict[str, tuple[Secret, ...]]:
+        """Return the secrets of each assignment that has secrets and has not ended."""
+        return {
+            key.assignment_id: replica.assignment.spec.secrets
+            for key, replica in self.items()
+            if replica.assignment.spec.secrets and not replica.ended
+        }

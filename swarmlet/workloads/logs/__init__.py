@@ -1,0 +1,1 @@
+"""Buffers and reads the output of replicas."""

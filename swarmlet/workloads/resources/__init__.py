@@ -1,0 +1,1 @@
+"""Grants replicas devices, folders, graphics processors, secrets and volumes."""

@@ -1,0 +1,59 @@
+"""Grants containers the folders that they ask for, if the owner lends them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+
+from swarmlet.config.folders import find_folder
+from swarmlet.errors import Code, error
+from swarmlet.model.folders import FoundFolder, ListedFolder
+from swarmlet.model.spec import Folder
+from swarmlet.workloads.driver_protocol import Job, Node
+from swarmlet.workloads.resources.grants import Grant, HostPath
+
+
+class FolderProvider:
+    """Grants folders; several replicas may have the same folder."""
+
+    def __init__(self, listed: Sequence[ListedFolder], node: Node, data_dir: str) -> None:
+        """Grant the folders in ``listed``, and nothing that holds ``data_dir``."""
+        self._listed = {folder.name: folder for folder in listed}
+        self._node = node
+        self._data_dir = data_dir
+
+    async def grant(self, job: Job) -> Grant:
+        """Return the folders that a job asks for.
+
+        Raises:
+            SwarmletError: ``SWL-555``, a folder is not lent, or it or its disk is missing.
+        """
+        wanted = job.assignment.spec.folders or ()
+        return Grant(places=tuple([await asyncio.to_thread(self.place, folder) for folder in wanted]))
+
+    def place(self, wanted: Folder) -> HostPath:
+        """Return a lent folder, or raise as :meth:`grant` does. Blocks on the disk."""
+        folder = self._listed.get(wanted.name)
+        if folder is None:
+            hint = f"add  {wanted.name}=/PATH  to SWARM_FOLDERS and start the agent again"
+            found = FoundFolder("its owner does not lend it", hint)
+        elif folder.read_only and not wanted.read_only:
+            found = FoundFolder("its owner lends it to read alone", "leave  :ro  out of SWARM_FOLDERS")
+        else:
+            found = find_folder(folder, self._data_dir, remember=True)
+        if folder is None or found.trouble:
+            raise error(
+                Code.DEVICE_MISSING,
+                device=wanted.name,
+                node=self._node.name,
+                detail=found.trouble,
+                hint=found.fix,
+            )
+        target = "/" + wanted.path.strip("/")
+        return HostPath(folder.path, target, writable=not wanted.read_only, group=found.group)
+
+    async def recall(self, job: Job, labels: Mapping[str, str]) -> None:
+        """Do nothing: no folder is reserved for a job."""
+
+    async def take_back(self, assignment_id: str) -> None:
+        """Do nothing, as above."""

@@ -1,0 +1,1 @@
+"""Serves the streams that the coordinator opens to replicas and volumes."""

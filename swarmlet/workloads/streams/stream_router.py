@@ -1,0 +1,142 @@
+"""Connects a stream to a replica of this node. Loaded with the first stream."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import errno
+import os
+import socket
+import sys
+from collections.abc import AsyncIterator, Callable
+
+from swarmlet import _native
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.link.events import Carried
+from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.link.stream_targets import CommandTarget, DatagramsTarget, FilesTarget, PortTarget
+from swarmlet.model.parts import Size
+from swarmlet.model.workload import WorkloadSpec
+from swarmlet.workloads.driver_protocol import ExecSession, Run
+
+#: This agent's interpreter, without the links of a virtual environment.
+_PYTHON = os.path.realpath(sys.executable)
+#: Seconds within which a replica has to accept a connection: it is on this machine.
+_CONNECT_S = 5.0
+#: Errors of a connection that one side has closed for good.
+_HUNG_UP = frozenset({0, errno.EPIPE, errno.ECONNRESET, errno.ECANCELED})
+
+
+@contextlib.asynccontextmanager
+async def joined(
+    run: Run,
+    target: PortTarget | DatagramsTarget | CommandTarget | FilesTarget,
+    spec: WorkloadSpec,
+    is_ending: Callable[[], bool],
+) -> AsyncIterator[StreamDescriptors]:
+    """Open a port, a command or files of ``run``; ``is_ending`` says whether ``run`` was asked to end.
+
+    Raises:
+        SwarmletError: The target cannot be opened.
+    """
+    if isinstance(target, PortTarget):
+        stream = port_of(run, target.port, spec)
+    elif isinstance(target, DatagramsTarget):
+        stream = _datagrams_of(run, target.port, spec)
+    else:
+        from swarmlet.workloads import exec_session  # noqa: PLC0415 - rarely needed
+
+        session = await (
+            _files(run, target, spec) if isinstance(target, FilesTarget) else _command(run, target)
+        )
+        stream = exec_session.joined(run, session, spec.name, is_ending)
+    async with stream as descriptors:
+        yield descriptors
+
+
+async def _command(run: Run, target: CommandTarget) -> ExecSession:
+    return await run.exec_session(target.command, None if target.terminal is None else Size(*target.terminal))
+
+
+async def _files(run: Run, target: FilesTarget, spec: WorkloadSpec) -> ExecSession:
+    """Start the copying of files, with the first command that can be run in the replica."""
+    from swarmlet.workloads import file_copy  # noqa: PLC0415 - rarely needed
+
+    volumes = [volume.path for volume in spec.volumes if not volume.file]
+    *others, last = file_copy.commands(spec.kind, target.path, _PYTHON, into=target.into, brought=volumes)
+    for command in others:
+        with contextlib.suppress(SwarmletError):
+            return await run.exec_session(command, None)
+    return await run.exec_session(last, None)
+
+
+@contextlib.asynccontextmanager
+async def port_of(run: Run, port: int | None, spec: WorkloadSpec) -> AsyncIterator[StreamDescriptors]:
+    """Connect to a port of a replica, by default its own port.
+
+    A process shares the network of its node; the cluster must not reach the node's other ports.
+
+    Raises:
+        SwarmletError: ``SWL-519``: the replica does not accept the connection.
+    """
+    name = spec.name
+    address, port = await _place_of(run, port, spec), port or run.port
+    connection = socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET, socket.SOCK_STREAM)
+    with connection:
+        connection.setblocking(False)  # noqa: FBT003 - the parameter has no name
+        try:
+            async with asyncio.timeout(_CONNECT_S):
+                await asyncio.get_running_loop().sock_connect(connection, address)
+        except TimeoutError:
+            why = f"it did not answer within {_CONNECT_S:g} s"
+            raise error(Code.PORT_CLOSED, workload=name, port=str(port), detail=why) from None
+        except OSError as failure:
+            why = os.strerror(failure.errno or errno.EIO).lower()
+            raise error(Code.PORT_CLOSED, workload=name, port=str(port), detail=why) from None
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        yield StreamDescriptors(connection.fileno(), connection.fileno(), _closed)
+
+
+@contextlib.asynccontextmanager
+async def _datagrams_of(run: Run, port: int | None, spec: WorkloadSpec) -> AsyncIterator[StreamDescriptors]:
+    """Pass datagrams to a port of a replica, by default its own port.
+
+    Raises:
+        SwarmletError: ``SWL-519``: the replica has no such port.
+    """
+    host, port = await _place_of(run, port, spec, udp=True)
+    here, there = socket.socketpair()
+    with here:
+        with there:
+            _native.connect_datagrams(there.fileno(), host, port)
+        yield StreamDescriptors(here.fileno(), here.fileno(), _closed)
+
+
+async def _place_of(run: Run, port: int | None, spec: WorkloadSpec, *, udp: bool = False) -> tuple[str, int]:
+    """Return the host and the port at which this node reaches a port of a replica.
+
+    Raises:
+        SwarmletError: ``SWL-519``: the replica has no such port.
+    """
+    name, wanted, port = spec.name, port, port or run.port
+    if not spec.kind.has_own_network and wanted not in {None, run.port}:
+        why = f"this process is reached at its own port alone, {run.port}: --port {wanted} makes that another"
+        raise error(Code.PORT_CLOSED, workload=name, port=str(wanted), detail=why, own=str(run.port))
+    try:
+        address = None if port is None else await run.address(port, udp=udp)
+    except SwarmletError as failure:
+        if failure.code != Code.ENGINE_REFUSED:
+            raise
+        raise error(
+            Code.PORT_CLOSED, workload=name, port=str(port), detail=failure.fields["detail"]
+        ) from None
+    if address is None:
+        why = "it has no port of its own: name one" if port is None else "it has no network"
+        raise error(Code.PORT_CLOSED, workload=name, port=str(port or "(none named)"), detail=why)
+    return address
+
+
+async def _closed(carried: Carried) -> None:
+    """Accept the end of a connection whichever side closed it; raise other errors."""
+    if carried.errno not in _HUNG_UP:
+        raise error(Code.INTERNAL, detail=os.strerror(carried.errno))

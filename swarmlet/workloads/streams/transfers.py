@@ -1,0 +1,200 @@
+"""Serves the streams that back up, restore and move volumes. Loaded with the first of them."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import socket
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from functools import partial
+
+import msgspec
+
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.link.events import Carried
+from swarmlet.link.fixed_text import memory_source
+from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.link.stream_targets import (
+    ArchiveTarget,
+    ExportTarget,
+    FetchTarget,
+    Installed,
+    InstallTarget,
+    MarkTarget,
+    Passes,
+    ReceiveTarget,
+    TransferTarget,
+    Written,
+)
+from swarmlet.model.names import is_node_name
+from swarmlet.model.spec import Folder
+from swarmlet.model.volumes import NodeVolumes
+from swarmlet.transfer import archive, backup_fetch
+from swarmlet.transfer.channel import Channel
+from swarmlet.transfer.receiver import receive
+from swarmlet.transfer.staging import staging
+from swarmlet.transfer.threads import in_thread
+from swarmlet.workloads.containers.storage.volume_copies import VolumeCopies
+from swarmlet.workloads.driver_protocol import Run, Settings
+from swarmlet.workloads.persistence import unfinished_copies
+from swarmlet.workloads.resources.folders import FolderProvider
+from swarmlet.workloads.resources.volumes import Volumes
+from swarmlet.workloads.streams.volume_export import Exporter
+from swarmlet.workloads.streams.volume_install import Installer
+
+
+class Transfers:
+    """The transfers of this node."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        volumes: Volumes,
+        copies: Callable[[], VolumeCopies],
+        runs: Callable[[], Mapping[str, Run]],
+        used: Callable[[], int],
+    ) -> None:
+        """Copy ``volumes``; ``runs`` returns the running replicas, ``used`` the bytes that all work takes."""
+        self._settings = settings
+        self._volumes = volumes
+        self._used = used
+        self._exporter = Exporter(volumes, copies, runs, settings.data_dir)
+        self._installer = Installer(volumes, copies, runs)
+
+    @contextlib.asynccontextmanager
+    async def serve(self, target: TransferTarget) -> AsyncIterator[StreamDescriptors]:
+        """Open a target for the length of a block.
+
+        Raises:
+            SwarmletError: The transfer failed.
+        """
+        match target:
+            case ExportTarget():
+                stream = _conversation(partial(self._exporter.export, target))
+            case ReceiveTarget():
+                path = await self._staging_path(target.name, target.folder)
+                if target.similar:
+                    await self._receive_own(path, ExportTarget(target.similar, "", Passes.AHEAD))
+                stream = _conversation(partial(self._receive, path))
+            case FetchTarget():
+                path = await asyncio.to_thread(self._lent_path, target.folder)
+                stream = _conversation(partial(_send_backup, path, target.name))
+            case ArchiveTarget():
+                stream = memory_source(msgspec.msgpack.encode(await self._archive(target)))
+            case InstallTarget():
+                losses = await self._install(target)
+                stream = memory_source(msgspec.msgpack.encode(Installed(self._volumes.kept(), losses)))
+            case _:
+                await self._mark(target)
+                stream = memory_source(msgspec.msgpack.encode(NodeVolumes(self._volumes.kept())))
+        async with stream as descriptors:
+            yield descriptors
+
+    async def _staging_path(self, name: str, folder: str = "") -> str:
+        if not is_node_name(name):
+            raise error(Code.TRANSFER_FAILED, detail=f"{name[:80]!r} is no name of an application")
+        if folder:
+            return archive.staging_path(await asyncio.to_thread(self._lent_path, folder), name)
+        return str(await asyncio.to_thread(unfinished_copies.make, self._settings.data_dir) / name)
+
+    def _lent_path(self, folder: str) -> str:
+        settings = self._settings
+        path = (
+            FolderProvider(settings.folders, settings.node, settings.data_dir)
+            .place(Folder(folder, "/"))
+            .source
+        )
+        if not os.path.isdir(path):  # noqa: PTH112 - a text
+            hint = f"give the agent itself the folder, in a container by  -v {path}:{path}"
+            raise error(
+                Code.DEVICE_MISSING,
+                device=folder,
+                node=settings.node.name,
+                detail="its agent cannot see it",
+                hint=hint,
+            )
+        return path
+
+    async def _receive(self, path: str, channel: Channel) -> None:
+        lent_gb, is_volume = self._settings.limits.storage_gb, path.startswith(self._settings.data_dir)
+
+        def work() -> None:
+            most = int(lent_gb * 1e9) - self._used() if lent_gb is not None and is_volume else None
+            with staging(path) as staged:
+                receive(channel, staged, most=None if most is None else most - staged.size)
+
+        await in_thread(work, channel.abort)
+
+    async def _receive_own(self, path: str, export: ExportTarget) -> None:
+        """Store the content of this node's own volumes, as far as that works."""
+        sending, receiving = socket.socketpair()
+        with sending, receiving:
+            await asyncio.gather(
+                _one_end(partial(self._exporter.export, export), Channel(sending)),
+                _one_end(partial(self._receive, path), Channel(receiving)),
+                return_exceptions=True,
+            )
+
+    async def _install(self, target: InstallTarget) -> tuple[str, ...]:
+        path = await self._staging_path(target.name)
+        with contextlib.ExitStack() as opened:
+            staged = await in_thread(partial(opened.enter_context, staging(path)))
+            losses = await self._installer.install(target, staged) if target.owners else ()
+            await in_thread(staged.discard)
+        return losses
+
+    async def _archive(self, target: ArchiveTarget) -> Written:
+        path = await self._staging_path(target.name, target.folder)
+        folder, name = os.path.dirname(path), archive.file_name(target.name, target.made_ms)  # noqa: PTH120
+
+        def work() -> Written:
+            with staging(path) as staged:
+                size = archive.write_archive(
+                    staged, target.sources, f"{folder}/{name}", target.name, target.made_ms
+                )
+                deleted = archive.prune(folder, target.name, target.keep, name) if target.keep else []
+            return Written(path=f"{folder}/{name}", size=size, deleted=tuple(deleted))
+
+        return await in_thread(work)
+
+    async def _mark(self, target: MarkTarget) -> None:
+        owners = {(owner.workload, owner.replica) for owner in target.owners}
+        for volume in self._volumes.kept():
+            if volume.key[:2] in owners:
+                await asyncio.to_thread(self._volumes.mark, volume.key, target.backed_up_ms, target.used_ms)
+
+
+async def _send_backup(folder: str, name: str, channel: Channel) -> None:
+    await in_thread(partial(backup_fetch.send_backup, channel, folder, name), channel.abort)
+
+
+async def _one_end(work: Callable[[Channel], Awaitable[None]], channel: Channel) -> None:
+    """Run one end of a transfer; its failure is sent to the other end, and raised."""
+    try:
+        await work(channel)
+    except SwarmletError as failure:
+        await in_thread(partial(channel.fail, failure), channel.abort)
+        raise
+    finally:
+        channel.abort()
+
+
+@contextlib.asynccontextmanager
+async def _conversation(work: Callable[[Channel], Awaitable[None]]) -> AsyncIterator[StreamDescriptors]:
+    """Connect a stream to one end of a transfer."""
+    near, far = socket.socketpair()
+    channel = Channel(near)
+
+    async def ended(_: Carried) -> None:
+        channel.abort()
+        await serving
+
+    with near, far:
+        serving = asyncio.ensure_future(_one_end(work, channel))
+        try:
+            yield StreamDescriptors(far.fileno(), far.fileno(), ended, ends_with_source=True)
+        finally:
+            channel.abort()
+            serving.cancel()
+            await asyncio.gather(serving, return_exceptions=True)

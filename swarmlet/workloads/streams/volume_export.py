@@ -1,0 +1,250 @@
+"""Sends volumes of this node, as they are at one moment, with as short a pause of their replicas as it can.
+
+The content goes ahead while the replicas run. Then they are paused, what has changed is written to the disk,
+they go on, and that rest is sent.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import tempfile
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import Final, NamedTuple
+
+from swarmlet.errors import Code, error
+from swarmlet.link.stream_targets import ExportTarget, Owner, Passes
+from swarmlet.model.text import printable
+from swarmlet.model.volumes import Key
+from swarmlet.transfer.channel import Channel
+from swarmlet.transfer.messages import Tree
+from swarmlet.transfer.sender import Sender
+from swarmlet.transfer.staging import unwritable
+from swarmlet.transfer.threads import in_thread
+from swarmlet.transfer.tree_reader import ChangedError, Stamp, directory_items
+from swarmlet.workloads.containers.storage.volume_copies import Pass, VolumeCopies
+from swarmlet.workloads.driver_protocol import Run
+from swarmlet.workloads.endings import Exit, describe
+from swarmlet.workloads.logs.output import LogBuffer
+from swarmlet.workloads.resources.volumes import Volumes
+
+#: The most passes while replicas run, and the bytes of a pass after which no further one is worth its time.
+_MOST_PASSES, _LITTLE = 4, 32 * 1024 * 1024
+#: Seconds that the command before a backup may take.
+_COMMAND_S: Final = 6 * 3600
+_OUTPUT_BYTES: Final = 4096
+#: The last lines of a failed command that are shown, and the characters of each.
+_SHOWN_LINES, _SHOWN = 8, 200
+_TURN_S: Final = 10.0
+#: Seconds for the sizes of an engine's volumes: Docker before 23 first measures all its images.
+_MEASURE_S: Final = 15.0
+
+
+class _Volume(NamedTuple):
+    key: Key
+    tree: Tree
+    read: Pass
+
+    def __str__(self) -> str:
+        return f"the volume {self.key[2]} of {self.key[0]}"
+
+
+class Exporter:
+    """Exports the volumes of this node."""
+
+    def __init__(
+        self,
+        volumes: Volumes,
+        copies: Callable[[], VolumeCopies],
+        runs: Callable[[], Mapping[str, Run]],
+        folder: str,
+    ) -> None:
+        """Export ``volumes``; ``runs`` returns the running replicas, and ``folder`` takes changes."""
+        self._volumes = volumes
+        self._copies = copies
+        self._runs = runs
+        self._folder = folder
+        self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        #: The chunks of the files that an export sent ahead, for its last pass.
+        self._ahead: dict[tuple[str, ...], dict[Stamp, bytes]] = {}
+
+    async def export(self, target: ExportTarget, channel: Channel) -> None:
+        """Send the volumes that ``target`` names.
+
+        Raises:
+            SwarmletError: They cannot be read, or the receiver failed.
+        """
+        workloads = tuple(sorted({owner.workload for owner in target.owners}))
+        async with contextlib.AsyncExitStack() as readers:
+            for workload in workloads:
+                await readers.enter_async_context(self._turn(workload))
+            known = self._ahead.pop(workloads, {})
+            if target.passes is Passes.AHEAD:
+                self._ahead[workloads] = known
+            if target.passes is not Passes.LAST:
+                await self._volumes.measure(_MEASURE_S)
+            volumes = await readers.enter_async_context(self._readers(target.owners))
+            export = _Export(Sender(channel, target.source, known), channel, volumes, self._size(volumes))
+            await export.begin_pass()  # a receiver without room refuses before anything runs
+            await self._run_commands(target.commands)
+            if target.passes is Passes.AHEAD or (target.passes is Passes.ALL and self._users(volumes)):
+                await export.send_ahead()
+            if target.passes is not Passes.AHEAD:
+                await self._send_last(export, volumes)
+            await export.finish(whole=target.passes is not Passes.AHEAD)
+
+    @contextlib.asynccontextmanager
+    async def _turn(self, workload: str) -> AsyncIterator[None]:
+        """Be the only export of a workload during a block; an interrupted one has a moment to end."""
+        try:
+            await asyncio.wait_for(self._turns[workload].acquire(), _TURN_S)
+        except TimeoutError:
+            raise error(
+                Code.COPY_UNDER_WAY, detail=f"the volumes of {workload} are being copied already"
+            ) from None
+        try:
+            yield
+        finally:
+            self._turns[workload].release()
+
+    def _size(self, volumes: Sequence[_Volume]) -> int:
+        keys = {volume.key for volume in volumes}
+        return sum(kept.size for kept in self._volumes.kept() if kept.key in keys)
+
+    @contextlib.asynccontextmanager
+    async def _readers(self, owners: Sequence[Owner]) -> AsyncIterator[list[_Volume]]:
+        """Yield the volumes of some replicas, each with the way to read it."""
+        found = [
+            (owner, kept.key, stored)
+            for owner in owners
+            for kept in self._volumes.kept()
+            if kept.key[:2] == (owner.workload, owner.replica)
+            and ((stored := self._volumes.stored(kept.key)) or kept.lost)
+        ]
+        in_engine, volumes = [stored.engine for _, _, stored in found if stored and stored.engine], []
+        async with contextlib.AsyncExitStack() as reading:
+            passes = await reading.enter_async_context(self._copies().readers(in_engine)) if in_engine else {}
+            for owner, key, stored in found:
+                if stored is None or not (
+                    stored.engine in passes if stored.engine else stored.directory.is_dir()
+                ):
+                    raise error(
+                        Code.TRANSFER_FAILED, detail=f"the volume {key[2]} of {key[0]} is not there any more"
+                    )
+                read = passes.get(stored.engine) or partial(directory_items, str(stored.directory))
+                volumes.append(
+                    _Volume(key, Tree(f"{owner.tree}/{key[2]}", bool(stored.engine), stored.held), read)
+                )
+            yield volumes
+
+    def _users(self, volumes: Sequence[_Volume]) -> list[Run]:
+        ids = {user for volume in volumes for user in self._volumes.users(volume.key)}
+        return [run for assignment_id, run in self._runs().items() if assignment_id in ids]
+
+    async def _run_commands(self, commands: Mapping[str, tuple[str, ...]]) -> None:
+        for assignment_id, command in commands.items():
+            run, output = self._runs().get(assignment_id), LogBuffer(_OUTPUT_BYTES)
+            try:
+                async with asyncio.timeout(_COMMAND_S):
+                    problem = "could not run: its replica has ended"
+                    if run is not None:
+                        problem = _command_wrong(await run.try_inside(command, output), output.data())
+            except TimeoutError:
+                problem = f"did not end within {_COMMAND_S // 3600} hours"
+            if problem:
+                shown = command[2] if command[1:2] == ("-c",) and command[2:] else command[0]
+                raise error(
+                    Code.BACKUP_COMMAND_FAILED, command=printable(" ".join(shown.split()), 80), detail=problem
+                )
+
+    async def _send_last(self, export: _Export, volumes: Sequence[_Volume]) -> None:
+        """Send the trees; if replicas use them, pause these for as long as the disk needs."""
+        users = self._users(volumes)
+        if not users:
+            await export.send_trees()
+            self._refuse_others(volumes, users)
+            return
+        try:
+            with tempfile.TemporaryFile(dir=self._folder) as spool:
+                async with contextlib.AsyncExitStack() as paused:
+                    for run in users:
+                        paused.push_async_callback(run.resume)
+                        await run.pause()
+                    with export.sender.spooling(spool):
+                        await export.send_trees()
+                    self._refuse_others(volumes, users)
+                await export.do(partial(export.sender.send_spool, spool))
+        except OSError as failure:
+            raise unwritable(self._folder, failure) from failure
+
+    def _refuse_others(self, volumes: Sequence[_Volume], paused: Sequence[Run]) -> None:
+        """Refuse a pass during which a replica could write."""
+        users = self._users(volumes)
+        if users != paused or not all(run.paused_until == math.inf for run in users):
+            raise error(Code.TRANSFER_FAILED, detail="a replica began or ended while its volumes were read")
+
+
+def _command_wrong(outcome: Exit, output: bytes) -> str:
+    """Return the problem of an ended command, with its last lines of output; empty with exit code 0."""
+    if outcome.success:
+        return ""
+    lines = filter(None, map(str.strip, output.decode(errors="replace").splitlines()))
+    shown = " | ".join([printable(line, _SHOWN) for line in lines][-_SHOWN_LINES:])
+    return f"ended with {describe(outcome)}{shown and ': '}{shown}"
+
+
+class _Export:
+    """The passes of one export, each on a thread."""
+
+    def __init__(self, sender: Sender, channel: Channel, volumes: Sequence[_Volume], size: int) -> None:
+        self.sender = sender
+        self._channel = channel
+        self._volumes = volumes
+        self._size = size
+
+    async def do(self, work: Callable[[], None]) -> None:
+        await in_thread(work, self._channel.abort)
+
+    async def begin_pass(self) -> None:
+        await self.do(partial(self.sender.begin_pass, self._size))
+
+    async def send_ahead(self) -> None:
+        """Send the content, and again what changed meanwhile, while that gets less."""
+        before = float("inf")
+        for _ in range(_MOST_PASSES):
+            for volume in self._volumes:
+                with _failures(volume):
+                    await self.do(partial(self.sender.send_ahead, volume.read(in_use=True)))
+            sent = self.sender.sent
+            await self.begin_pass()
+            if sent < _LITTLE or sent > before / 2:
+                return
+            before = sent
+
+    async def send_trees(self) -> None:
+        for volume in self._volumes:
+            with _failures(volume):
+                await self.do(partial(self.sender.send_tree, volume.tree, volume.read(in_use=False)))
+
+    async def finish(self, *, whole: bool) -> None:
+        await self.do(partial(self.sender.finish, whole=whole))
+
+
+@contextlib.contextmanager
+def _failures(volume: _Volume) -> Iterator[None]:
+    """Turn the failures of reading a volume into errors that name it."""
+    try:
+        yield
+    except ChangedError as changed:
+        detail = f"{changed} in {volume} changed while it was read, though none of its replicas ran"
+        raise error(Code.TRANSFER_FAILED, detail=detail) from None
+    except RecursionError:
+        raise error(Code.TRANSFER_FAILED, detail=f"{volume} has folders within hundreds of folders") from None
+    except OSError as failure:
+        where = f"{failure.filename} in {volume}" if failure.filename else str(volume)
+        raise error(
+            Code.TRANSFER_FAILED, detail=f"{where}: {(failure.strerror or str(failure)).lower()}"
+        ) from failure

@@ -1,0 +1,112 @@
+"""Makes received trees the volumes of this node: all are written beside the present ones, then exchanged."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import Final
+
+from swarmlet import _native
+from swarmlet.errors import Code, error
+from swarmlet.link.stream_targets import InstallTarget
+from swarmlet.model.volumes import Kept, Key, plain
+from swarmlet.transfer.listing import trees_of
+from swarmlet.transfer.messages import Tree
+from swarmlet.transfer.staging import Contents, Staging
+from swarmlet.transfer.threads import in_thread
+from swarmlet.transfer.tree_reader import Item
+from swarmlet.transfer.tree_writer import write_directory
+from swarmlet.workloads.containers.storage.volume_copies import Incoming, VolumeCopies
+from swarmlet.workloads.driver_protocol import Run
+from swarmlet.workloads.resources.volumes import Stored, Volumes
+
+#: The owner of a process's volume until a replica gets it: no account has this number.
+_NO_USER: Final = 65533
+#: The most losses that a refusal names.
+_SHOWN: Final = 5
+
+
+class Installer:
+    """Installs volumes on this node."""
+
+    def __init__(
+        self, volumes: Volumes, copies: Callable[[], VolumeCopies], runs: Callable[[], Mapping[str, Run]]
+    ) -> None:
+        """Install into ``volumes``; ``runs`` returns the running replicas by their assignments' ids."""
+        self._volumes = volumes
+        self._copies = copies
+        self._runs = runs
+
+    async def install(self, target: InstallTarget, staged: Staging) -> tuple[str, ...]:
+        """Install the trees that ``target`` names; return what this node's file systems did not keep.
+
+        Raises:
+            SwarmletError: Nothing was installed: a volume is in use, a tree cannot be written, or a copy that
+                has to be exact is not.
+            OSError: Likewise.
+        """
+        sources = [target.source]
+        trees = await in_thread(lambda: [tree for tree, _ in trees_of(staged.listing(sources))])
+        keys = [_key_of(tree, target) for tree in trees]
+        self._refuse_used(keys)
+        contents = await in_thread(partial(staged.contents, sources))
+        copies: dict[Key, Stored] = {}
+        in_engine: dict[Key, Incoming] = {}
+        losses: dict[Key, tuple[str, ...]] = {}
+        async with contextlib.AsyncExitStack() as unfinished:
+            for index, (key, tree) in enumerate(zip(keys, trees, strict=True)):
+                items, current = (
+                    partial(_items, staged, target.source, index, contents),
+                    self._volumes.stored(key),
+                )
+                copies[key] = Stored("", Path(f"{staged.path}.{index}"), tree.held)
+                if tree.in_engine:
+                    in_engine[key] = Incoming(current.engine if current else "", items)
+                    continue
+                directory = str(copies[key].directory)
+                await asyncio.to_thread(_native.remove_tree, directory)
+                unfinished.push_async_callback(asyncio.to_thread, _native.remove_tree, directory)
+                losses[key] = await in_thread(
+                    partial(write_directory, items(), directory, os.geteuid() or _NO_USER)
+                )
+            for key, copied in (await self._copies().write(in_engine) if in_engine else {}).items():
+                unfinished.push_async_callback(self._copies().remove, copied.name)
+                copies[key], losses[key] = copies[key]._replace(engine=copied.name), copied.losses
+            lost = tuple(f"{loss} in {key[0]}/{key[2]}" for key in keys for loss in losses[key])
+            if lost and target.exact:
+                raise error(Code.COPY_NOT_EXACT, losses="; ".join(lost[:_SHOWN]))
+            self._refuse_used(keys)
+            unfinished.pop_all()
+        await asyncio.shield(self._exchange(copies, target.used_ms))
+        return lost
+
+    async def _exchange(self, copies: Mapping[Key, Stored], used_ms: int) -> None:
+        earlier = [stored.engine for key in copies if (stored := self._volumes.stored(key)) and stored.engine]
+        for key, copy in copies.items():
+            await asyncio.to_thread(self._volumes.replace, key, copy, used_ms)
+        for name in earlier:
+            await self._copies().remove(name)
+
+    def _refuse_used(self, keys: list[Key]) -> None:
+        for key in keys:
+            if any(user in self._runs() for user in self._volumes.users(key)):
+                raise error(Code.VOLUME_IN_USE, name=key[2], workload=key[0], replica=str(key[1]))
+
+
+def _items(staged: Staging, source: str, index: int, contents: Contents) -> Iterator[Item]:
+    """Yield the entries of the tree with this number in a listing."""
+    for _, entries in islice(trees_of(staged.listing([source])), index, index + 1):
+        yield from (Item(entry, partial(contents.of, entry)) for entry in entries)
+
+
+def _key_of(tree: Tree, target: InstallTarget) -> Key:
+    path, _, name = tree.name.rpartition("/")
+    found = (Kept(owner.workload, owner.replica, name) for owner in target.owners if owner.tree == path)
+    for volume in plain(found, 0):
+        return volume.key
+    raise error(Code.TRANSFER_FAILED, detail=f"{tree.name[:200]!r} is no volume of the application")

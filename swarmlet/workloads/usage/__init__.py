@@ -1,0 +1,1 @@
+"""Measures and limits the memory and the disk that replicas use."""

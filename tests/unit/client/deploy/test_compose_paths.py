@@ -1,0 +1,68 @@
+"""What the reader of Compose files hears of the paths of this machine."""
+
+from __future__ import annotations
+
+import os
+import socket
+from pathlib import Path
+from typing import cast
+
+import pytest
+
+from swarmlet.client.deploy.compose_paths import KnownPaths
+from swarmlet.client.transport import Transport
+from swarmlet.manifests.compose.mounts import LentPath, PathKind
+from swarmlet.model.folder_list import FolderList, FolderView
+
+
+class Cluster:
+    """A coordinator that knows of lent folders."""
+
+    def get(self, _kind: type, path: str) -> FolderList:
+        assert path == "/v1/folders"
+        films = FolderView(name="films", path="/srv/films", read_only=True, nodes=("a",))
+        writable = FolderView(name="movies", path="/srv/films", read_only=False, nodes=("b",))
+        return FolderList(items=(films, writable))
+
+
+@pytest.fixture
+def paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> KnownPaths:
+    monkeypatch.setenv("HOME", "/home/ana")
+    (tmp_path / "conf").mkdir()
+    return KnownPaths(str(tmp_path), cast("Transport", Cluster()))
+
+
+def test_a_path_is_a_file_a_folder_or_nothing(paths: KnownPaths, tmp_path: Path) -> None:
+    (tmp_path / "file").touch()
+    (tmp_path / "gone").symlink_to("nowhere")
+    assert paths.kind("./conf") is PathKind.EMPTY
+    (tmp_path / "conf" / "a").touch()
+    kinds = [paths.kind(path) for path in ("./conf", "./file", "./gone", "./none")]
+    assert kinds == [PathKind.FOLDER, PathKind.FILE, PathKind.FILE, PathKind.MISSING]
+
+
+def test_a_folder_that_is_too_large_is_refused_before_it_is_read(paths: KnownPaths, tmp_path: Path) -> None:
+    assert not paths.trouble("./conf")
+    with (tmp_path / "conf" / "film").open("wb") as film:
+        os.truncate(film.fileno(), 2_000_000_000)
+    told = paths.trouble("./conf")
+    assert told.startswith("./conf has 2.0 GB, and at most 1.0 GB is copied to nodes")
+    assert f"SWARM_FOLDERS=conf={tmp_path}/conf" in told
+
+
+def test_a_socket_in_a_folder_is_named_with_what_to_do(paths: KnownPaths, tmp_path: Path) -> None:
+    with socket.socket(socket.AF_UNIX) as server:
+        server.bind(str(tmp_path / "conf" / "s"))
+    assert paths.trouble("./conf").endswith(
+        "/conf/s is neither a file nor a folder, but a socket: remove it there"
+    )
+
+
+def test_a_lent_folder_is_found_by_its_path(
+    paths: KnownPaths, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert paths.whole("~/papers") == "/home/ana/papers"
+    monkeypatch.chdir(tmp_path.parent)
+    assert paths.whole("./conf") == f"{tmp_path.name}/conf"
+    assert paths.lent("/srv/films") == LentPath("movies")
+    assert paths.lent("/srv") is None

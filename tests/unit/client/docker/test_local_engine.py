@@ -1,0 +1,47 @@
+"""Which engine of this machine the commands use."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from pathlib import Path
+
+import pytest
+
+from swarmlet.client.docker import local_engine
+from swarmlet.client.docker.local_engine import engine_socket, started_socket
+from swarmlet.errors import UsageError
+
+
+def test_the_engine_is_the_one_that_docker_would_use(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, host in {"desktop": "unix:///desktop.sock", "far": "ssh://far"}.items():
+        folder = tmp_path / "contexts/meta" / hashlib.sha256(name.encode()).hexdigest()
+        folder.mkdir(parents=True)
+        (folder / "meta.json").write_text(json.dumps({"Name": name, "Endpoints": {"docker": {"Host": host}}}))
+    (tmp_path / "config.json").write_text('{"currentContext": "desktop"}')
+    monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
+    monkeypatch.delenv("DOCKER_HOST", raising=False)
+    monkeypatch.delenv("DOCKER_CONTEXT", raising=False)
+    assert engine_socket() == "/desktop.sock"
+    for context, said in {"far": "context far names an engine behind ssh://", "x": "no context x"}.items():
+        monkeypatch.setenv("DOCKER_CONTEXT", context)
+        with pytest.raises(UsageError, match=said):
+            engine_socket()
+    monkeypatch.setenv("DOCKER_HOST", "unix:///rootless.sock")
+    assert engine_socket() == "/rootless.sock"
+    assert engine_socket("/chosen.sock") == "/chosen.sock"
+
+
+def test_a_user_gets_their_own_podman_when_roots_is_closed(tmp_path, monkeypatch):
+    closed, own = "/proc/self/status/podman.sock", tmp_path / "podman.sock"
+    for name, text in {"podman": "", "systemctl": f'echo "$@" >{own}'}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
+        (tmp_path / name).chmod(0o755)
+    for name in ("DOCKER_HOST", "DOCKER_CONTEXT"):
+        monkeypatch.delenv(name, raising=False)
+    for name in ("PATH", "DOCKER_CONFIG"):
+        monkeypatch.setenv(name, str(tmp_path))
+    monkeypatch.setattr(local_engine, "usual_sockets", lambda _uid: (closed, str(own)))
+    monkeypatch.setattr(local_engine.os, "getuid", lambda: 1000)
+    assert (engine_socket(), started_socket(closed), own.exists()) == (closed, closed, False)
+    assert (started_socket(), own.read_text()) == (str(own), "--user start podman.socket\n")

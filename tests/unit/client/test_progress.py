@@ -1,0 +1,157 @@
+"""What is said of a workload that was changed, and when it is over."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+import pytest
+
+from swarmlet.client.progress import End, change_status, failure
+from swarmlet.client.wait import late
+from swarmlet.model.deployment_view import Change, ChangeView
+from swarmlet.model.rollout import Obstacle, Phase, UpdateView
+from swarmlet.model.spec import Mode
+from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadState, WorkloadView
+from swarmlet.model.workload import AssignmentState, Kind, WorkloadSpec
+
+SPEC = WorkloadSpec(name="web", kind=Kind.PROCESS, command=("x",), mode=Mode.SERVICE)
+HERE = AssignmentView("ab.0.1", 0, 1, "pi", "n1", AssignmentState.RUNNING, 0, "", None, 0, stop=False)
+WEB = WorkloadView(
+    workload_id="ab", name="web", state=WorkloadState.RUNNING, since_ms=0, reason="", wanted=1, running=1,
+    exit_code=None, created_ms=0, created_by="uid:0", assignments=(HERE,), spec=SPEC,
+)  # fmt: skip
+
+
+def web(**fields: Any) -> WorkloadView:
+    return msgspec.structs.replace(WEB, **fields)
+
+
+def here(**fields: Any) -> tuple[AssignmentView]:
+    return (msgspec.structs.replace(HERE, **fields),)
+
+
+def change(kind: Change = Change.CREATE, version: int = 1) -> ChangeView:
+    return ChangeView(name="web", change=kind, workload_id="ab", version=version)
+
+
+def test_a_new_replica_counts_when_it_was_well_for_a_while() -> None:
+    now = change_status(change(), WEB)
+    assert (now.end, now.well_s) == (End.THROUGH, SPEC.update.healthy_for_s)
+    unwell = change_status(change(), web(assignments=here(healthy=False)))
+    assert unwell.end is None
+    assert "not answering well yet" in unwell.said
+
+
+def test_one_that_is_started_again_and_again_has_failed() -> None:
+    coming = here(restarts=3, state=AssignmentState.PREPARING, reason="exit code 7")
+    item = web(assignments=coming, state=WorkloadState.STARTING, running=0)
+    for kind in (Change.CREATE, Change.UNCHANGED):
+        now = change_status(change(kind), item)
+        assert now.end is End.FAILED
+        told = failure(change(kind), item, now)
+        assert told is not None
+        assert (told.code, "exit code 7" in told.what) == ("SWL-515", True)
+    # What runs now may have been started again long ago.
+    assert change_status(change(Change.UNCHANGED), web(assignments=here(restarts=9))).end is End.THROUGH
+
+
+def exchanged(phase: Phase, version: int, failed: int | None = None) -> WorkloadView:
+    why = "replica 0: exit code 3" if failed else ""
+    return web(version=version, update=UpdateView(phase, version, 0, 1, 0, failed=failed, reason=why))
+
+
+@pytest.mark.parametrize(
+    ("phase", "version", "failed", "end", "said"),
+    [
+        (Phase.ROLLING, 4, None, None, "version 4 runs on 0 of 1"),
+        (Phase.CANARY, 4, None, None, "watched there first"),
+        (Phase.SETTLED, 4, None, End.THROUGH, "version 4 runs: replica 0 on pi"),
+        (Phase.REVERTING, 3, 4, None, "version 4 failed: replica 0: exit code 3; version 3 comes back"),
+        (Phase.SETTLED, 3, 4, End.FAILED, "exit code 3"),
+        (Phase.PAUSED, 4, 4, End.FAILED, "exit code 3"),
+        (Phase.PAUSED, 4, None, End.PAUSED, "is paused"),
+        (Phase.SETTLED, 3, None, End.OVERTAKEN, ""),
+        (Phase.ROLLING, 5, None, End.OVERTAKEN, ""),
+    ],
+)
+def test_an_update_is_followed_to_its_end(
+    phase: Phase, version: int, failed: int | None, end: End | None, said: str
+) -> None:
+    told, item = change(Change.UPDATE, 4), exchanged(phase, version, failed)
+    now = change_status(told, item)
+    assert now.end is end
+    assert said in now.said
+    codes = {End.FAILED: "SWL-515", End.OVERTAKEN: "SWL-516", End.PAUSED: "SWL-517"}
+    error = failure(told, item, now) if end else None
+    assert (None if error is None else error.code) == (codes.get(end) if end else None)
+
+
+def test_a_version_that_failed_is_over_when_the_one_before_does_not_run_either() -> None:
+    coming = here(restarts=3, state=AssignmentState.PREPARING, reason="exit code 2")
+    item = exchanged(Phase.REVERTING, 3, 4)
+    item = msgspec.structs.replace(item, assignments=coming, running=0)
+    now = change_status(change(Change.UPDATE, 4), item)
+    told = failure(change(Change.UPDATE, 4), item, now)
+    assert now.end is End.FAILED
+    assert told is not None
+    assert "version 3 does not run either" in told.what
+
+
+def test_a_batch_has_got_through_when_its_tasks_began() -> None:
+    batch = msgspec.structs.replace(SPEC, mode=Mode.BATCH)
+    for state, end in (
+        (WorkloadState.STARTING, None),
+        (WorkloadState.RUNNING, End.THROUGH),
+        (WorkloadState.SUCCEEDED, End.THROUGH),
+        (WorkloadState.FAILED, End.FAILED),
+    ):
+        assert change_status(change(), web(spec=batch, wanted=200, running=0, state=state)).end is end
+
+
+@pytest.mark.parametrize(
+    ("waits_for", "end"),
+    [(WaitsFor.ROOM, End.THROUGH), (WaitsFor.NODE, None), (WaitsFor.CHANGE, End.HOMELESS)],
+)
+def test_one_without_a_node_is_waited_for_where_that_helps(waits_for: WaitsFor, end: End | None) -> None:
+    item = web(
+        state=WorkloadState.PENDING, running=0, assignments=(), reason="pi: is full", waits_for=waits_for
+    )
+    now = change_status(change(), item)
+    assert (now.end, "pi: is full" in now.said) == (end, True)
+    told = failure(change(), item, now) if end else None
+    assert (told is not None and told.code == "SWL-500") == (end is End.HOMELESS)
+
+
+def test_what_is_to_end_is_followed_until_it_did() -> None:
+    gone = change(Change.REMOVE)
+    assert change_status(gone, web(state=WorkloadState.STOPPING)).end is None
+    assert change_status(gone, web(state=WorkloadState.STOPPED, assignments=())).end is End.THROUGH
+    stopped = change_status(change(), web(state=WorkloadState.STOPPED, assignments=()))
+    assert (stopped.end, stopped.said) == (End.FAILED, "was stopped by somebody")
+
+
+@pytest.mark.parametrize(
+    ("obstacle", "updated", "end"),
+    [
+        (Obstacle.NO_FIT, 0, End.WAITS),
+        (Obstacle.TROUBLE, 1, End.WAITS),
+        (Obstacle.AWAY, 0, End.WAITS),
+        (Obstacle.AWAY, 1, End.THROUGH),
+        (Obstacle.IMAGE, 0, None),
+    ],
+)
+def test_nobody_waits_for_an_update_that_cannot_go_on_and_no_advice_ends_what_runs(
+    obstacle, updated, end
+) -> None:
+    item = web(
+        version=2, update=UpdateView(Phase.ROLLING, 2, updated, 2, 0, obstacle=obstacle, why="pi: full")
+    )
+    expected = change(Change.UPDATE, 2)
+    now = change_status(expected, item)
+    assert (now.end, "pi: full" in now.said) == (end, True)
+    assert late(5, item).next.endswith("stratoswarm update revert web")
+    if end is End.WAITS:
+        told = failure(expected, item, now)
+        assert told is not None
+        assert (told.exit_code, "stop" in told.next) == (6, False)

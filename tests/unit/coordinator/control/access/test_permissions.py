@@ -1,0 +1,240 @@
+"""Every field and every route is classed, and each name is checked for each role and a limited person."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+import msgspec.inspect
+import pytest
+from msgspec.structs import replace
+
+from swarmlet.coordinator.api.routes import BEFORE, ROUTES
+from swarmlet.coordinator.control.access import references
+from swarmlet.coordinator.control.access.reference_rules import RULES
+from swarmlet.coordinator.control.access.references import Class
+from swarmlet.coordinator.store.work_commands import StopWorkload
+from swarmlet.coordinator.transfers.folder_guard import reserve_folder
+from swarmlet.errors import SwarmletError
+from swarmlet.model.devices import Lent
+from swarmlet.model.people import Granted
+from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload_requests import SubmitRequest
+from tests.unit.coordinator.control.access.test_scopes import WORD, Lab, lab
+
+#: The fields that name nothing of the cluster. A field that does belongs into ``references.FIELDS``.
+PLAIN = {
+    "WorkloadSpec": """kind command env replicas resources restart on_partition node_type stop_grace_s mode
+        priority parallel retries deadline_s port user scratch stop_signal files health update ports pushed
+        packages logs secrets volumes schedule isolation container folders backup pull pulled before""",
+    "Resources": "cpu memory_mb gpus",
+    "File": "path size executable unpack most_bytes most_files",
+    "HealthCheck": "http tcp command port every_s timeout_s retries start_s restart grpc service ready",
+    "ReadyCheck": "http tcp grpc service command port every_s timeout_s retries",
+    "UpdatePolicy": "order max_unavailable canary healthy_for_s deadline_s on_failure window",
+    "UpdateRequest": "order max_unavailable canary healthy_for_s deadline_s on_failure window zone",
+    "Window": "hours zone",
+    "Port": "port protocol",
+    "Pushed": "size platforms",
+    "Packages": "interpreter files",
+    "PackagesRequest": "abi platform files",
+    "Interpreter": "abi platform",
+    "LogsPolicy": "keep_s",
+    "Secret": "version",
+    "Volume": "path size_mb read_only initial per_replica file",
+    "Access": "mode uid gid",
+    "Schedule": "at timezone overlap shifts since asked",
+    "ContainerOptions": """entrypoint init directory numbered never_root shm_mb hosts read_only net_admin
+        sysctls ulimits pids scratch_mb stdin""",
+    "Folder": "path read_only",
+    "BackupPolicy": "command schedule timezone keep",
+    "Pulled": "digest since_ms checked_ms tried trouble every timezone steps",
+    "Step": "name command env entrypoint user never_root directory mounts pushed",
+    "PairingRequest": "on",
+    "ApproveRequest": "allow",
+    "MintRequest": """public_key expires_s max_uses node_classes allow cidrs name_pattern endpoints force
+        labels""",
+    "RevokeRequest": "cascade",
+    "ReadmitRequest": "allow",
+    "AvailabilityRequest": "availability leave_volumes",
+    "NodeUpdateRequest": "window timezone wave downloads trial_s dry_run",
+    "ProgramRequest": "releases attempt trial_s",
+    "Release": "program version processor sha256 size key signature",
+    "EnterRequest": "api endpoints",
+    "EventRequest": "text",
+    "ExecRequest": "command terminal replica",
+    "FilesRequest": "path into replica",
+    "DeployRequest": "workloads prune dry_run pull every timezone found compose",
+    "Finding": "digest is_new before",
+    "ObjectsRequest": "deployment together spread without",
+    "ScaleRequest": "replicas",
+    "SteerRequest": "action",
+    "MigrateRequest": "replica leave_volumes",
+    "MoveRequest": "replica",
+    "BackupRequest": "keep",
+    "BackedUpRequest": "made_ms",
+    "RestoreRequest": "deployment replace only",
+    "SecretRequest": "value update dry_run",
+    "UserRequest": "kind role exec scope",
+    "GrantRequest": "role exec scope",
+    "CredentialRequest": "digest proof lasts_s",
+    "LoginRequest": "code digest",
+}
+PLAIN_QUERIES = """after all before block follow leave-volumes limit offset parts port previous prune replica
+    since size span tail verify view"""
+
+
+def structs_in(*types: Any) -> set[type]:
+    """Return all structs that some types hold, at any depth."""
+    found: set[type] = set()
+    waiting = list(msgspec.inspect.multi_type_info(types))
+    while waiting:
+        info = waiting.pop()
+        if isinstance(info, msgspec.inspect.StructType) and info.cls not in found:
+            found.add(info.cls)
+            waiting += (field.type for field in info.fields)
+        inner = (getattr(info, name, None) for name in ("type", "item_type", "key_type", "value_type"))
+        waiting += (*filter(None, inner), *getattr(info, "types", ()), *getattr(info, "item_types", ()))
+    return found
+
+
+def test_every_field_of_every_request_is_classed() -> None:
+    bodies = {route.body for route in (*ROUTES, *BEFORE)} - {None, bytes}
+    for kind in structs_in(WorkloadSpec, *bodies) - {SubmitRequest}:
+        classed = [*references.FIELDS.get(kind, ()), *PLAIN.get(kind.__name__, "").split()]
+        assert sorted(classed) == sorted(kind.__struct_fields__), kind
+    # A request is checked as the specification that it becomes.
+    assert {*SubmitRequest.__struct_fields__} - {*WorkloadSpec.__struct_fields__} == {"timezone", "overlap"}
+
+
+def test_every_parameter_of_every_route_is_classed_and_every_class_has_a_rule() -> None:
+    parameters = [references.parameters_of(route.path) for route in ROUTES]
+    assert [len(found) for found in parameters] == [route.path.count("{") for route in ROUTES]
+    assert {key for found in parameters for key, _ in found} == references.PARAMETERS.keys()
+    assert {name for route in ROUTES for name in route.query} == {*references.QUERIES, *PLAIN_QUERIES.split()}
+    assert RULES.keys() == set(Class)
+
+
+BOX = {"name": "mine", "kind": "container", "image": "busybox", "mode": "service"}
+DATA = {"name": "data", "path": "/data"}
+PUSHED = f"localhost/swarmlet/{WORD}:{'0' * 64}"
+BACKUP = {"schedule": "@daily", "folder": "backups"}
+#: For each field of a workload that is checked: an application and workloads that reach for what is hidden.
+REACHING: dict[str, tuple[str, list[dict[str, Any]]]] = {
+    "WorkloadSpec.app": ("shop", [{}]),
+    "WorkloadSpec.name": ("", [{"name": "served-too"}]),
+    "WorkloadSpec.service": ("Shop", [{"name": "served"}]),
+    "WorkloadSpec.image": ("own", [{"image": PUSHED}]),
+    "WorkloadSpec.constraints": ("own", [{"constraints": ["room==attic"]}]),
+    "WorkloadSpec.together": ("", [{"name": f"{WORD}-db", "volumes": [DATA]}]),
+    "WorkloadSpec.secret_env": ("own", [{"secret_env": {"KEY": f"{WORD}-key"}}]),
+    "WorkloadSpec.secret_files": ("own", [{"secret_files": {"key": f"{WORD}-key"}}]),
+    "Together.names": ("shop", [{"together": {"names": ["store"]}}]),
+    "Together.after": ("shop", [{"together": {"after": {"store": "started"}}}]),
+    "Together.network_of": ("shop", [{"together": {"network_of": "store"}}]),
+    "Together.sidecar_of": ("shop", [{"together": {"sidecar_of": "store"}}]),
+    "ContainerOptions.hostname": ("shop", [{"container": {"hostname": "store"}}]),
+    "Volume.name": ("", [{"name": f"{WORD}-db", "volumes": [DATA]}]),
+    "Volume.of": ("shop", [{"name": "store", "volumes": [DATA]}, {"volumes": [DATA | {"of": "store"}]}]),
+    "Secret.name": ("own", [{"secrets": [f"{WORD}-key"]}]),
+    "Folder.name": ("own", [{"folders": [{"name": "backups", "path": "/b"}]}]),
+    "Step.image": ("own", [{"before": [{"image": "3f", "command": ["true"]}]}]),
+    "Step.secret_env": ("own", [{"before": [{"command": ["true"], "secret_env": {"KEY": f"{WORD}-key"}}]}]),
+    "Port.publish": ("own", [{"ports": [{"port": 80, "publish": 18080}]}]),
+    "Port.mdns": ("own", [{"ports": [{"port": 80, "publish": 18080, "mdns": "shop"}]}]),
+    "Port.address": ("own", [{"ports": [{"port": 80, "publish": 18080, "address": "127.0.0.1"}]}]),
+    "BackupPolicy.folder": ("own", [{"volumes": [DATA], "backup": BACKUP}]),
+}
+#: The classes whose names lead to nothing hidden; ``test_sections.py`` tries those of nodes and workloads.
+FREE = {Class.WORKLOAD, Class.NODE, Class.CONTENT, Class.LENT}
+REFUSED = "whoever may use room=lab alone cannot do that"
+
+
+def test_every_checked_field_of_a_workload_has_an_example() -> None:
+    kinds = structs_in(WorkloadSpec) & references.FIELDS.keys()
+    fields = ((kind, *pair) for kind in kinds for pair in references.FIELDS[kind].items())
+    assert {f"{kind.__name__}.{name}" for kind, name, what in fields if what not in FREE} == REACHING.keys()
+
+
+async def _deploy(one: Lab, token: str, app: str, *workloads: dict[str, Any], **more: Any) -> tuple[int, str]:
+    body = {"app": app, "workloads": [BOX | workload for workload in workloads], **more}
+    return await one.say("POST", "/v1/deployments", body, token)
+
+
+def _requests(app: str, workloads: list[dict[str, Any]]) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield each route that takes these workloads, with its body."""
+    deployment = {"app": app, "workloads": [BOX | workload for workload in workloads]}
+    yield "/v1/deployments", deployment | {"dry_run": True}
+    yield "/v1/deployments", deployment
+    yield "/v1/deployments/images", deployment
+    if app in {"", "own"}:
+        yield from ((path, BOX | workloads[0]) for path in ("/v1/workloads/dry-run", "/v1/workloads"))
+
+
+async def test_each_field_that_names_what_is_hidden_is_refused_to_a_limited_person_alone(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+        tokens = {role: await one.far.token(f"some-{role}", role) for role in Granted}
+        hidden = {"name": "store", "volumes": [DATA], "backup": BACKUP}
+        assert (await _deploy(one, tokens[Granted.ADMIN], "shop", hidden))[0] == 200
+        for app in ("first", "second"):  # the second is called second-served-too in the cluster
+            assert (await _deploy(one, tokens[Granted.ADMIN], app, {"name": "served-too"}))[0] == 200
+        assert (await one.say("POST", "/v1/workloads/first%2Fserved-too/stop", {}, tokens[Granted.ADMIN]))[
+            0
+        ] == 200
+        before = set(one.far.parts.cluster.workloads)
+        for field, (app, workloads) in REACHING.items():
+            for path, body in _requests(app, workloads):
+                status, text = await one.say("POST", path, body)
+                assert (status, REFUSED in text) == (400, True), (field, path, text)
+            for role, token in tokens.items():
+                status, text = await one.say("POST", *next(_requests(app, workloads)), token)
+                assert (status == 403) == (role in {Granted.SCRAPER, Granted.VIEWER}), (field, role, text)
+                assert REFUSED not in text
+        assert set(one.far.parts.cluster.workloads) == before
+
+
+async def test_an_application_is_theirs_while_nothing_of_it_is_hidden(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+        admin, parts = await one.far.token("root2", Granted.ADMIN), one.far.parts
+        assert (await _deploy(one, one.token, "shop", {}))[0] == 200
+        status, text = await _deploy(one, admin, "shop", {"name": "store"})
+        assert (status, "mine of ana" in text) == (200, True), text
+        # Her workload may change there, but enters no network and gets no company.
+        assert (await _deploy(one, one.token, "shop", {"command": ["id"]}))[0] == 200
+        for workload in ({"together": {}}, {"name": "second"}):
+            assert REFUSED in (await _deploy(one, one.token, "shop", workload))[1]
+        containers = [{"name": "mine", "image": "3f"}]
+        patch = {"spec": {"template": {"spec": {"containers": containers}}}}
+        path = "/k8s/apis/apps/v1/namespaces/shop/deployments/mine"
+        headers = {"Content-Type": "application/strategic-merge-patch+json"}
+        async with one.far.request("PATCH", path, one.token, patch, **headers) as answer:
+            assert REFUSED in json.dumps(await answer.json())
+        (store,) = parts.cluster.names.of("shop", "store")
+        await parts.apply(StopWorkload, workload_id=store)
+        assert (await _deploy(one, one.token, "shop", {"name": "second"}, prune=True))[0] == 200
+        # A stopped application starts again, and commands take a workload's name for an application's.
+        assert (await one.say("POST", "/v1/workloads/second/stop"))[0] == 200
+        for app in ("shop", f"{WORD}-db"):
+            assert REFUSED in (await _deploy(one, one.token, app, {}))[1]
+
+
+async def test_folders_that_get_backups_are_kept_from_limited_people(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+        cluster, steps = one.far.parts.cluster, one.far.services.transfers.steps
+        node = next(node for node in cluster.nodes.values() if node.name == "lab-pi")
+        paths = {"backups": "/nas/backups", "nas": "/nas", "old": "/nas/backups/old", "films": "/nas/films"}
+        lent = tuple(Lent(name, path=path) for name, path in paths.items())
+        cluster.put_node(replace(node, profile=replace(node.profile, devices=lent)))
+
+        async def mount(name: str) -> int:
+            return (await _deploy(one, one.token, "own", {"folders": [{"name": name, "path": "/f"}]}))[0]
+
+        assert await mount("nas") == 200
+        for _ in ("it has the folder", "a revert would bring the folder back"):
+            with pytest.raises(SwarmletError, match=r"ana, .* through mine"):
+                await reserve_folder(steps, "shop", "backups")
+            assert await mount("films") == 200
+        assert (await one.say("POST", "/v1/workloads/mine/stop"))[0] == 200
+        await reserve_folder(steps, "shop", "backups")
+        assert [await mount(name) for name in paths] == [400, 400, 400, 200]

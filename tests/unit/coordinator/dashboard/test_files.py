@@ -1,0 +1,98 @@
+"""The page is small, its libraries are whole and unchanged, and it is all there."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import re
+from pathlib import Path
+
+import pytest
+
+from swarmlet.coordinator.dashboard import files
+from swarmlet.model.membership import Availability, NodeState
+from swarmlet.model.views import WorkloadState
+from swarmlet.model.workload import AssignmentState
+
+PLACE = Path(files.__file__).parent / "static"
+#: As published: htm 3.1.1 with Preact 10.5.14 and its hooks, uPlot 1.6.31.
+VENDORED = {
+    "preact.js": "2ad4f06c517e968b6382c26262363ebb89ebd7bcf3f7dc29a8368fe5b542861b",
+    "uplot.js": "2d27e8ad3d228164525ce213f9dc716f39b4e3aee0cc773fb3491c96cf4921a2",
+    "uplot.css": "df630c6a8d6f8eeaff264b50f73ce5b114f646ffd9a0bb74f049b0a00135fa04",
+}
+#: What came with Safari 16 or later, and breaks a page without it.
+TOO_NEW = {
+    "js": (
+        r"\(\?<[=!]", r"\bstatic\s*\{", r"/[dgimsy]*v[dgimsy]*\.(test|exec)\(", r"\bimport\b.*\bwith\s*\{",
+        r"\.(toSorted|toReversed|toSpliced|with|isWellFormed|union|intersection|difference|isSubsetOf)\(",
+        r"\.(requestSubmit|showPicker|showPopover|checkVisibility|bytes|toBase64|fromBase64)\(",
+        r"\.(keys|values|entries)\(\)\.(map|filter|find|some|every|reduce|forEach|toArray)\(",
+        r"\b((Object|Map)\.groupBy|Array\.fromAsync|Promise\.(withResolvers|try)|URL\.(canParse|parse))\b",
+        r"\b(AbortSignal\.(timeout|any)|RegExp\.escape|Intl\.DurationFormat|requestIdleCallback)\b",
+        r"\b(OffscreenCanvas|(De)?[cC]ompressionStream|Temporal\.)", r"for await \(.* of \w+\.body\)",
+    ),
+    "css": (
+        r"&", r"@(container|scope|property|starting-style)\b", r"@media[^{]*[<>]", r"\bsubgrid\b",
+        r"\b(color-mix|light-dark)\(", r"\(from ", r"\d(lh|cq[whib])\b",
+    ),
+}  # fmt: skip
+
+
+def own() -> dict[str, str]:
+    """Return the text of the page's own modules."""
+    return {path.name: path.read_text() for path in PLACE.glob("*.js")}
+
+
+def test_libraries_are_as_they_were_published() -> None:
+    found = {
+        path.name: hashlib.sha256(path.read_bytes()).hexdigest() for path in (PLACE / "vendor").iterdir()
+    }
+    assert {name: found.get(name) for name in VENDORED} == VENDORED
+    assert found.keys() - VENDORED.keys() == {"LICENCES.txt"}
+
+
+def test_everything_together_is_small() -> None:
+    assert sum(len(file.packed) for file in files.files().values()) < 80_000
+
+
+def test_the_policy_lets_the_script_inside_the_page_run() -> None:
+    (script,) = re.findall(r"<script>(.*)</script>", (PLACE / "index.html").read_text())
+    digest = base64.b64encode(hashlib.sha256(script.encode()).digest()).decode()
+    assert f"'sha256-{digest}'" in files.HEADERS["Content-Security-Policy"]
+
+
+@pytest.mark.parametrize("suffix", TOO_NEW)
+def test_nothing_needs_a_safari_after_15_4(suffix: str) -> None:
+    for path in PLACE.rglob(f"*.{suffix}"):
+        assert [one for one in TOO_NEW[suffix] if re.search(one, path.read_text())] == [], path.name
+
+
+def test_each_module_that_is_imported_exists() -> None:
+    for name, text in own().items():
+        for module in re.findall(r'from "\./([^"]+)"', text):
+            assert (PLACE / module).is_file(), f"{name} imports {module}"
+
+
+def test_each_state_has_a_colour_and_a_symbol_of_its_own() -> None:
+    looks = own()["parts.js"].partition("const LOOKS = {")[2].partition("};")[0]
+    states = {*NodeState, *Availability, *WorkloadState, *AssignmentState} - {Availability.ACTIVE}
+    assert states <= set(re.findall(r"(\w+): \[", looks))
+
+
+def test_the_page_says_only_what_it_has_words_for_and_has_no_idle_words() -> None:
+    texts = own()
+    words = set(re.findall(r"^  (\w+): \[", texts.pop("words.js"), re.MULTILINE))
+    everything = "\n".join(texts.values())
+    said = set(re.findall(r'\bsay\("(\w+)"', everything))
+    assert said <= words
+    named = set(re.findall(r'"(\w+)"', everything))
+    assert words - named == set()
+
+
+def test_each_text_is_there_in_both_languages() -> None:
+    text = re.sub(r"\n    ", " ", own()["words.js"])
+    for line in re.findall(r"^  \w+: \[.*$", text, re.MULTILINE):
+        pair = re.fullmatch(r'  \w+: \["((?:[^"\\]|\\.)+)", "((?:[^"\\]|\\.)+)"\],', line)
+        assert pair, line
+        assert set(re.findall(r"\{\w+\}", pair[1])) == set(re.findall(r"\{\w+\}", pair[2])), line

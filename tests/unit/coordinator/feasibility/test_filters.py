@@ -1,0 +1,320 @@
+from __future__ import annotations
+
+import msgspec
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from swarmlet.coordinator.feasibility.facts import Usage, capacity_of, demand_of, facts_of
+from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, refuse
+from swarmlet.coordinator.scheduling.scoring import worth
+from swarmlet.model.constraints import explain, parse_constraint
+from swarmlet.model.devices import Lent
+from swarmlet.model.features import names
+from swarmlet.model.gpus import Gpu
+from swarmlet.model.health import Health
+from swarmlet.model.interpreter import Interpreter
+from swarmlet.model.membership import Availability
+from swarmlet.model.spec import File, Folder, Packages
+from swarmlet.model.workload import Kind, Resources
+from tests.fakes.records import node, profile, spec, workload
+
+PI = node("pi", labels={"zone": "garden", "arch": "mine"}, profile=profile(arch="aarch64"))
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        ("arch==arm64", None),
+        ("arch == ARM64", None),
+        ("arch!=x86_64", None),
+        ("arch==amd64", "arch==amd64: its arch is aarch64"),
+        ("class==edge", None),
+        ("class!=edge", "class!=edge: its class is Edge"),
+        ("name==pi", None),
+        ("id==uid-pi", None),
+        ("device==raspberry_pi_4", None),
+        ("device==Raspberry_Pi*", None),
+        ("device==raspberry_pi_5*", "device==raspberry_pi_5*: its device is raspberry_pi_4"),
+        ("device!=raspberry*", "device!=raspberry*: its device is raspberry_pi_4"),
+        ("zone==garden", None),
+        ("label.zone==garden", None),
+        ("label.arch==mine", None),
+        ("zone!=garden", "zone!=garden: its zone is garden"),
+        ("rack==1", "rack==1: it has no rack"),
+        ("rack!=1", None),
+        ("zone==", "zone==: its zone is garden"),
+    ],
+)
+def test_a_constraint_is_met_or_says_why_not(text, reason) -> None:
+    assert explain(parse_constraint(text), PI) == reason
+
+
+def test_a_label_without_a_value_is_told_as_such() -> None:
+    assert explain(parse_constraint("rack==1"), node(labels={"rack": ""})) == "rack==1: its rack is empty"
+
+
+@pytest.mark.parametrize(
+    "text", ["", "zone", "zone=garden", "==x", "a b==c", "zone>3", "label.==x", "x" * 64 + "==1"]
+)
+def test_what_is_no_constraint_says_what_would_be(text) -> None:
+    with pytest.raises(ValueError, match=r"KEY==VALUE|names no label"):
+        parse_constraint(text)
+
+
+@given(st.text(max_size=400))
+def test_any_text_is_a_constraint_or_refused(text) -> None:
+    try:
+        read = parse_constraint(text)
+    except ValueError:
+        return
+    assert parse_constraint(read.text) == read
+
+
+@pytest.mark.parametrize(
+    ("availability", "why"),
+    [
+        (Availability.CORDONED, "an administrator has cordoned it"),
+        (Availability.DRAINING, "an administrator has drained it"),
+    ],
+)
+def test_a_node_that_takes_no_work_says_who_wants_that(availability: Availability, why: str) -> None:
+    row = node(availability=availability)
+    refusal = refuse(demand_of(workload().spec), row, facts_of(row), Usage())
+    assert refusal is not None
+    assert refusal.reason == why
+
+
+@pytest.mark.parametrize(
+    ("capabilities", "lent", "why"),
+    [
+        (("device",), (Lent("gpio"), Lent("i2c")), None),
+        (
+            ("device",),
+            (),
+            "its owner does not lend i2c: SWARM_DEVICES on the node lists what workloads may use",
+        ),
+        ((), (Lent("i2c"),), "its token did not allow device"),
+        (
+            ("device",),
+            (Lent("i2c", "there is no /dev/i2c-*"),),
+            "i2c cannot be used there: there is no /dev/i2c-*",
+        ),
+    ],
+)
+def test_work_with_a_device_goes_where_that_is_lent_allowed_and_there(capabilities, lent, why) -> None:
+    row, demand = node(capabilities=capabilities), demand_of(spec(devices=("i2c",)))
+    refusal = refuse(demand, row, facts_of(row, features=names(), lent=lent), Usage())
+    assert refusal == (None if why is None else NodeRefusal("device", why))
+
+
+@pytest.mark.parametrize(
+    ("lent", "why"),
+    [
+        (Lent("films", path="/srv/films"), None),
+        (
+            Lent("films"),
+            "its owner does not lend the folder films: SWARM_FOLDERS=films=/PATH on the node does",
+        ),
+        (Lent("films", "it is gone", path="/srv/films"), "the folder films cannot be used there: it is gone"),
+        (
+            Lent("films", "", path="/srv/films", read_only=True),
+            "its owner lends the folder films to read alone",
+        ),
+    ],
+)
+def test_work_with_a_folder_goes_where_that_is_lent(lent, why) -> None:
+    row, demand = node(), demand_of(spec(kind=Kind.PROCESS, folders=(Folder("films", "/films"),)))
+    refusal = refuse(demand, row, facts_of(row, features=names(), lent=(lent,)), Usage())
+    assert refusal == (None if why is None else NodeRefusal("folder", why))
+
+
+@pytest.mark.parametrize(
+    ("health", "ailments", "why"),
+    [
+        (Health.FAILING, ("disk-read-only", "hot"), "its disk is read-only"),
+        (Health.FAILING, ("low-voltage",), "its disk is full or cannot be written"),
+        (Health.FAILING, (), "its disk is full or cannot be written"),
+        (Health.DEGRADED, ("hot",), None),
+    ],
+)
+def test_a_node_whose_disk_takes_nothing_gets_no_work_and_says_why(health, ailments, why) -> None:
+    refusal = refuse(demand_of(workload().spec), PI, facts_of(PI, health, ailments=ailments), Usage())
+    assert (refusal and refusal.reason) == why
+
+
+@pytest.mark.parametrize(
+    ("row", "expected"),
+    [
+        (node(), (4, 7600.0)),
+        (node(profile=profile(memory_gb=1.0)), (4, 850.0)),
+        (node(profile=profile(memory_gb=0.1)), (4, 0.0)),
+        (node(limits={"memory_mb": 512.0, "cpu_cores": 2.0}), (2, 512.0)),
+        (node(limits={"memory_mb": 99_999.0, "cpu_cores": 99.0}), (4, 8000.0)),
+        (node(profile=profile(cores=None, memory_gb=None)), (None, None)),
+        (
+            node(profile=profile(cores=None, memory_gb=None), limits={"memory_mb": 5.0, "cpu_cores": 1.0}),
+            (1, 5.0),
+        ),
+    ],
+)
+def test_a_node_lends_its_limits_or_its_hardware_less_a_reserve(row, expected) -> None:
+    assert capacity_of(row)[:2] == expected
+
+
+@pytest.mark.parametrize(
+    ("limits", "beside", "asked", "reason"),
+    [
+        ({"memory_mb": 100.0}, [], Resources(), None),
+        (
+            {"memory_mb": 100.0},
+            [Resources()],
+            Resources(),
+            "all asked, as --memory is not given, 0 of 100 MB free",
+        ),
+        ({"memory_mb": 100.0}, [Resources()], Resources(memory_mb=1), "1 MB asked, 0 of 100 MB free"),
+        (
+            {"cpu_cores": 1.0},
+            [Resources(cpu=0.5)],
+            Resources(),
+            "all asked, as --cpu is not given, 0.5 of 1 free",
+        ),
+        ({"cpu_cores": 1.0}, [Resources()], Resources(cpu=0.1), "0.1 cores asked, 0 of 1 free"),
+        ({}, [Resources(), Resources()], Resources(), None),
+    ],
+)
+def test_who_asks_for_nothing_takes_all_that_an_owner_lends_where_the_agent_is_of_the_first_release(
+    limits, beside, asked, reason
+) -> None:
+    row, usage = node(limits=limits), Usage()
+    for one in beside:
+        usage = usage.plus(one)
+    refused = refuse(demand_of(workload(resources=asked).spec), row, facts_of(row), usage)
+    assert (refused.reason if refused else None) == reason
+    for one in beside:
+        usage = usage.minus(one)
+    assert usage == Usage()
+
+
+def crowd(limits: dict[str, float], kinds: list[Kind], asked: Kind) -> str:
+    """Say why a node of today, with work that states no need, takes no more of it."""
+    row, usage = node(limits=limits, capabilities=("docker",), profile=profile(engine="docker 27")), Usage()
+    for _ in kinds:
+        usage = usage.plus(Resources())
+    image = {"image": "a", "command": ()} if asked is Kind.CONTAINER else {}
+    demand = demand_of(workload(kind=asked, **image).spec)
+    refused = refuse(demand, row, facts_of(row, features=names()), usage)
+    for _ in kinds:
+        usage = usage.minus(Resources())
+    assert usage == Usage()
+    return refused.reason if refused else ""
+
+
+def test_small_programs_that_state_no_need_run_side_by_side_on_a_limited_node() -> None:
+    lent = {"memory_mb": 256.0}
+    process, container = Kind.PROCESS, Kind.CONTAINER
+    assert crowd(lent, [process] * 7, process) == ""
+    assert crowd(lent, [process] * 8, process) == "32 MB asked, as --memory is not given, 0 of 256 MB free"
+    assert crowd({"cpu_cores": 0.5}, [process] * 7, process) == ""
+    assert crowd(lent, [container] * 7, container) == ""
+    both = [container] * 4 + [process] * 4
+    assert crowd(lent, both, container) == "32 MB asked, as --memory is not given, 0 of 256 MB free"
+
+
+def test_python_goes_where_its_packages_run() -> None:
+    made = (Packages(Interpreter("cp311", "manylinux_2_36_x86_64"), ()),)
+    demand = demand_of(spec(kind=Kind.PYTHON, packages=made))
+
+    def told(python: Interpreter | None) -> NodeRefusal | None:
+        row = node(profile=msgspec.structs.replace(profile(), python=python))
+        return refuse(demand, row, facts_of(row, features=("python",)), Usage())
+
+    assert told(Interpreter("cp311", "manylinux_2_41_x86_64")) is None
+    refused = told(Interpreter("cp313", "musllinux_1_2_armv7l"))
+    assert refused is not None
+    assert refused.filter == "packages"
+    assert "Python 3.13 on armv7l with musl, for which no packages were brought" in refused.reason
+
+
+def test_a_node_whose_python_is_closed_to_workloads_takes_none_that_is_python() -> None:
+    row = node(profile=msgspec.structs.replace(profile(), python_closed="/root"))
+
+    def told(kind: Kind) -> NodeRefusal | None:
+        return refuse(demand_of(spec(kind=kind)), row, facts_of(row, features=("python",)), Usage())
+
+    refused = told(Kind.PYTHON)
+    assert refused is not None
+    assert refused.filter == "python"
+    assert "/root is not open to every user" in refused.reason
+    assert "start its agent with a Python that every user may read, or run a container" in refused.reason
+    assert told(Kind.PROCESS) is None
+
+
+def test_files_that_are_more_than_a_node_lends_go_elsewhere() -> None:
+    demand = demand_of(spec(files=(File("data", "1", 120_000_000),)))
+    row = node(limits={"storage_gb": 0.1})
+    refused = refuse(demand, row, facts_of(row, features=("files",)), Usage())
+    assert refused == NodeRefusal("storage", "the files for it take 120.0 MB, and it lends 100 MB of disk")
+    assert refuse(demand, node(), facts_of(node(), features=("files",)), Usage()) is None
+
+
+T4, DARK = Gpu("NVIDIA T4", 16_000), Gpu("NVIDIA T4", lacks="its driver does not run")
+
+
+@pytest.mark.parametrize(
+    ("there", "allowed", "taken", "asked", "why"),
+    [
+        ((T4, T4), True, 1, 1, None),
+        ((T4, T4), True, 2, 1, "1 GPU asked, 0 of 2 free"),
+        ((T4, T4, DARK), True, 0, 3, "3 GPUs asked, 2 of 2 free"),
+        ((T4,), False, 0, 1, "its token did not allow gpu"),
+        ((), True, 0, 1, "it has no GPU"),
+        ((DARK,), True, 0, 1, "work cannot use its GPU: its driver does not run"),
+        ((), False, 0, 0, None),
+    ],
+)
+def test_gpus_are_whole_and_each_is_the_work_of_one(there, allowed, taken, asked, why) -> None:
+    row = node(profile=profile(gpus=there), capabilities=("gpu",) if allowed else ())
+    usage = Usage().plus(Resources(gpus=taken))
+    demand = demand_of(workload(resources=Resources(gpus=asked)).spec)
+    refused = refuse(demand, row, facts_of(row, features=names()), usage)
+    assert (refused and refused.reason) == why
+    assert usage.minus(Resources(gpus=taken)) == Usage()
+
+
+def test_a_node_without_a_gpu_is_no_place_for_work_with_gpus_however_idle_it_is() -> None:
+    """A daemon does not wait for a replica there."""
+    asked = demand_of(workload(resources=Resources(gpus=1)).spec)
+    assert barred(asked, facts_of(node(), features=names())) == NodeRefusal("gpu", "it has no GPU")
+
+
+def test_an_agent_of_the_first_release_is_given_no_work_with_gpus() -> None:
+    row = node(profile=profile(gpus=(T4,)), capabilities=("gpu",))
+    refused = refuse(demand_of(workload(resources=Resources(gpus=1)).spec), row, facts_of(row), Usage())
+    assert refused is not None
+    assert refused.reason == "its agent (0.1.0) has no GPUs for its workloads"
+
+
+def test_work_that_needs_no_gpu_would_rather_go_where_none_is() -> None:
+    plain, rich = facts_of(node()), facts_of(node(profile=profile(gpus=(T4,)), capabilities=("gpu",)))
+    assert sum(worth(plain, Usage(), Resources(), 0, 0)) > sum(worth(rich, Usage(), Resources(), 0, 0))
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        ("gpu_model==nvidia*", None),
+        ("gpu_model==NVIDIA A100", "gpu_model==NVIDIA A100: its gpu_model is NVIDIA T4"),
+    ],
+)
+def test_a_model_of_gpu_can_be_asked_for(text, reason) -> None:
+    assert explain(parse_constraint(text), node(profile=profile(gpus=(T4, T4)))) == reason
+    assert explain(parse_constraint(text), node()) == f"{text}: it has no gpu_model"
+
+
+@pytest.mark.parametrize(
+    ("wheel", "is_program"), [("a-1-py3-none-any.whl", False), ("a-1-cp311-abi3-linux_x86_64.whl", True)]
+)
+def test_packages_with_machine_code_need_a_disk_that_runs_programs(wheel: str, is_program: bool) -> None:
+    packages = Packages(Interpreter("cp311"), (File(path=wheel, digest="0" * 64, size=1),))
+    assert demand_of(spec(kind=Kind.PYTHON, packages=(packages,))).own_program is is_program

@@ -1,0 +1,21 @@
+"""Which workload pays when all together use more disk than is lent."""
+
+from __future__ import annotations
+
+import pytest
+
+from swarmlet.workloads.usage.storage import grown_most
+
+
+@pytest.mark.parametrize(
+    ("usage", "before", "found"),
+    [
+        ({"db": 60, "newcomer": 45}, {"db": 60, "newcomer": 5}, "newcomer"),
+        ({"db": 61, "newcomer": 45}, {"db": 60}, "newcomer"),
+        ({"a": 10, "b": 20}, {}, "b"),  # the first look after a start
+        ({"a": 10, "b": 20}, {"a": 10, "b": 20}, "b"),
+        ({}, {"a": 1}, ""),
+    ],
+)
+def test_it_is_the_one_that_grew_most_since_the_last_look(usage, before, found) -> None:
+    assert grown_most(usage, before) == found
