@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import errno
 import os
+import stat
 
-from swarmlet.cli.server.up_record import check_directory
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import places
@@ -21,6 +22,22 @@ def socket_path(args: argparse.Namespace) -> str:
     directory = load_cluster_settings(args).config.data_dir
     check_directory(directory)
     return socket_of(directory)
+
+
+def check_directory(path: str) -> None:
+    """Refuse a data directory that is no directory; accept a missing one like an empty one.
+
+    Raises:
+        SwarmletError: ``SWL-301``.
+    """
+    try:
+        mode = os.stat(path).st_mode  # noqa: PTH116
+    except NotADirectoryError as failure:
+        raise error(Code.DATA_DIR_UNWRITABLE, path=path, detail=failure.strerror or "?") from None
+    except OSError:
+        return  # the command that uses it reports the failure
+    if not stat.S_ISDIR(mode):
+        raise error(Code.DATA_DIR_UNWRITABLE, path=path, detail=os.strerror(errno.ENOTDIR))
 
 
 def socket_of(directory: str) -> str:

@@ -17,10 +17,9 @@ from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.server.passphrase import take_passphrase
 from swarmlet.cli.server.reexec import become_newest
-from swarmlet.cli.server.up_record import check_directory
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.cli.words import instant
-from swarmlet.client.admin_socket import socket_of
+from swarmlet.client.admin_socket import check_directory, socket_of
 from swarmlet.client.context_files import LOCAL
 from swarmlet.client.transport import Transport
 from swarmlet.clock import SystemClock

@@ -11,11 +11,11 @@ import contextlib
 import errno
 import os
 import signal
-import stat
 import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, NamedTuple
 
+from swarmlet.client.admin_socket import check_directory
 from swarmlet.clock import boot_id
 from swarmlet.errors import Code, error
 
@@ -137,22 +137,6 @@ class Record:
             for row in rows
             if len(row) == 3 and row[1].isascii() and row[1].isdigit()
         ]
-
-
-def check_directory(path: str) -> None:
-    """Refuse a data directory that is no directory; accept a missing one like an empty one.
-
-    Raises:
-        SwarmletError: ``SWL-301``.
-    """
-    try:
-        mode = os.stat(path).st_mode  # noqa: PTH116
-    except NotADirectoryError as failure:
-        raise error(Code.DATA_DIR_UNWRITABLE, path=path, detail=failure.strerror or "?") from None
-    except OSError:
-        return  # the command that uses it reports the failure
-    if not stat.S_ISDIR(mode):
-        raise error(Code.DATA_DIR_UNWRITABLE, path=path, detail=os.strerror(errno.ENOTDIR))
 
 
 @contextlib.contextmanager
