@@ -353,6 +353,13 @@ def add_group(
     return group.add_subparsers(required=True, metavar="COMMAND", parser_class=Parser)
 
 
+def add_app(parser: Parser, does: str) -> None:
+    """Add ``--app``; ``does`` begins its help."""
+    parser.add_argument(
+        "--app", action="append", default=[], metavar="APP", help=f"{does} an application (repeat for more)"
+    )
+
+
 def add_common(parser: argparse.ArgumentParser) -> None:
     """Add the options every command has."""
     parser.add_argument(

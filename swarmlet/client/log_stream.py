@@ -1,4 +1,4 @@
-"""Follows a workload's output across restarts of the coordinator, which relays it and keeps none of it.
+"""Follows a workload's output across restarts of the coordinator.
 
 After a restart the output is requested from its beginning, and the part that was read already is left
 out. That is exact as long as the node still keeps the beginning. Output that was read from the middle, or
@@ -26,7 +26,8 @@ _SOON = AWAY | {Code.OUTPUT_UNREACHABLE}
 
 T = TypeVar("T")
 
-Open = Callable[[dict[str, str]], Iterator[bytes]]
+#: A route that yields output; its keyword arguments are the parameters of the request.
+Open = Callable[..., Iterator[bytes]]
 
 
 def follow(
@@ -35,7 +36,7 @@ def follow(
     """Yield the output that ``query`` asks for until it ends.
 
     Args:
-        read: Opens the output once; see :meth:`swarmlet.client.transport.Transport.stream`.
+        read: Opens the output once.
         query: The parameters of the request.
         say: Called with a message when the wait begins, and when output may be missing.
         most_s: Seconds for the coordinator to come back, and for the node to reach it.
@@ -48,7 +49,7 @@ def follow(
     def read_once(again: bool) -> Iterator[bytes]:
         nonlocal received
         parameters, skip = _rest(query, received) if again else (query, 0)
-        for chunk in read(parameters):
+        for chunk in read(**parameters):
             rest = chunk[skip:]
             skip -= len(chunk) - len(rest)
             received += len(rest)
@@ -77,7 +78,7 @@ def follow_lines(
                 "since": str(since_ms)
             }
         seen.expect_repeats()
-        for chunk in read(parameters):
+        for chunk in read(**parameters):
             yield [line for line in reader.feed(chunk) if line.kind is LineKind.ASIDE or seen.is_new(line)]
 
     yield from _patiently(read_once, say, str, most_s)
@@ -86,13 +87,13 @@ def follow_lines(
 def in_parts(read: Open) -> Open:
     """Return a function that opens lines as ``read`` does, and gets unfinished ones without delay."""
 
-    def read_parts(query: dict[str, str]) -> Iterator[bytes]:
+    def read_parts(**query: str) -> Iterator[bytes]:
         try:
-            yield from read(query | {"parts": "true"})
+            yield from read(**query, parts="true")
         except SwarmletError as failure:
             if failure.code != Code.REQUEST_REFUSED:
                 raise
-            yield from read(query)  # a coordinator of ``83b5fb21`` refuses the parameter
+            yield from read(**query)  # a coordinator of ``83b5fb21`` refuses the parameter
 
     return read_parts
 

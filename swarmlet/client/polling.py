@@ -1,4 +1,4 @@
-"""Fetches from the cluster again and again: for users who watch, and until a condition holds."""
+"""Fetches from the cluster again and again, until a condition holds."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import time
 from collections.abc import Callable
 from typing import TypeVar
 
-from swarmlet.cli.render import OutputLine, Renderer
 from swarmlet.client.transport import RESTART_S, riding
 from swarmlet.errors import Code, SwarmletError, error
 
@@ -14,29 +13,6 @@ T = TypeVar("T")
 
 #: Seconds in which pauses stay short, so that a user who waits sees a change at once.
 _SOON_S = 10.0
-
-
-def show_updates(fetch: Callable[[], T], show: Callable[[T], None], *, again: bool, render: Renderer) -> T:
-    """Fetch and show once; with ``again`` fetch every second and show changes, until interrupted.
-
-    Returns:
-        The value that was fetched last.
-    """
-    previous: list[OutputLine] | None = None
-    while True:
-        value = fetch()
-        if previous is None and again:
-            fetch = riding(fetch, render.say)
-        with render.hold_back() as lines:
-            show(value)
-        if lines != previous:
-            if again:
-                render.clear()
-            render.write(lines)
-            previous = lines
-        if not again:
-            return value
-        time.sleep(1)
 
 
 def wait_until(

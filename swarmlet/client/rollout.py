@@ -7,10 +7,11 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from swarmlet.cli.render import Renderer
 from swarmlet.client import wait
+from swarmlet.client.api import Api
 from swarmlet.client.progress import ChangeStatus, End, change_status, failure
-from swarmlet.client.transport import Transport, part, riding
+from swarmlet.client.reporter import Reporter
+from swarmlet.client.transport import riding
 from swarmlet.errors import SwarmletError
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.rollout import Obstacle, Phase
@@ -32,14 +33,14 @@ class Ended(NamedTuple):
 
 
 def until_settled(
-    admin: Transport, item: WorkloadView, render: Renderer, limit_s: float | None = None
+    api: Api, item: WorkloadView, reporter: Reporter, limit_s: float | None = None
 ) -> WorkloadView:
     """Wait until all replicas of a workload are as ``item`` has them, and return the workload.
 
     Args:
-        admin: The coordinator.
+        api: The coordinator.
         item: The workload as the change left it.
-        render: Prints the progress.
+        reporter: Prints the progress.
         limit_s: Seconds to wait at most; without it, the time that the update may take.
 
     Raises:
@@ -49,14 +50,14 @@ def until_settled(
     settled = item.update is None or item.update.phase is Phase.SETTLED
     change = Change.SCALE if settled else Change.UPDATE
     expected = ChangeView(name=item.name, change=change, workload_id=item.workload_id, version=item.version)
-    (outcome,) = follow(admin, [expected], render, limit_s)
+    (outcome,) = follow(api, [expected], reporter, limit_s)
     if outcome.failure is not None:
         raise outcome.failure
     return outcome.item
 
 
 def follow(
-    admin: Transport, changes: Iterable[ChangeView], render: Renderer, limit_s: float | None = None
+    api: Api, changes: Iterable[ChangeView], reporter: Reporter, limit_s: float | None = None
 ) -> Iterator[Ended]:
     """Check all workloads in turn, print their progress, and yield each when it succeeded or failed.
 
@@ -65,23 +66,22 @@ def follow(
     """
     began = time.monotonic()
     pending = [_Followed(change) for change in changes]
-    advise = wait.push_adviser(render)
+    advise = wait.push_adviser(reporter)
     while pending:
         for followed in list(pending):
-            path = f"/v1/workloads/{part(followed.told.workload_id)}"
-            item = riding(partial(admin.get, WorkloadView, path), render.say)()
-            status, now = followed.poll(item, time.monotonic(), render), time.monotonic()
+            item = riding(partial(api.workloads.get, followed.told.workload_id), reporter.say)()
+            status, now = followed.poll(item, time.monotonic(), reporter), time.monotonic()
             advise(item)
             if limit_s is None and item.update is not None and item.update.obstacle is Obstacle.IMAGE:
                 began = now  # an image may take as long as the line needs
             # The room that an update waits for may come from the others.
             if status is not None and (status.end is not End.WAITS or all(other.waits for other in pending)):
                 pending.remove(followed)
-                wait.warn_of_volumes(item, render)
+                wait.warn_of_volumes(item, reporter)
                 yield Ended(followed.told, item, status.said, failure(followed.told, item, status))
                 if pending and status.end is End.HOMELESS and LOST in item.reason:
                     # Those that need it would wait for as long as a person takes to decide.
-                    render.say("the rest goes on without being watched; look: stratoswarm ps")
+                    reporter.say("the rest goes on without being watched; look: stratoswarm ps")
                     return
             elif now - began > (limit := limit_s or _longest_s(item)):
                 raise wait.late(limit, item)
@@ -102,7 +102,7 @@ class _Followed:
         self._printed: str | None = None
         self._well_since: float | None = None
 
-    def poll(self, item: WorkloadView, moment_s: float, render: Renderer) -> ChangeStatus | None:
+    def poll(self, item: WorkloadView, moment_s: float, reporter: Reporter) -> ChangeStatus | None:
         """Return the status once the change has ended; until then print new progress."""
         status = change_status(self.told, item)
         if status.end is None or self.waits != (status.end is End.WAITS):
@@ -117,6 +117,6 @@ class _Followed:
             if item.update is None or item.update.obstacle is None:
                 status = status._replace(said=f"{status.said}; watched for {status.well_s:g} s")
         if status.said != self._printed:
-            render.say(f"{item.name} {status.said}")
+            reporter.say(f"{item.name} {status.said}")
         self._printed = status.said
         return None

@@ -1,16 +1,18 @@
-"""What the commands that copy volumes share: streams that go on after a cut, and the coordinator's jobs."""
+"""Copies volumes over streams that go on after a cut, and follows the coordinator's jobs that do so."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.cli.render import Renderer
+from swarmlet.client.api import Api
 from swarmlet.client.polling import wait_until
-from swarmlet.client.transport import AWAY, Transport, part
+from swarmlet.client.reporter import Reporter
+from swarmlet.client.transport import AWAY, Joined
 from swarmlet.errors import Code, SwarmletError, error, retold
 from swarmlet.model.backups import (
     INTERRUPTED,
@@ -18,7 +20,6 @@ from swarmlet.model.backups import (
     MoveRequest,
     RestorePlan,
     RestoreRequest,
-    TransferList,
     TransferView,
 )
 from swarmlet.model.sizes import amount
@@ -37,22 +38,20 @@ _NO_MOVES: Final = (Code.OUTSIDE_THE_SCOPE, "there is no POST /v1/moves")
 class Progress:
     """Says how far a copy is, every few seconds."""
 
-    def __init__(self, what: str, render: Renderer) -> None:
+    def __init__(self, what: str, reporter: Reporter) -> None:
         self._what = what
-        self._render = render
+        self._reporter = reporter
         self._next = time.monotonic() + _PROGRESS_S
 
     def __call__(self, done: int, size: int) -> None:
         """Take the bytes that are copied, of about ``size``."""
         if time.monotonic() >= self._next:
             self._next = time.monotonic() + _PROGRESS_S
-            self._render.say(f"{self._what}: {amount(done)} of {amount(max(done, size))}")
+            self._reporter.say(f"{self._what}: {amount(done)} of {amount(max(done, size))}")
 
 
-def converse(
-    admin: Transport, render: Renderer, path: str, body: object, work: Callable[[Channel], None]
-) -> None:
-    """Run one end of a transfer with the stream at ``path``, again after each interruption.
+def converse(connect: Callable[[], Joined], reporter: Reporter, work: Callable[[Channel], None]) -> None:
+    """Run one end of a transfer over a new connection, again after each interruption.
 
     Raises:
         SwarmletError: The failure of either end; also if they find no contact for five minutes.
@@ -63,7 +62,7 @@ def converse(
     while True:
         began = time.monotonic()
         try:
-            connection, received = admin.join(path, body)
+            connection, received = connect()
             with connection:
                 is_announced, channel = False, Channel(connection, received)
                 with channel.reporting():
@@ -73,14 +72,12 @@ def converse(
             if failure.code not in AWAY | INTERRUPTED or time.monotonic() >= until:
                 raise
             if not is_announced:
-                render.say(f"{failure.what}; goes on as soon as it can")
+                reporter.say(f"{failure.what}; goes on as soon as it can")
             is_announced = True
         time.sleep(_RETRY_S)
 
 
-def follow(
-    admin: Transport, render: Renderer, job: TransferView, limit_s: float | None = None
-) -> TransferView:
+def follow(api: Api, reporter: Reporter, job: TransferView, limit_s: float | None = None) -> TransferView:
     """Say the stages of a job of the coordinator, and return it once it has ended well.
 
     Raises:
@@ -89,38 +86,34 @@ def follow(
     said = [job.stage]
 
     def fetch() -> TransferView:
-        now = next(
-            (item for item in admin.get(TransferList, "/v1/transfers").items if item.id == job.id), None
-        )
+        now = next((item for item in api.volumes.transfers().items if item.id == job.id), None)
         if now is None:
             raise error(Code.TRANSFER_FORGOTTEN, name=job.name)
         if now.stage != said[-1] and not now.ended:
             said.append(now.stage)
-            render.say(now.stage)
+            reporter.say(now.stage)
         return now
 
     def late(now: TransferView) -> SwarmletError:
         return error(Code.TRANSFER_TIMEOUT, name=now.name, seconds=f"{limit_s:g}", stage=now.stage)
 
     try:
-        ended = wait_until(fetch, lambda now: now.ended, timeout_s=limit_s, late=late, say=render.say)
+        ended = wait_until(fetch, lambda now: now.ended, timeout_s=limit_s, late=late, say=reporter.say)
     except KeyboardInterrupt:
-        render.say(f"{job.name} goes on without being watched")
+        reporter.say(f"{job.name} goes on without being watched")
         raise
     for warning in ended.warnings:
-        render.warn(warning)
+        reporter.warn(warning)
     if ended.code:
         raise retold(ended.code, ended.fields)
     return ended
 
 
-def begin_move(
-    admin: Transport, node: str, workload: str = "", replica: int | None = None
-) -> TransferView | None:
+def begin_move(api: Api, node: str, workload: str = "", replica: int | None = None) -> TransferView | None:
     """Begin a move as ``MoveRequest`` says; return ``None`` if it has no volumes, or this cluster cannot."""
     request = MoveRequest(node=node, workload=workload, replica=replica)
     try:
-        return next(iter(admin.change(TransferList, "POST", "/v1/moves", request).items), None)
+        return next(iter(api.volumes.move(request).items), None)
     except SwarmletError as refusal:
         if not any(words in str(refusal) for words in _NO_MOVES):
             raise
@@ -136,7 +129,7 @@ class Source(NamedTuple):
 
 
 def plan_restore(
-    admin: Transport, request: RestoreRequest, over_data: str | Callable[[Mapping[str, str]], str]
+    api: Api, request: RestoreRequest, over_data: str | Callable[[Mapping[str, str]], str]
 ) -> RestorePlan:
     """Return the nodes for a restore, or raise its refusal.
 
@@ -144,7 +137,7 @@ def plan_restore(
     """
     trial = replace(request, deployment=replace(request.deployment, dry_run=True))
     try:
-        return admin.change(RestorePlan, "POST", "/v1/restores", trial)
+        return api.volumes.restore_plan(trial)
     except SwarmletError as refusal:
         if refusal.code == Code.RESTORE_OVER_DATA:
             refusal.fields["hint"] = over_data if isinstance(over_data, str) else over_data(refusal.fields)
@@ -152,7 +145,7 @@ def plan_restore(
 
 
 def send_volumes(
-    admin: Transport, render: Renderer, plan: RestorePlan, sources: Sequence[Source], *, ahead: bool = False
+    api: Api, reporter: Reporter, plan: RestorePlan, sources: Sequence[Source], *, ahead: bool = False
 ) -> None:
     """Send volumes to their nodes; with ``ahead`` only their content, as they are still in use."""
     by_node: dict[str, list[Source]] = {}
@@ -160,11 +153,8 @@ def send_volumes(
         if source.tree.name in plan.nodes:
             by_node.setdefault(plan.nodes[source.tree.name], []).append(source)
     for node, on_node in by_node.items():
-        path, progress = f"/v1/nodes/{part(node)}/transfers/{plan.name}", Progress(f"to {node}", render)
-        converse(admin, render, path, _NOTHING, _sending(on_node, progress, ahead=ahead))
-
-
-_NOTHING: Final[Mapping[str, str]] = {}
+        connect, progress = partial(api.volumes.receive, node, plan.name), Progress(f"to {node}", reporter)
+        converse(connect, reporter, _sending(on_node, progress, ahead=ahead))
 
 
 def _sending(sources: Sequence[Source], progress: Progress, *, ahead: bool) -> Callable[[Channel], None]:
@@ -185,9 +175,7 @@ def _sending(sources: Sequence[Source], progress: Progress, *, ahead: bool) -> C
     return send
 
 
-def finish_restore(
-    admin: Transport, render: Renderer, request: RestoreRequest, plan: RestorePlan
-) -> TransferView:
+def finish_restore(api: Api, reporter: Reporter, request: RestoreRequest, plan: RestorePlan) -> TransferView:
     """Put the sent volumes in place and deploy; return the ended job, which has the changes."""
-    (job,) = admin.change(TransferList, "POST", "/v1/restores", replace(request, nodes=plan.nodes)).items
-    return follow(admin, render, job)
+    (job,) = api.volumes.restore(replace(request, nodes=plan.nodes)).items
+    return follow(api, reporter, job)

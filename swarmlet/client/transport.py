@@ -22,6 +22,8 @@ from swarmlet.model.coordinators import OTHERS
 from swarmlet.model.views import ErrorView
 
 T = TypeVar("T")
+#: A connection that has left HTTP, and the bytes that already arrived over it.
+Joined = tuple[socket.socket, bytes]
 
 _TIMEOUT_S = 30.0
 #: Seconds to wait for a coordinator to come back: its supervisor restarts it.
@@ -45,7 +47,7 @@ _HUNG_UP = "it hung up"
 
 
 class Transport:
-    """A client of the admin API.
+    """Sends requests to a coordinator, and keeps connections for further ones.
 
     Args:
         way: The way to the coordinator, or the path of its socket on this machine.
@@ -87,13 +89,13 @@ class Transport:
         except _LOST as failure:
             raise self._hung_up(failure) from failure
 
-    def change(self, kind: type[T], method: str, path: str, body: Any = None) -> T:
+    def change(self, kind: type[T], method: str, path: str, body: Any = None, **query: str) -> T:
         """Make a change once, however often the connection breaks; return the view in the answer.
 
         Raises:
             SwarmletError: As :meth:`get`; ``SWL-702`` when the coordinator may have made the change.
         """
-        payload = b"{}" if body is None else msgspec.json.encode(body)
+        path, payload = _with_query(path, query), b"{}" if body is None else msgspec.json.encode(body)
         headers = {"Idempotency-Key": os.urandom(16).hex(), "Content-Type": "application/json"}
         try:
             return _decode(kind, self._once(method, path, payload, headers))
@@ -157,7 +159,7 @@ class Transport:
         finally:
             connection.close()
 
-    def join(self, path: str, body: Any = None, **query: str) -> tuple[socket.socket, bytes]:
+    def join(self, path: str, body: Any = None, **query: str) -> Joined:
         """Return a connection to the target of ``path``, and the bytes that already arrived over it.
 
         A ``body`` describes the target further.
@@ -177,6 +179,12 @@ class Transport:
         except _LOST as failure:
             raise self._hung_up(failure) from failure
         finally:
+            connection.close()
+
+    def close(self) -> None:
+        """Close the connections that were kept; a later request opens a new one."""
+        idle, self._idle = self._idle, []
+        for connection in idle:
             connection.close()
 
     def _hung_up(self, failure: Exception) -> SwarmletError:
@@ -226,7 +234,10 @@ class Transport:
         return self._elected(lambda: self._ask(method, path, payload, headers), again=is_repeatable)
 
     def _ask(self, method: str, path: str, payload: Payload, headers: dict[str, str]) -> bytes:
-        connection = self._idle.pop() if self._idle else Connection(self.way, self._timeout_s)
+        try:
+            connection = self._idle.pop()  # in one step: another thread may take the last one
+        except IndexError:
+            connection = Connection(self.way, self._timeout_s)
         is_kept = False
         try:
             response = self._send(connection, method, path, payload, headers)
@@ -259,6 +270,13 @@ class Transport:
         response = connection.answer()
         self.way.store_addresses(response.headers.get(OTHERS.lower(), ""))
         return response
+
+
+class Routes:
+    """Base of the groups of routes in ``api/``."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
 
 
 def hung_up(failure: SwarmletError) -> bool:
@@ -340,6 +358,12 @@ def part(text: str) -> str:
         raise usage_error("the name or id is empty", "give a name, an id or its beginning")
     # No name is so long: its beginning alone is as unknown, and fits into the first line of a request.
     return quote(text[:_LONGEST_REFERENCE], safe="")
+
+
+def query_of(**values: str | int | None) -> dict[str, str]:
+    """Return the parameters of a request; none for ``None`` and ``False``, which are the defaults."""
+    given = {name: value for name, value in values.items() if value is not None and value is not False}
+    return {name.replace("_", "-"): "true" if value is True else str(value) for name, value in given.items()}
 
 
 def _with_query(path: str, query: dict[str, str]) -> str:

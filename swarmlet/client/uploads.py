@@ -15,7 +15,8 @@ from typing import IO, TYPE_CHECKING, Final, NamedTuple
 from msgspec.structs import replace
 
 from swarmlet.client import folder_archive
-from swarmlet.client.transport import Transport, riding
+from swarmlet.client.api import Api
+from swarmlet.client.transport import riding
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model.spec import File
 from swarmlet.model.uploads import ContentView
@@ -97,14 +98,14 @@ class Uploads:
         self._files[f"text {local.request.digest}"] = local
         return local.request
 
-    def bring(self, admin: Transport) -> None:
+    def bring(self, api: Api) -> None:
         """Upload all files that the deploy file names.
 
         Raises:
             SwarmletError: As :func:`bring`.
         """
         for local in {local.request.digest: local for local in self._files.values()}.values():
-            bring(admin, local)
+            bring(api, local)
 
 
 def from_bytes(data: bytes, target: str) -> Local:
@@ -240,7 +241,7 @@ def _parts_from_start(file: IO[bytes]) -> Iterator[bytes]:
     yield from iter(partial(file.read, _PART), b"")
 
 
-def bring_open(admin: Transport, file: IO[bytes], name: str) -> Brought:
+def bring_open(api: Api, file: IO[bytes], name: str) -> Brought:
     """Upload an open file, and return its digest and size; ``name`` is its name in errors.
 
     Raises:
@@ -249,29 +250,28 @@ def bring_open(admin: Transport, file: IO[bytes], name: str) -> Brought:
     read = partial(_parts_from_start, file)
     digest, size = _measure(read())
     request = File(path=name, digest=digest, size=size)
-    return Brought(digest, size, bring(admin, Local(request, name, read)))
+    return Brought(digest, size, bring(api, Local(request, name, read)))
 
 
-def bring(admin: Transport, local: Local) -> int:
+def bring(api: Api, local: Local) -> int:
     """Upload a file or folder, and return how many bytes were sent.
 
     Raises:
         SwarmletError: ``SWL-400`` when it cannot be read any more, or the coordinator's refusal.
     """
     digest, size = local.request.digest, local.request.size
-    route = f"/v1/content/{digest}"
     sent = 0
 
     def send_missing() -> ContentView:
         """Send the missing bytes, or as many as the coordinator accepts at a time."""
         nonlocal sent
-        content = admin.get(ContentView, route)
+        content = api.deployments.content(digest)
         if content.whole:
             return content
         count = min(size - content.held, content.takes)
         sent += count
-        query = {"offset": str(content.held), "size": str(size)}
-        return admin.send(ContentView, route, _from(local, content.held, count), count, **query)
+        data = _from(local, content.held, count)
+        return api.deployments.upload(digest, data, count, offset=content.held, size=size)
 
     try:
         while not riding(send_missing, None)().whole:

@@ -8,10 +8,10 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from swarmlet.cli.render import Renderer
+from swarmlet.client.api import Api
 from swarmlet.client.polling import wait_until
+from swarmlet.client.reporter import Reporter
 from swarmlet.client.shells import in_a_shell
-from swarmlet.client.transport import Transport
 from swarmlet.errors import CATALOGUE, CatalogueEntry, Code, SwarmletError, WorkError, error
 from swarmlet.model.rollout import Phase
 from swarmlet.model.views import FINISHED, AssignmentView, WaitsFor, WorkloadState, WorkloadView
@@ -26,49 +26,48 @@ _FIRST_S = 1.5
 _ONE_BY_ONE = 4
 
 
-def until_placed(admin: Transport, path: str, item: WorkloadView, render: Renderer) -> WorkloadView:
+def until_placed(api: Api, item: WorkloadView, reporter: Reporter) -> WorkloadView:
     """Wait until every replica runs or has ended, or waits only for room.
 
     Raises:
         SwarmletError: ``SWL-500`` when no present node could take it, ``SWL-511`` after :data:`PLACE_S`.
     """
-    report_delay = delay_reporter(render)
+    report_delay = delay_reporter(reporter)
     try:
         item = wait_until(
-            lambda: report_delay(admin.get(WorkloadView, path)),
+            lambda: report_delay(api.workloads.get(item.workload_id)),
             _is_settled,
             timeout_s=PLACE_S,
             late=partial(late, PLACE_S),
-            say=render.say,
+            say=reporter.say,
         )
     except Exception:
-        render.say(f"the cluster accepted {item.name}, which goes on: stratoswarm inspect {item.name}")
+        reporter.say(f"the cluster accepted {item.name}, which goes on: stratoswarm inspect {item.name}")
         raise
     if item.state is not WorkloadState.PENDING:
         when = f"; {item.reason}" if item.state is WorkloadState.SCHEDULED and item.reason else ""
-        render.say(_placement(item) + when)
-        warn_of_volumes(item, render)
+        reporter.say(_placement(item) + when)
+        warn_of_volumes(item, reporter)
     elif item.waits_for is WaitsFor.ROOM:
-        render.say(_waiting(item))
+        reporter.say(_waiting(item))
     else:
         raise no_node_fits(item)
     return item
 
 
-def after_first_moments(admin: Transport, path: str, item: WorkloadView) -> WorkloadView:
+def after_first_moments(api: Api, item: WorkloadView) -> WorkloadView:
     """Return a workload after the moments in which a program that misses its file fails."""
     until = time.monotonic() + _FIRST_S
     while item.state is WorkloadState.RUNNING and time.monotonic() < until:
         time.sleep(_FIRST_S / 10)
-        item = admin.get(WorkloadView, path)
+        item = api.workloads.get(item.workload_id)
     return item
 
 
-def until_over(  # noqa: PLR0913, PLR0917 - as until_placed, with a limit and an observer
-    admin: Transport,
-    path: str,
+def until_over(
+    api: Api,
     item: WorkloadView,
-    render: Renderer,
+    reporter: Reporter,
     limit_s: float | None,
     observe: Callable[[WorkloadView], None] | None = None,
 ) -> WorkloadView:
@@ -80,10 +79,10 @@ def until_over(  # noqa: PLR0913, PLR0917 - as until_placed, with a limit and an
         SwarmletError: ``SWL-500`` when nothing of it runs and no node will ever fit, ``SWL-511`` after
             ``limit_s`` seconds.
     """
-    report_state, report_delay = _state_reporter(render), delay_reporter(render)
+    report_state, report_delay = _state_reporter(reporter), delay_reporter(reporter)
 
     def fetch() -> WorkloadView:
-        workload = report_delay(admin.get(WorkloadView, path))
+        workload = report_delay(api.workloads.get(item.workload_id))
         report_state(workload)
         if observe is not None:
             observe(workload)
@@ -94,7 +93,7 @@ def until_over(  # noqa: PLR0913, PLR0917 - as until_placed, with a limit and an
         lambda workload: is_over(workload) or _is_hopeless(workload),
         timeout_s=limit_s,
         late=partial(late, limit_s),
-        say=render.say,
+        say=reporter.say,
     )
     if not is_over(item):
         raise no_node_fits(item)
@@ -125,7 +124,7 @@ def _is_hopeless(item: WorkloadView) -> bool:
     return never and all(replica.state in TERMINAL for replica in item.assignments)
 
 
-def _state_reporter(render: Renderer) -> Callable[[WorkloadView], None]:
+def _state_reporter(reporter: Reporter) -> Callable[[WorkloadView], None]:
     """Return a function that prints once that a workload waits, and once where it runs."""
     reported: set[bool] = set()
 
@@ -134,21 +133,21 @@ def _state_reporter(render: Renderer) -> Callable[[WorkloadView], None]:
         if not _is_settled(item) or waits in reported or _is_hopeless(item):
             return
         reported.add(waits)
-        render.say(_waiting(item) if waits else _placement(item))
+        reporter.say(_waiting(item) if waits else _placement(item))
 
     return report
 
 
-def delay_reporter(render: Renderer) -> Callable[[WorkloadView], WorkloadView]:
+def delay_reporter(reporter: Reporter) -> Callable[[WorkloadView], WorkloadView]:
     """Return a function that prints once why a workload is still starting, such as a pull that fails."""
     reported: list[str] = []
-    advise = push_adviser(render)
+    advise = push_adviser(reporter)
 
     def report(item: WorkloadView) -> WorkloadView:
         if item.state is WorkloadState.STARTING and item.reason and not reported:
             reported.append(item.reason)
             has_run = any(replica.exit_code is not None for replica in item.assignments)
-            render.say(f"{item.name} {'has ended' if has_run else 'is starting'}: {item.reason}")
+            reporter.say(f"{item.name} {'has ended' if has_run else 'is starting'}: {item.reason}")
         advise(item)
         return item
 
@@ -161,7 +160,7 @@ def _placement(item: WorkloadView) -> str:
     return f"{item.name} {verb} {item.state}: {places([newest[number] for number in sorted(newest)])}"
 
 
-def push_adviser(render: Renderer) -> Callable[[WorkloadView], None]:
+def push_adviser(reporter: Reporter) -> Callable[[WorkloadView], None]:
     """Return a function that advises a push once, when nodes try in vain to pull a local image."""
     asked: set[str] = set()
 
@@ -178,18 +177,18 @@ def push_adviser(render: Renderer) -> Callable[[WorkloadView], None]:
 
         asked.add(image)
         if has_image(image):
-            render.say(
+            reporter.say(
                 f"this machine has {image}; next: stratoswarm image push {image}, then start {item.name} anew"
             )
 
     return advise
 
 
-def warn_of_volumes(item: WorkloadView, render: Renderer) -> None:
+def warn_of_volumes(item: WorkloadView, reporter: Reporter) -> None:
     """Warn if the volume of a workload is not where its image keeps data, or a file stays as it was."""
     for reason in {replica.reason for replica in item.assignments}:
         if DATA_ELSEWHERE in reason or FILE_KEPT in reason:
-            render.warn(f"{item.name}: {reason}")
+            reporter.warn(f"{item.name}: {reason}")
 
 
 def _waiting(item: WorkloadView) -> str:

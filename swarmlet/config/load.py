@@ -35,7 +35,6 @@ from swarmlet.errors import Code, error
 from swarmlet.model.mounts import has_own_disk
 from swarmlet.system.permissions import mountinfo
 from swarmlet.system.privilege import home_variables
-from swarmlet.system.similar_names import similar_file
 
 Settings = TypeVar("Settings", bound=msgspec.Struct)
 
@@ -243,6 +242,8 @@ def read_file(program: Program[Settings], config_file: str | None) -> Source:
         with open(path, "rb") as file:
             table = read_table(file.read(MOST_BYTES + 1))
     except (FileNotFoundError, NotADirectoryError):
+        from swarmlet.system.similar_names import similar_file  # noqa: PLC0415 - rarely needed
+
         similar = similar_file(path)
         if config_file is None:
             warning = f"the program does not read {similar}, only {path} in TOML"

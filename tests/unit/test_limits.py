@@ -13,7 +13,7 @@ import re
 import tarfile
 import zipfile
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
@@ -35,6 +35,7 @@ from swarmlet.model.tar_limits import BoundedTar
 from swarmlet.model.workload_requests import MOST_WORKLOADS
 from swarmlet.workloads import archives
 from swarmlet.workloads.processes import wheels
+from tests.fakes.api import FakeApi
 from tests.fakes.large_inputs import LARGE, config_map
 from tests.unit.coordinator.kube.writes.test_handlers import kube_api, of_container, workload
 
@@ -86,7 +87,7 @@ def test_the_manual_has_each_limit_as_the_code_has_it() -> None:
     assert told == ROWS
 
 
-class NoCluster:
+class NoCluster(FakeApi):
     """A cluster that has nothing, and a terminal that shows nothing."""
 
     def get(self, kind: Any, _path: str, *_rest: object, **_more: object) -> Any:
@@ -105,7 +106,7 @@ def test_files_that_would_grow_large_are_refused_with_their_limit(tmp_path: Path
     for path, text in files().items():
         (tmp_path / path).write_text(text)
     options = dict.fromkeys(("namespace", "together", "spread", "adopt", "prune", "dry_run"))
-    args, nobody = argparse.Namespace(file=[str(tmp_path)], without="", **options), cast("Any", NoCluster())
+    args, nobody = argparse.Namespace(file=[str(tmp_path)], without="", **options), NoCluster()
     with pytest.raises(SwarmletError) as refusal:
         _ = reader.read_manifests(args, nobody, nobody, reader.read_file) or (
             reader.read_request(args, nobody, nobody, nobody)

@@ -12,10 +12,9 @@ from swarmlet.cli.output.listing import without_next
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.errors import Exit
 from swarmlet.model.text import plain_json
-from swarmlet.model.views import AuditList
 
 #: Lines that are shown by default, and lines in a page of an export.
 _USUAL: Final = 50
@@ -41,20 +40,20 @@ def add_audit(parser: Parser) -> None:
     parser.set_defaults(run=audit)
 
 
-def audit(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def audit(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show the newest audit lines and whether the whole chain is as it was written."""
     query = {"all": "true" if args.all else "false"}
     newest = str(_USUAL if args.limit is None else args.limit)
     if args.output in {"table", "jsonl"}:
         # Print the lines first, because the check of a long chain takes seconds.
         if args.output == "jsonl":
-            _export(args.limit, admin, render, **query)
+            _export(args.limit, api, render, **query)
         else:
-            page = admin.get(AuditList, "/v1/audit", verify="false", limit=newest, **query)
+            page = api.cluster.audit(verify="false", limit=newest, **query)
             render.table(*tables.audit(page.items))
-        log = admin.get(AuditList, "/v1/audit", limit="1")
+        log = api.cluster.audit(limit="1")
     else:
-        log = admin.get(AuditList, "/v1/audit", limit=newest, **query)
+        log = api.cluster.audit(limit=newest, **query)
         render.emit(without_next(log), args.output, table=lambda _wide: ([], []), names=list)
     if not log.intact:
         render.warn(f"the audit log was altered or damaged: {log.broken}")
@@ -65,12 +64,12 @@ def audit(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def _export(most: int | None, admin: Transport, render: Renderer, **query: str) -> None:
+def _export(most: int | None, api: Api, render: Renderer, **query: str) -> None:
     """Print each line as JSON, the newest first, page by page: a log may have millions."""
     printed = 0
     while True:
         limit = _PAGE if most is None else min(most - printed, _PAGE)
-        page = admin.get(AuditList, "/v1/audit", verify="false", limit=str(limit), **query)
+        page = api.cluster.audit(verify="false", limit=str(limit), **query)
         if page.items:
             render.lines(plain_json("\n".join(msgspec.json.encode(record).decode() for record in page.items)))
         printed += len(page.items)

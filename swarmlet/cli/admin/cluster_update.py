@@ -21,23 +21,22 @@ from swarmlet.cli.admin import node_update
 from swarmlet.cli.admin.members import let_lead
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
+from swarmlet.client.api import Api
 from swarmlet.client.polling import wait_until
 from swarmlet.client.release_files import release_in
-from swarmlet.client.transport import ELECTING, Transport, part, riding
+from swarmlet.client.transport import ELECTING, riding
 from swarmlet.client.uploads import bring_open
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
-from swarmlet.model.coordinator_updates import PreparedView, ProgramList, ProgramRequest, lacking, obstacle
+from swarmlet.model.coordinator_updates import ProgramList, ProgramRequest, lacking, obstacle
 from swarmlet.model.coordinators import OF_NODES, Part
 from swarmlet.model.membership import NodeState
-from swarmlet.model.node_updates import NodeUpdateRequest, NodeUpdateView, UpdateState
+from swarmlet.model.node_updates import NodeUpdateRequest, UpdateState
 from swarmlet.model.releases import PROCESSORS, is_higher
 from swarmlet.model.updates import SETTLE_S
-from swarmlet.model.views import ClusterView
 from swarmlet.system import installation
 from swarmlet.updates.files import ProgramFile
 from swarmlet.updates.offers import chosen
 
-_PATH: Final = "/v1/coordinators"
 #: Seconds beyond its trial in which a coordinator has to be back: it ends, and copies its database.
 _RETURN_S: Final = 120.0
 #: Seconds for the votes to be in order after a restart or a handover, and for the nodes to be back.
@@ -65,23 +64,23 @@ def add_update(parser: Parser) -> None:
     parser.set_defaults(run=update)
 
 
-def update(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def update(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Give the coordinators a release, the leader last, and then the nodes."""
     nodes = node_update.request_of(args)
     with release_in(_place(args)) as files:
         request = ProgramRequest(tuple(file.release for file in files), trial_s=nodes.trial_s)
-        version, now = request.releases[0].version, _look(admin)
+        version, now = request.releases[0].version, _look(api)
         names = lacking(now, version)
         _check(now, names, request)
-        has_nodes = not args.no_nodes and _check_nodes(admin, nodes, is_first=not names)
+        has_nodes = not args.no_nodes and _check_nodes(api, nodes, is_first=not names)
         if args.dry_run:
             render.say(_forecast(now, names, version, has_nodes=has_nodes))
             return Exit.DONE
-        present = _ready_nodes(admin)
+        present = _ready_nodes(api)
         if names:
-            _prepare(admin, now, names, files, render)
+            _prepare(api, now, names, files, render)
     try:
-        _update_all(admin, request, render)
+        _update_all(api, request, render)
     except KeyboardInterrupt:
         render.warn("a coordinator that restarts finishes by itself; for the rest, run this command again")
         raise
@@ -90,15 +89,15 @@ def update(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit
         render.say(f"this command's own file stays {__version__}; replace it to get the new commands too")
     if not has_nodes:
         return Exit.DONE
-    offered = admin.change(NodeUpdateView, "POST", node_update.PATH, replace(nodes, dry_run=True)).version
+    offered = api.agents.update(replace(nodes, dry_run=True)).version
     if is_higher(offered, version):
         render.say(
             f"the nodes stay as they are: the cluster hands out {offered}, by  stratoswarm nodes update"
         )
         return Exit.DONE
-    _wait(lambda: _ready_nodes(admin) >= present, _NODES_S)
-    view = admin.change(NodeUpdateView, "POST", node_update.PATH, nodes)
-    return node_update.conclude(node_update.follow(view, admin, render, wait=not args.detach), render)
+    _wait(lambda: _ready_nodes(api) >= present, _NODES_S)
+    view = api.agents.update(nodes)
+    return node_update.conclude(node_update.follow(view, api, render, wait=not args.detach), render)
 
 
 def _place(args: argparse.Namespace) -> Path:
@@ -111,23 +110,23 @@ def _place(args: argparse.Namespace) -> Path:
     return Path(installation.launcher() or "").parent
 
 
-def _programs(admin: Transport) -> ProgramList:
-    return admin.get(ProgramList, f"{_PATH}/programs")
+def _programs(api: Api) -> ProgramList:
+    return api.coordinators.programs()
 
 
-def _look(admin: Transport) -> ProgramList:
+def _look(api: Api) -> ProgramList:
     """Return the coordinators, once each that is connected has told its version, or has had the time to."""
     until = time.monotonic() + _SILENT_S
     while True:
-        now = _programs(admin)
+        now = _programs(api)
         connected = {one.name for one in now.group.items if one.answers and one.part not in OF_NODES}
         if connected <= now.programs.keys() or time.monotonic() > until:
             return now
         time.sleep(0.2)
 
 
-def _ready_nodes(admin: Transport) -> int:
-    return admin.get(ClusterView, "/v1/cluster").nodes.get(NodeState.READY, 0)
+def _ready_nodes(api: Api) -> int:
+    return api.cluster.get().nodes.get(NodeState.READY, 0)
 
 
 def _wait(condition: Callable[[], bool], most_s: float) -> bool:
@@ -153,16 +152,16 @@ def _check(now: ProgramList, names: Sequence[str], request: ProgramRequest) -> N
         raise error(Code.COORDINATOR_NEEDED, name=answering[0], detail=detail)
 
 
-def _check_nodes(admin: Transport, request: NodeUpdateRequest, *, is_first: bool) -> bool:
+def _check_nodes(api: Api, request: NodeUpdateRequest, *, is_first: bool) -> bool:
     """Return whether there are nodes to update; raise now what would refuse their update later."""
     try:
-        admin.change(NodeUpdateView, "POST", node_update.PATH, replace(request, dry_run=True))
+        api.agents.update(replace(request, dry_run=True))
     except SwarmletError as failure:
         if failure.code == Code.NO_NODE_MEANT and not request.where:
             return False
         if failure.code != Code.NO_AGENTS:  # the agents come with the release
             raise
-    before = admin.get(NodeUpdateView, node_update.PATH)
+    before = api.agents.status()
     if not is_first and before.state in {UpdateState.RUNNING, UpdateState.WAITING}:
         raise error(Code.NODE_UPDATE_UNDER_WAY, version=before.version)
     return True
@@ -192,7 +191,7 @@ def _named(name: str) -> Iterator[None]:
 
 
 def _prepare(
-    admin: Transport, now: ProgramList, names: Sequence[str], files: Sequence[ProgramFile], render: Renderer
+    api: Api, now: ProgramList, names: Sequence[str], files: Sequence[ProgramFile], render: Renderer
 ) -> None:
     """Upload the release, and let each coordinator that answers store and unpack it."""
     request = ProgramRequest(tuple(file.release for file in files))
@@ -204,19 +203,19 @@ def _prepare(
     for file in files:
         if file.release.program == "swarmlet" or file.release.processor in processors:
             with file.path.open("rb") as opened:
-                bring_open(admin, opened, file.path.name)
+                bring_open(api, opened, file.path.name)
     for name in names:
         if name in now.programs:
-            _ask(admin, name, request)
+            _ask(api, name, request)
 
 
-def _ask(admin: Transport, name: str, request: ProgramRequest) -> None:
+def _ask(api: Api, name: str, request: ProgramRequest) -> None:
     """Repeat a request until a coordinator has done it; a busy one may be silent for a while."""
     heard_s = time.monotonic()
     with _named(name):
         while True:
             try:
-                if admin.change(PreparedView, "POST", f"{_PATH}/{part(name)}/update", request).done:
+                if api.coordinators.update(name, request).done:
                     return
                 heard_s = time.monotonic()
             except SwarmletError as failure:
@@ -233,21 +232,21 @@ def _leads_others(now: ProgramList, name: str) -> bool:
     return len(parts) > 1 and parts.get(name) is Part.LEADS
 
 
-def _update_all(admin: Transport, request: ProgramRequest, render: Renderer) -> None:
+def _update_all(api: Api, request: ProgramRequest, render: Renderer) -> None:
     """Update the coordinators that lack the release; the leader may change meanwhile.
 
     Raises:
         SwarmletError: ``SWL-745`` one does not answer; as :func:`_update`.
     """
-    look = riding(lambda: _look(admin), None)
+    look = riding(lambda: _look(api), None)
     while names := lacking(now := look(), request.releases[0].version):
         name = next((name for name in names if name in now.programs), None)
         if name is None:
             raise error(Code.COORDINATOR_NEEDED, name=names[0], detail="it does not answer")
-        _update(admin, now, name, request, render)
+        _update(api, now, name, request, render)
 
 
-def _update(admin: Transport, now: ProgramList, name: str, request: ProgramRequest, render: Renderer) -> None:
+def _update(api: Api, now: ProgramList, name: str, request: ProgramRequest, render: Renderer) -> None:
     """Let a coordinator try the release, and return once it is kept.
 
     Raises:
@@ -256,13 +255,13 @@ def _update(admin: Transport, now: ProgramList, name: str, request: ProgramReque
     """
     version = request.releases[0].version
     if _leads_others(now, name):
-        _give_up_lead(admin, now, name, version, render)
-    _wait(lambda: not obstacle(_programs(admin), name), _VOTES_S)  # else the coordinator names the obstacle
+        _give_up_lead(api, now, name, version, render)
+    _wait(lambda: not obstacle(_programs(api), name), _VOTES_S)  # else the coordinator names the obstacle
     attempt, limit_s = secrets.token_hex(8), request.trial_s + _RETURN_S
     render.say(f"{name}: restarting with {version}")
-    _ask(admin, name, replace(request, attempt=attempt))
+    _ask(api, name, replace(request, attempt=attempt))
     wait_until(
-        lambda: _programs(admin),
+        lambda: _programs(api),
         lambda now: _is_kept(now, name, version, attempt),
         timeout_s=limit_s,
         late=lambda _: error(
@@ -276,7 +275,7 @@ def _update(admin: Transport, now: ProgramList, name: str, request: ProgramReque
     render.say(f"{name}: updated")
 
 
-def _give_up_lead(admin: Transport, now: ProgramList, name: str, version: str, render: Renderer) -> None:
+def _give_up_lead(api: Api, now: ProgramList, name: str, version: str, render: Renderer) -> None:
     """Let an updated coordinator lead, and see that it goes on: as a follower it did not show that it can."""
     if others := [other for other in lacking(now, version) if other != name]:
         raise error(
@@ -284,10 +283,10 @@ def _give_up_lead(admin: Transport, now: ProgramList, name: str, version: str, r
             name=name,
             detail=f"it leads, and {', '.join(others)} did not get {version} yet",
         )
-    leader = let_lead(admin)
+    leader = let_lead(api)
     render.say(f"{leader} decides now")
     try:
-        has_stopped = _wait(lambda: not _leads_others(_programs(admin), leader), SETTLE_S)
+        has_stopped = _wait(lambda: not _leads_others(_programs(api), leader), SETTLE_S)
     except SwarmletError as failure:
         if failure.code not in ELECTING:
             raise

@@ -13,9 +13,9 @@ from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age
 from swarmlet.client import context_files
 from swarmlet.client.admin_socket import socket_path
+from swarmlet.client.api import Api
 from swarmlet.client.context_files import LOCAL
 from swarmlet.client.endpoints import There
-from swarmlet.client.transport import Transport
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, SwarmletError
 
@@ -46,7 +46,7 @@ def meant(args: argparse.Namespace) -> str:
     return LOCAL if os.environ.get("STRATOSWARM_DATA_DIR") else context_files.chosen()
 
 
-def admin_of(args: argparse.Namespace, say: Callable[[str], None]) -> Transport:
+def admin_of(args: argparse.Namespace, say: Callable[[str], None]) -> Api:
     """Return a client for the cluster that a command is for.
 
     Raises:
@@ -54,13 +54,13 @@ def admin_of(args: argparse.Namespace, say: Callable[[str], None]) -> Transport:
     """
     name = meant(args)
     if name == LOCAL:
-        return Transport(socket_path(args), say=say)
+        return Api(socket_path(args), say=say)
     from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
 
     context = context_files.read(name)
     moved = partial(context_files.move, context)
     way = There(context.facts.endpoints, client_context(context.authority), context.token, moved)
-    return Transport(way, say=say, context=name)
+    return Api(way, say=say, context=name)
 
 
 def add_ls(parser: Parser) -> None:

@@ -13,7 +13,8 @@ from swarmlet.cli.output.listing import without_next
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer, to_yaml
 from swarmlet.cli.words import whole
-from swarmlet.client.transport import Transport, riding
+from swarmlet.client.api import Api
+from swarmlet.client.transport import riding
 from swarmlet.errors import Exit
 from swarmlet.model.requests import EventRequest
 from swarmlet.model.text import plain_json
@@ -43,13 +44,13 @@ def add_events(parser: Parser) -> None:
     parser.set_defaults(run=events)
 
 
-def events(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def events(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show what happened to nodes since the coordinator started, by lease and by gossip; oldest first."""
     if args.send is not None:
-        admin.change(EventList, "POST", "/v1/events", EventRequest(text=args.send))
+        api.cluster.send_event(EventRequest(text=args.send))
         render.say("sent; nodes pass it on to each other, which takes some seconds behind NAT")
         return Exit.DONE
-    page = without_next(admin.get(EventList, "/v1/events", limit=str(args.limit)))
+    page = without_next(api.cluster.events(limit=args.limit))
     if args.follow and args.output != "table":
         _print_each(page.items, args.output, render)
     else:
@@ -59,16 +60,15 @@ def events(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit
         legends.explain(render, [*words, "FROM"] if page.items else [])
     while args.follow:
         last = page.items[-1].sequence if page.items else 0
-        page = _after(admin, args.output, render, last) or page
+        page = _after(api, args.output, render, last) or page
         time.sleep(_LOOK_AGAIN_S)
     return Exit.DONE
 
 
-def _after(admin: Transport, output: str, render: Renderer, last: int) -> EventList | None:
+def _after(api: Api, output: str, render: Renderer, last: int) -> EventList | None:
     """Print the events after number ``last``, and return them if there are any."""
     # With a limit the answer has the first events after ``last``; further ones come with the next answer.
-    query = {"after": str(last), "limit": str(_MOST)}
-    page = riding(lambda: admin.get(EventList, "/v1/events", **query), render.say)()
+    page = riding(lambda: api.cluster.events(after=last, limit=_MOST), render.say)()
     if not page.items:
         return None
     if output != "table":

@@ -13,9 +13,9 @@ from swarmlet.cli.output.for_each import with_each
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age
+from swarmlet.client.api import Api
 from swarmlet.client.docker.image_export import Archive, UnusableError, join
 from swarmlet.client.docker.local_engine import started_socket
-from swarmlet.client.transport import Transport, part
 from swarmlet.client.uploads import Brought, bring_open
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
@@ -23,8 +23,7 @@ from swarmlet.model.names import few
 from swarmlet.model.oci import Part, is_image_name, short_name
 from swarmlet.model.requests import ImageRequest
 from swarmlet.model.sizes import amount
-from swarmlet.model.uploads import ImageList, ImageView
-from swarmlet.model.views import WorkloadList
+from swarmlet.model.uploads import ImageView
 from swarmlet.system.engine_connection import EngineConnection, message_of
 
 #: Seconds between two parts of an image; an engine with a slow disk collects a layer before it sends it.
@@ -57,18 +56,18 @@ def add_rm(parser: Parser) -> None:
     parser.set_defaults(run=remove)
 
 
-def push(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def push(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Upload an image of this machine's engine to the cluster."""
     name = short_name(args.image)
     if not is_image_name(name):
         detail = f"{args.image!r} cannot name an image of the cluster"
         raise usage_error(detail, "give it a name first:  docker tag IMAGE web")
-    admin.get(ImageList, "/v1/images")  # fails at once if the coordinator does not answer
-    view = upload(admin, render, started_socket(args.engine), [args.image], name)
+    api.images.list()  # fails at once if the coordinator does not answer
+    view = upload(api, render, started_socket(args.engine), [args.image], name)
     render.out(f"{view.name} is in the cluster, for {', '.join(view.platforms)}")
     behind = sorted(
         item.name
-        for item in admin.get(WorkloadList, "/v1/workloads").items
+        for item in api.workloads.list().items
         if item.spec.pushed
         and item.spec.pushed.digest != view.digest
         and short_name(item.spec.image or "") == name
@@ -82,9 +81,7 @@ def push(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def upload(
-    admin: Transport, render: Renderer, socket_path: str, images: Sequence[str], name: str
-) -> ImageView:
+def upload(api: Api, render: Renderer, socket_path: str, images: Sequence[str], name: str) -> ImageView:
     """Upload images of an engine as one image of the cluster, each for other platforms.
 
     Raises:
@@ -94,7 +91,7 @@ def upload(
 
     def bring(file: IO[bytes]) -> Brought:
         nonlocal sent
-        brought = bring_open(admin, file, name)
+        brought = bring_open(api, file, name)
         sent += brought.sent
         return brought
 
@@ -114,14 +111,14 @@ def upload(
         except (OSError, http.client.HTTPException) as failure:
             raise engine.failed(f"it went away: {failure}") from failure
     digest = join(manifests, bring).digest
-    view = admin.change(ImageView, "POST", "/v1/images", ImageRequest(name=name, digest=digest))
+    view = api.images.push(ImageRequest(name=name, digest=digest))
     render.say(f"{amount(sent)} of {amount(view.size)} sent")
     return view
 
 
-def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List the images that were pushed."""
-    images = admin.get(ImageList, "/v1/images")
+    images = api.images.list()
     now_ms = SystemClock().wall_ms()
 
     def table(wide: bool) -> tuple[list[str], list[list[str]]]:
@@ -142,11 +139,11 @@ def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def remove(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Remove images from the cluster that no workload needs."""
 
     def remove_one(name: str) -> None:
-        image = admin.change(ImageView, "DELETE", f"/v1/images/{part(name)}")
+        image = api.images.remove(name)
         render.out(f"{image.name} removed")
 
     return with_each(args.image, remove_one, render)

@@ -15,11 +15,10 @@ from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer, from_yaml, to_yaml
 from swarmlet.cli.words import instant
 from swarmlet.client import context_files
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.errors import Exit, SwarmletError, usage_error
-from swarmlet.model.people import Granted, MeView, PrincipalKind, UserList
+from swarmlet.model.people import Granted, PrincipalKind
 from swarmlet.model.places import KUBERNETES
-from swarmlet.model.views import ClusterView
 from swarmlet.tokens.durations import length_of_time
 
 #: The robot for an administrator of the coordinator's own machine.
@@ -44,27 +43,27 @@ def add_kubeconfig(parser: Parser) -> None:
     parser.set_defaults(run=kubeconfig)
 
 
-def kubeconfig(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def kubeconfig(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Write or print an entry for kubectl, and make it the current one."""
     lasts_s = length_of_time(args.expires)
-    cluster = admin.get(ClusterView, "/v1/cluster")
+    cluster = api.cluster.get()
     if not cluster.api:
         detail = "kubectl needs the port for other machines, also on this one, and that port is closed"
         hint = "start the coordinator with  STRATOSWARM_API=127.0.0.1  (0.0.0.0 for other machines too)"
         raise usage_error(detail, hint)
     name = args.name or f"swarmlet-{cluster.name}"
     server = {"server": f"https://{args.address or cluster.api[0]}{KUBERNETES}"}
-    if authority := b"".join(admin.stream("/v1/ca")):
+    if authority := b"".join(api.cluster.authority()):
         server["certificate-authority-data"] = base64.b64encode(authority).decode()
     if args.file == "-":
-        token, note = _token(args, admin, lasts_s)
+        token, note = _token(args, api, lasts_s)
         for line in to_yaml(merged({}, name, server, token)).splitlines():
             render.out(line)
     else:
         path = _path(args.file)
         with _locked(path) as draft:  # a file that cannot be changed is noticed before there is a token
             config = _read(path)
-            token, note = _token(args, admin, lasts_s)
+            token, note = _token(args, api, lasts_s)
             _write(draft, path, to_yaml(merged(config, name, server, token)))
         render.out(f"kubectl uses {name} from now on ({path})")
         if (before := config.get("current-context")) and before != name:
@@ -90,23 +89,23 @@ def merged(config: dict[str, Any], name: str, server: dict[str, str], token: str
     return {"apiVersion": "v1", "kind": "Config", **config, **sections, "current-context": name}
 
 
-def _token(args: argparse.Namespace, admin: Transport, lasts_s: int) -> tuple[str, str]:
+def _token(args: argparse.Namespace, api: Api, lasts_s: int) -> tuple[str, str]:
     """Return a token and a sentence about it; only administrators can create one."""
     name, role, enters = args.user, args.role, args.exec
     is_usual = not (role or enters or args.on)
-    if not name and admin.context:
-        me = admin.get(MeView, "/v1/me")
+    if not name and api.context:
+        me = api.users.me()
         if me.role is not Granted.ADMIN and is_usual:
-            return context_files.read(admin.context).token, f"kubectl has your own token ({me.role.value})"
+            return context_files.read(api.context).token, f"kubectl has your own token ({me.role.value})"
         name = me.name
     elif not name and not is_usual:
         raise usage_error("--role, --exec and --on are the rights of a user", "--user NAME")
     elif not name:
         name = _ROBOT
-        if all(user.name != name for user in admin.get(UserList, "/v1/users").items):
+        if all(user.name != name for user in api.users.list().items):
             role, enters = Granted.ADMIN.value, True
-    user = users.known_or_new(admin, PrincipalKind.ROBOT, name, role, enters=enters, scope=args.on)
-    credential, token = users.new_token(admin, user.name, lasts_s)
+    user = users.known_or_new(api, PrincipalKind.ROBOT, name, role, enters=enters, scope=args.on)
+    credential, token = users.new_token(api, user.name, lasts_s)
     return token, (
         f"{user.name} ({user.role.value}) can use the token until {instant(credential.expires_ms)};"
         f" to revoke it: stratoswarm users revoke {credential.credential_id}"

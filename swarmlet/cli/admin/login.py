@@ -13,14 +13,13 @@ from swarmlet.cli.admin.token_options import WHOLE_COMMAND, server_of, token_of
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client import context_files
+from swarmlet.client.api import Api
 from swarmlet.client.context_files import LOCAL, ContextInfo
 from swarmlet.client.endpoints import There
 from swarmlet.client.inputs import piped_text
-from swarmlet.client.transport import Transport
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model.names import is_node_name, to_node_name, with_number
-from swarmlet.model.people import Granted, LoginRequest, LoginView, MeView
-from swarmlet.model.views import ClusterView
+from swarmlet.model.people import Granted, LoginRequest
 from swarmlet.system.private_files import save, sync
 from swarmlet.tokens.access import TOKEN, Invitation, digest_of, read_pasted_invitation, token_text
 
@@ -67,14 +66,14 @@ def _by_token(args: argparse.Namespace, render: Renderer) -> tuple[str, Granted,
     authority = _authority(Invitation(endpoints, pin, b""))
     from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
 
-    admin = Transport(There(endpoints, client_context(authority), token), say=render.say)
+    api = Api(There(endpoints, client_context(authority), token), say=render.say)
     try:
-        me = admin.get(MeView, "/v1/me")
+        me = api.users.me()
     except SwarmletError as failure:
         if failure.code != Code.OTHER_AUTHORITY or pin:
             raise
         raise error(failure.code, **failure.fields, instead=f"add --pin: {WHOLE_COMMAND}") from None
-    cluster = "cluster" if me.role is Granted.SCRAPER else admin.get(ClusterView, "/v1/cluster").name
+    cluster = "cluster" if me.role is Granted.SCRAPER else api.cluster.get().name
     name, facts = args.name or free_name(cluster, authority), ContextInfo(endpoints, cluster, me.name, 0)
     with context_files.drafted(authority, token) as draft:
         context_files.keep(draft, name, facts)
@@ -88,18 +87,18 @@ def _by_invitation(args: argparse.Namespace, render: Renderer) -> tuple[str, Gra
     from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
 
     secret = os.urandom(32)
-    admin = Transport(There(invitation.endpoints, client_context(authority)), say=render.say)
+    api = Api(There(invitation.endpoints, client_context(authority)), say=render.say)
     # A token that cannot be written is noticed before the invitation is used up.
     with context_files.drafted(authority, token_text(secret)) as draft:
         request = LoginRequest(code=invitation.code, digest=digest_of(secret))
-        account = admin.change(LoginView, "POST", "/v1/login", request)
+        account = api.users.login(request)
         name = args.name or free_name(account.cluster, authority)
         facts = ContextInfo(invitation.endpoints, account.cluster, account.user.name, account.expires_ms)
         context_files.keep(draft, name, facts)
     return name, account.user.role, facts
 
 
-def admitted(text: str, say: Callable[[str], None], kept: Path) -> tuple[Transport, str]:
+def admitted(text: str, say: Callable[[str], None], kept: Path) -> tuple[Api, str]:
     """Return a client for the cluster of an invitation, and the address of the cluster.
 
     Args:
@@ -124,15 +123,11 @@ def admitted(text: str, say: Callable[[str], None], kept: Path) -> tuple[Transpo
                 sync(directory)
     request = LoginRequest(code=invitation.code, digest=digest_of(secret))
     try:
-        Transport(There(invitation.endpoints, context), say=say).change(
-            LoginView, "POST", "/v1/login", request
-        )
+        Api(There(invitation.endpoints, context), say=say).users.login(request)
     except SwarmletError as failure:
         if failure.code != Code.INVITATION_OVER or not stored:
             raise
-    return Transport(There(invitation.endpoints, context, token_text(secret)), say=say), invitation.endpoints[
-        0
-    ]
+    return Api(There(invitation.endpoints, context, token_text(secret)), say=say), invitation.endpoints[0]
 
 
 def _read(text: str) -> Invitation:
@@ -168,7 +163,7 @@ def _authority(invitation: Invitation) -> str:
     from swarmlet.link.tls import der, unproven_context  # noqa: PLC0415 - loads OpenSSL
 
     unproven = There(invitation.endpoints, unproven_context())
-    text = b"".join(Transport(unproven).stream("/v1/ca")).decode("ascii", "replace")
+    text = b"".join(Api(unproven).cluster.authority()).decode("ascii", "replace")
     if hashlib.sha256(der(text)).digest() != invitation.pin:
         detail = "its authority is not the one that the invitation names"
         raise error(Code.OTHER_AUTHORITY, address=unproven.shown, detail=detail)

@@ -7,13 +7,13 @@ import contextlib
 import shlex
 import time
 from typing import Final
-from urllib.parse import urlencode
 
 from swarmlet.cli.admin.users import new_invitation
 from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.client.transport import ELECTING, Transport, part
+from swarmlet.client.api import Api
+from swarmlet.client.transport import ELECTING
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model.coordinators import (
     OF_NODES,
@@ -28,13 +28,10 @@ from swarmlet.model.people import (
     INVITED_S,
     Granted,
     PrincipalKind,
-    UserList,
     UserRequest,
-    UserView,
 )
 from swarmlet.tokens.access import Invitation, invitation_text
 
-_PATH: Final = "/v1/coordinators"
 #: The user as whom new coordinators log in.
 _ROBOT: Final = "coordinators"
 #: Seconds for a coordinator to restart as one of several.
@@ -77,7 +74,7 @@ def add_members(parser: Parser) -> None:
     parser.set_defaults(run=members)
 
 
-def members(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def members(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List or change the coordinators."""
     least, most, names = _NAMES[args.action]
     if not least <= len(args.names) <= most:
@@ -90,13 +87,13 @@ def members(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exi
         hint = "stratoswarm cluster members add NAME --votes-only"
         raise usage_error(detail, hint)
     if args.votes_only:
-        return _let_vote(args, admin, render)
+        return _let_vote(args, api, render)
     actions = {"ls": _ls, "add": _add, "remove": _remove, "replace": _replace, "handover": _hand_over}
-    return actions[args.action](args, admin, render)
+    return actions[args.action](args, api, render)
 
 
-def _ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
-    coordinators = admin.get(CoordinatorList, _PATH)
+def _ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    coordinators = api.coordinators.list()
     headers = ["NAME", "PART", "ANSWERS", "BEHIND", "ADDRESS", "NODES REACH IT AT", "VERSION"]
     render.emit(
         coordinators,
@@ -123,9 +120,9 @@ def _ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def _let_vote(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def _let_vote(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     (name,) = args.names
-    coordinators = admin.change(CoordinatorList, "POST", f"{_PATH}/votes", VoteRequest(node=name))
+    coordinators = api.coordinators.add_voter(VoteRequest(node=name))
     render.out(name)
     others = any(member.part is Part.ONLY_VOTES and member.name != name for member in coordinators.items)
     if is_odd(coordinators) or others:
@@ -135,32 +132,27 @@ def _let_vote(args: argparse.Namespace, admin: Transport, render: Renderer) -> E
     return Exit.DONE
 
 
-def _add(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
-    if not admin.change(CoordinatorList, "POST", f"{_PATH}/group").together:
+def _add(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    if not api.coordinators.prepare_group().together:
         render.say(
             "the coordinator starts anew, to keep its log together with others; nodes are back in seconds"
         )
-        _await_group(admin)
-    if all(user.name != _ROBOT for user in admin.get(UserList, "/v1/users").items):
-        admin.change(
-            UserView,
-            "POST",
-            "/v1/users",
-            UserRequest(name=_ROBOT, kind=PrincipalKind.ROBOT, role=Granted.ADMIN),
-        )
-    invitation, code = new_invitation(admin, _ROBOT, INVITED_S)
+        _await_group(api)
+    if all(user.name != _ROBOT for user in api.users.list().items):
+        api.users.add(UserRequest(name=_ROBOT, kind=PrincipalKind.ROBOT, role=Granted.ADMIN))
+    invitation, code = new_invitation(api, _ROBOT, INVITED_S)
     text = invitation_text(Invitation(invitation.endpoints, invitation.pin, code))
     render.say("run this on the other machine, once, within an hour; it gets all keys of the cluster:")
     render.out(text if args.quiet else f"stratoswarm up --join {text}")
     return Exit.DONE
 
 
-def _await_group(admin: Transport) -> None:
+def _await_group(api: Api) -> None:
     until = time.monotonic() + _PATIENCE_S
     while time.monotonic() < until:
         time.sleep(0.2)
         try:
-            if admin.get(CoordinatorList, _PATH).together:
+            if api.coordinators.list().together:
                 return
         except SwarmletError as failure:
             if failure.code not in {Code.COORDINATOR_NOT_RUNNING, *ELECTING}:
@@ -168,32 +160,32 @@ def _await_group(admin: Transport) -> None:
     raise error(Code.TIMED_OUT, what_waited="the coordinator to start anew", seconds=f"{_PATIENCE_S:g}")
 
 
-def _remove(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def _remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     (name,) = args.names
-    _agree(args, name, admin, render)
-    return _removed(admin.change(CoordinatorList, "DELETE", f"{_PATH}/{part(name)}"), name, render)
+    _agree(args, name, api, render)
+    return _removed(api.coordinators.remove(name), name, render)
 
 
-def _replace(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def _replace(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     old, new = args.names
-    _agree(args, old, admin, render)
-    if _leader(admin) == old:
-        let_lead(admin, new)
-    remaining = admin.change(CoordinatorList, "DELETE", f"{_PATH}/{part(old)}?{urlencode({'by': new})}")
+    _agree(args, old, api, render)
+    if _leader(api) == old:
+        let_lead(api, new)
+    remaining = api.coordinators.remove(old, by=new)
     return _removed(remaining, old, render)
 
 
-def _agree(args: argparse.Namespace, name: str, admin: Transport, render: Renderer) -> None:
+def _agree(args: argparse.Namespace, name: str, api: Api, render: Renderer) -> None:
     """Ask before a coordinator is removed; a node that only votes has no data that it could read."""
-    if args.yes or _only_votes(name, admin):
+    if args.yes or _only_votes(name, api):
         return
     warning = f"{name} keeps a copy of everything, and of all keys: delete it there"
     command = shlex.join(["stratoswarm", "cluster", "members", args.action, *args.names, "--yes"])
-    agree(warning, f"{warning}; remove it", command, admin, render)
+    agree(warning, f"{warning}; remove it", command, api, render)
 
 
-def _only_votes(name: str, admin: Transport) -> bool:
-    parts = (member.part for member in admin.get(CoordinatorList, _PATH).items if member.name == name)
+def _only_votes(name: str, api: Api) -> bool:
+    parts = (member.part for member in api.coordinators.list().items if member.name == name)
     return next(parts, None) in OF_NODES
 
 
@@ -203,22 +195,22 @@ def _removed(remaining: CoordinatorList, name: str, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def _hand_over(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
-    render.out(let_lead(admin, *args.names))
+def _hand_over(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    render.out(let_lead(api, *args.names))
     return Exit.DONE
 
 
-def let_lead(admin: Transport, name: str | None = None) -> str:
+def let_lead(api: Api, name: str | None = None) -> str:
     """Make another coordinator the leader, and return its name."""
-    previous = _leader(admin)
+    previous = _leader(api)
     if name == previous:
         return previous
-    admin.change(CoordinatorList, "POST", f"{_PATH}/lead", LeadRequest(name=name))
+    api.coordinators.hand_over(LeadRequest(name=name))
     until, leader, has_left = time.monotonic() + _PATIENCE_S, previous, False
     while time.monotonic() < until:
         time.sleep(0.2)
         with contextlib.suppress(SwarmletError):
-            leader = _leader(admin)
+            leader = _leader(api)
         has_left |= not leader
         if leader not in {previous, ""} or (name and leader and has_left):
             break
@@ -233,6 +225,6 @@ def let_lead(admin: Transport, name: str | None = None) -> str:
     return leader
 
 
-def _leader(admin: Transport) -> str:
-    coordinators = admin.get(CoordinatorList, _PATH).items
+def _leader(api: Api) -> str:
+    coordinators = api.coordinators.list().items
     return next((member.name for member in coordinators if member.part is Part.LEADS), "")

@@ -9,8 +9,8 @@ from typing import Final
 from swarmlet.cli.output.tables import Table
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
+from swarmlet.client.api import Api
 from swarmlet.client.polling import wait_until
-from swarmlet.client.transport import Transport
 from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.names import few
 from swarmlet.model.node_updates import (
@@ -23,7 +23,6 @@ from swarmlet.model.node_updates import (
 )
 from swarmlet.tokens.durations import length_of_time
 
-PATH: Final = "/v1/agents/update"
 _STATUS: Final = "stratoswarm nodes update --status"
 #: Most names in one line.
 _NAMED: Final = 8
@@ -91,7 +90,7 @@ def request_of(args: argparse.Namespace, nodes: tuple[str, ...] = ()) -> NodeUpd
     )
 
 
-def update(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def update(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Give nodes the cluster's agent by waves; the coordinator goes on when this command ends."""
     request = request_of(args, tuple(args.node))
     action = next((flag for flag in ("status", "stop", "retry") if getattr(args, flag)), None)
@@ -101,22 +100,22 @@ def update(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit
         )
         raise usage_error(detail, f"stratoswarm nodes update --{action}")
     if action == "status":
-        view = admin.get(NodeUpdateView, PATH)
+        view = api.agents.status()
     elif action is None:
-        view = admin.change(NodeUpdateView, "POST", PATH, request)
+        view = api.agents.update(request)
     else:
-        view = admin.change(NodeUpdateView, "POST", f"{PATH}/{action}")
+        view = api.agents.stop() if action == "stop" else api.agents.retry()
     if action in {"status", "stop"} or args.dry_run:
         render.emit(view, args.output, table=lambda _wide: _table(view), names=list)
         render.say(summary(view))
         return Exit.DONE
-    view = follow(view, admin, render, wait=not args.detach)
+    view = follow(view, api, render, wait=not args.detach)
     if args.output != "table":
         render.emit(view, args.output, table=lambda _wide: _table(view), names=list)
     return conclude(view, render)
 
 
-def follow(view: NodeUpdateView, admin: Transport, render: Renderer, *, wait: bool) -> NodeUpdateView:
+def follow(view: NodeUpdateView, api: Api, render: Renderer, *, wait: bool) -> NodeUpdateView:
     """Say what the nodes do until the update ends or waits for its window; return it then."""
     for note in view.notes:
         render.warn(note)
@@ -132,7 +131,7 @@ def follow(view: NodeUpdateView, admin: Transport, render: Renderer, *, wait: bo
         return now.state is not UpdateState.RUNNING or now.update_id != view.update_id
 
     return wait_until(
-        lambda: admin.get(NodeUpdateView, PATH),
+        api.agents.status,
         has_ended,
         timeout_s=None,
         late=lambda now: error(Code.NODE_UPDATE_UNDER_WAY, version=now.version),

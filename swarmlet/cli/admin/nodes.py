@@ -9,7 +9,7 @@ from swarmlet.cli.output.for_each import with_each
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age, gigabytes, instant, percent_of
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
 from swarmlet.errors import Exit, usage_error
 from swarmlet.model.brief import NodeRow, Page
 from swarmlet.model.gpus import spoken
@@ -17,14 +17,14 @@ from swarmlet.model.interpreter import explained, words
 from swarmlet.model.membership import RETURNED, Availability, NodeState
 from swarmlet.model.requests import AvailabilityRequest, LabelsRequest, ReadmitRequest, RenameRequest
 from swarmlet.model.spec import Mode
-from swarmlet.model.views import AssignmentView, NodeList, NodeView, RenamedView, RoundTripView, WorkloadList
+from swarmlet.model.views import AssignmentView, NodeList, NodeView
 from swarmlet.model.workload import AssignmentState
 
 #: Modes of workloads that a drained node still finishes.
 _TO_THEIR_END = frozenset({Mode.BATCH, Mode.CRON})
 
 _NODES = listing.ItemKind(
-    "/v1/nodes",
+    lambda api: api.nodes.page,
     NodeList,
     Page[NodeRow],
     lambda items, wide: tables.nodes(items, wide=wide),
@@ -56,12 +56,12 @@ def add_ls(parser: Parser) -> None:
     parser.set_defaults(run=ls)
 
 
-def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List nodes."""
     query = {"all": "true"} if args.all else {}
     if args.where:
         query["where"] = ",".join(args.where)
-    has_nodes = listing.show(_NODES, args, admin, render, **query)
+    has_nodes = listing.show(_NODES, args, api, render, **query)
     if not has_nodes and args.output in ("table", "wide"):
         hint = "no node has joined yet; next: stratoswarm cluster create-join-token"
         render.say("no node is like that; to see all: stratoswarm nodes ls" if args.where else hint)
@@ -76,9 +76,9 @@ def add_inspect(parser: Parser) -> None:
     parser.set_defaults(run=inspect)
 
 
-def inspect(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def inspect(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show one node: its state, since when and why, its hardware, and what the cluster may run there."""
-    node = admin.get(NodeView, f"/v1/nodes/{part(args.node)}")
+    node = api.nodes.get(args.node)
     if args.output in ("table", "wide"):
         for label, value in _facts(node):
             render.out(f"{label + ':':<14}{value}")
@@ -185,9 +185,9 @@ def add_rtt(parser: Parser) -> None:
     parser.set_defaults(run=rtt)
 
 
-def rtt(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def rtt(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show how one node sees another: its state by gossip and the round trip between them."""
-    view = admin.get(RoundTripView, f"/v1/nodes/{part(args.node)}/rtt/{part(args.other)}")
+    view = api.nodes.round_trip(args.node, args.other)
     trip = "-" if view.rtt_ms is None else f"{view.rtt_ms:.2f} ms"
     row = [view.node, view.to, view.state or "unknown", trip]
     render.emit(view, args.output, table=lambda _wide: (["NODE", "TO", "STATE", "RTT"], [row]), names=list)
@@ -215,15 +215,13 @@ def _add_leave_volumes(parser: Parser) -> None:
     )
 
 
-def rm(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def rm(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Remove nodes: their certificates are refused from now on and their work ends."""
-    return with_each(args.node, lambda name: _remove(name, args, admin, render), render)
+    return with_each(args.node, lambda name: _remove(name, args, api, render), render)
 
 
-def _remove(name: str, args: argparse.Namespace, admin: Transport, render: Renderer) -> None:
-    flags = {"block": args.block, "leave-volumes": args.leave_volumes}
-    query = "&".join(f"{flag}=true" for flag, is_set in flags.items() if is_set)
-    node = admin.change(NodeView, "DELETE", f"/v1/nodes/{part(name)}" + (f"?{query}" if query else ""))
+def _remove(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> None:
+    node = api.nodes.remove(name, block=args.block, leave_volumes=args.leave_volumes)
     render.out(node.name)
     render.say(f"removed {node.name}; the cluster refuses its certificate from now on")
     if node.profile.volumes:
@@ -242,9 +240,9 @@ def add_allow(parser: Parser) -> None:
     parser.set_defaults(run=allow)
 
 
-def allow(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def allow(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Allow the hardware of a removed node to join again, with a new token."""
-    node = admin.change(NodeView, "POST", f"/v1/nodes/{part(args.node)}/allow")
+    node = api.nodes.allow(args.node)
     render.out(node.name)
     render.say(f"the hardware of {node.name} may join again, with a new token")
     return Exit.DONE
@@ -263,10 +261,10 @@ def add_readmit(parser: Parser) -> None:
     parser.set_defaults(run=readmit)
 
 
-def readmit(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def readmit(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Allow a device that was away for too long to renew its certificate, or allow its node more."""
     allow = tuple(word.strip() for word in args.allow.split(",") if word.strip())
-    node = admin.change(NodeView, "POST", f"/v1/nodes/{part(args.node)}/readmit", ReadmitRequest(allow=allow))
+    node = api.nodes.readmit(args.node, ReadmitRequest(allow=allow))
     render.out(node.name)
     allowed = f"; the cluster may use its {', '.join(node.capabilities)}" if allow else ""
     render.say(f"{node.name} {readmitted(node.state)}{allowed}")
@@ -288,11 +286,11 @@ def add_rename(parser: Parser) -> None:
     parser.set_defaults(run=rename)
 
 
-def rename(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def rename(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Give a node another name."""
     # By its id: a request that is sent again must find the node, which has its new name by then.
-    node_uid = admin.get(NodeView, f"/v1/nodes/{part(args.node)}").node_uid
-    node = admin.change(RenamedView, "POST", f"/v1/nodes/{node_uid}/rename", RenameRequest(name=args.name))
+    node_uid = api.nodes.get(args.node).node_uid
+    node = api.nodes.rename(node_uid, RenameRequest(name=args.name))
     render.out(node.name)
     render.say(f"{node.was} is now {node.name}")
     if node.workloads:
@@ -312,12 +310,10 @@ def add_label(parser: Parser) -> None:
     parser.set_defaults(run=label)
 
 
-def label(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def label(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Set and remove labels."""
     changes = parse_labels(args.labels)
-    node = admin.change(
-        NodeView, "PATCH", f"/v1/nodes/{part(args.node)}/labels", LabelsRequest(labels=changes)
-    )
+    node = api.nodes.label(args.node, LabelsRequest(labels=changes))
     render.out(node.name)
     shown = ", ".join(f"{key}={value}" for key, value in sorted(node.labels.items()))
     render.say(f"{node.name} now has {shown or 'no labels'}")
@@ -351,43 +347,38 @@ def add_availability(parser: Parser, wanted: str) -> None:
         _add_leave_volumes(parser)
 
 
-def set_availability(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def set_availability(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Set whether nodes accept new work."""
 
     def set_one(name: str) -> None:
         if args.wanted is Availability.DRAINING and not args.leave_volumes:
-            _move_volumes(name, admin, render)
-        path = f"/v1/nodes/{part(name)}/availability"
+            _move_volumes(name, api, render)
         request = AvailabilityRequest(availability=args.wanted, leave_volumes=args.leave_volumes)
-        node = admin.change(NodeView, "POST", path, request)
+        node = api.nodes.set_availability(name, request)
         render.out(node.name)
         render.say(f"{node.name} is {node.availability}")
-        if args.wanted is Availability.DRAINING and (unfinished := _unfinished_work(admin, node)):
+        if args.wanted is Availability.DRAINING and (unfinished := _unfinished_work(api, node)):
             render.say(f"these go on there until their task or run has ended: {', '.join(unfinished)}")
 
     code = with_each(args.node, set_one, render)
-    if args.wanted is not Availability.ACTIVE and not _takes_work(admin):
+    if args.wanted is not Availability.ACTIVE and not _takes_work(api):
         render.warn(
             "no node takes new work now: work that ends or is moved waits; stratoswarm nodes uncordon NODE"
         )
     return code
 
 
-def _move_volumes(node: str, admin: Transport, render: Renderer) -> None:
+def _move_volumes(node: str, api: Api, render: Renderer) -> None:
     """Move the work that has volumes on a node to other nodes, with its data."""
     from swarmlet.client import transfers  # noqa: PLC0415 - other commands on nodes need none of it
 
-    if job := transfers.begin_move(admin, node):
-        render.say(transfers.follow(admin, render, job).stage)
+    if job := transfers.begin_move(api, node):
+        render.say(transfers.follow(api, render, job).stage)
 
 
-def _unfinished_work(admin: Transport, node: NodeView) -> list[str]:
+def _unfinished_work(api: Api, node: NodeView) -> list[str]:
     """Return the names of workloads that a drained node still finishes."""
-    workloads = (
-        workload
-        for workload in admin.get(WorkloadList, "/v1/workloads").items
-        if workload.spec.mode in _TO_THEIR_END
-    )
+    workloads = (workload for workload in api.workloads.list().items if workload.spec.mode in _TO_THEIR_END)
     return [
         workload.name
         for workload in workloads
@@ -399,7 +390,7 @@ def _runs_on(node: NodeView, assignment: AssignmentView) -> bool:
     return assignment.node_uid == node.node_uid and assignment.state is AssignmentState.RUNNING
 
 
-def _takes_work(admin: Transport) -> bool:
+def _takes_work(api: Api) -> bool:
     """Return whether any node accepts new work."""
-    nodes = admin.get(NodeList, "/v1/nodes").items
+    nodes = api.nodes.list().items
     return any(node.state is NodeState.READY and node.availability is Availability.ACTIVE for node in nodes)

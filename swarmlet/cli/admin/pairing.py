@@ -9,13 +9,14 @@ from collections.abc import Sequence
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
+from swarmlet.client.transport import part
 from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.pairing import read_code
 from swarmlet.model.refs import Named, matches, resolve
 from swarmlet.model.requests import ApproveRequest, PairingRequest
 from swarmlet.model.text import printable
-from swarmlet.model.views import ClusterView, PairingList, PairingView
+from swarmlet.model.views import PairingView
 
 #: A device asks every two seconds; a longer silence than this is no slow line any more.
 _SILENT_MS = 15_000
@@ -30,10 +31,10 @@ def add_discovery(parser: Parser) -> None:
     parser.set_defaults(run=discovery)
 
 
-def discovery(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def discovery(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Allow or refuse requests of devices without a join token; tokens work either way."""
     request = PairingRequest(on=args.state == "on")
-    cluster = admin.change(ClusterView, "POST", "/v1/cluster/pairing", request)
+    cluster = api.cluster.set_pairing(request)
     render.out("on" if cluster.pairing else "off")
     if cluster.pairing:
         render.say(
@@ -54,9 +55,9 @@ def add_pending(parser: Parser) -> None:
     parser.set_defaults(run=pending)
 
 
-def pending(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def pending(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List the devices that wait to be approved, with the code that each of them shows."""
-    pairings = admin.get(PairingList, "/v1/pairings")
+    pairings = api.tokens.pairings()
     render.emit(
         pairings,
         args.output,
@@ -113,10 +114,10 @@ def add_approve(parser: Parser) -> None:
     parser.set_defaults(run=approve)
 
 
-def approve(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def approve(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Approve the device that shows this code: the cluster sends it a token of its own, for one use."""
     which = args.which
-    waiting = _named_by_id(admin, which)
+    waiting = _named_by_id(api, which)
     if waiting is not None:
         which = waiting.pairing_id
         if not args.yes:
@@ -124,9 +125,7 @@ def approve(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exi
     elif read_code(which) is None:
         raise error(Code.PAIRING_NOT_FOUND, name=printable(which, 40))
     allow = tuple(word.strip() for word in args.allow.split(",") if word.strip())
-    device = admin.change(
-        PairingView, "POST", f"/v1/pairings/{part(which)}/approve", ApproveRequest(allow=allow)
-    )
+    device = api.tokens.approve(which, ApproveRequest(allow=allow))
     name = device.name
     render.out(name)
     if device.silent_ms > _SILENT_MS:
@@ -138,7 +137,7 @@ def approve(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exi
     return Exit.DONE
 
 
-def _named_by_id(admin: Transport, reference: str) -> PairingView | None:
+def _named_by_id(api: Api, reference: str) -> PairingView | None:
     """Return the waiting device with this id, or whose id begins so, if there is one.
 
     Six hexadecimal digits may also be a code. Where no device shows that code and an id begins so, the digits
@@ -148,7 +147,7 @@ def _named_by_id(admin: Transport, reference: str) -> PairingView | None:
         SwarmletError: ``SWL-400`` when it is empty, ``SWL-606`` when several ids fit.
     """
     part(reference)
-    waiting = {pairing.pairing_id: pairing for pairing in admin.get(PairingList, "/v1/pairings").items}
+    waiting = {pairing.pairing_id: pairing for pairing in api.tokens.pairings().items}
     code, ids = read_code(reference), [Named(pairing_id, pairing_id) for pairing_id in waiting]
     if code is not None and any(pairing.code == code for pairing in waiting.values()):
         return None
@@ -176,11 +175,11 @@ def add_deny(parser: Parser) -> None:
     parser.set_defaults(run=deny)
 
 
-def deny(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def deny(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Refuse a waiting device; the device gets the refusal, and may ask again with another code."""
-    waiting = _named_by_id(admin, args.which)
+    waiting = _named_by_id(api, args.which)
     which = part(waiting.pairing_id if waiting is not None else args.which)
-    device = admin.change(PairingView, "POST", f"/v1/pairings/{which}/deny")
+    device = api.tokens.deny(which)
     render.out(device.name)
     render.say(f"refused {device.name} at {device.seen}")
     return Exit.DONE

@@ -9,13 +9,12 @@ from swarmlet.cli.output.for_each import with_each
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age
+from swarmlet.client.api import Api
 from swarmlet.client.inputs import open_input
-from swarmlet.client.transport import Transport, part
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model.requests import MOST_SECRET, SecretRequest
 from swarmlet.model.spec import REGISTRY
-from swarmlet.model.uploads import KeyView, SecretList, SecretView
 
 
 def add_set(parser: Parser) -> None:
@@ -52,9 +51,9 @@ def add_rotate(parser: Parser) -> None:
     parser.set_defaults(run=rotate)
 
 
-def rotate(_args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def rotate(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Make the cluster encrypt with a new key, and print which values a holder of the old key can read."""
-    exposed = admin.change(KeyView, "POST", "/v1/cluster/key")
+    exposed = api.cluster.rotate_key()
     render.out("the cluster encrypts secrets and environment values with a new key from now on")
     render.say("what it stored before still opens, also in backups, and running work goes on")
     if exposed.secrets or exposed.workloads:
@@ -67,7 +66,7 @@ def rotate(_args: argparse.Namespace, admin: Transport, render: Renderer) -> Exi
     return Exit.DONE
 
 
-def set_secret(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def set_secret(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Store a value under a name, and update the workloads that use it."""
     if args.argument not in ([], ["-"]):  # not repeated: a terminal may be recorded
         detail = "the value of a secret is no argument: other users can read those, and your shell keeps them"
@@ -80,7 +79,7 @@ def set_secret(args: argparse.Namespace, admin: Transport, render: Renderer) -> 
     if value.endswith(b"\n") and value.count(b"\n") == 1 and host == args.name:
         render.warn("the value ends with a line break, which is part of it; without one:  printf %s VALUE")
     request = SecretRequest(value=value, update=not args.no_update)
-    secret = admin.change(SecretView, "PUT", f"/v1/secrets/{part(args.name)}", request)
+    secret = api.secrets.put(args.name, request)
     render.out(f"{secret.name} is set")
     if secret.updated:
         render.say(f"{', '.join(secret.updated)} will get it by an update")
@@ -126,9 +125,9 @@ def _unfit(detail: str) -> SwarmletError:
     return usage_error(detail, "stratoswarm secret set NAME --file FILE")
 
 
-def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List secrets without their values."""
-    secrets = admin.get(SecretList, "/v1/secrets")
+    secrets = api.secrets.list()
     now_ms = SystemClock().wall_ms()
 
     def table(_wide: bool) -> tuple[list[str], list[list[str]]]:
@@ -146,15 +145,15 @@ def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def remove(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Remove secrets that no workload needs."""
-    known = {secret.name for secret in admin.get(SecretList, "/v1/secrets").items}
+    known = {secret.name for secret in api.secrets.list().items}
     for name in args.name:
         if name not in known:  # before any of them is removed
             raise error(Code.SECRET_UNKNOWN, name=name)
 
     def remove_one(name: str) -> None:
-        secret = admin.change(SecretView, "DELETE", f"/v1/secrets/{part(name)}")
+        secret = api.secrets.remove(name)
         render.out(f"{secret.name} removed")
 
     return with_each(args.name, remove_one, render)

@@ -14,7 +14,7 @@ from swarmlet.cli.output import join_command, listing, recipes, tables
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import instant, whole
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
 from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.brief import Page, TokenRow
 from swarmlet.model.requests import MintRequest, RevokeRequest
@@ -27,7 +27,7 @@ _NO_AGENTS = (
     " .sig (of a release, or of  make programs) in STRATOSWARM_AGENTS_DIR"
 )
 _TOKENS = listing.ItemKind(
-    "/v1/tokens",
+    lambda api: api.tokens.page,
     TokenList,
     Page[TokenRow],
     lambda items, _wide: tables.tokens(items),
@@ -35,7 +35,7 @@ _TOKENS = listing.ItemKind(
 )
 #: With limits and joined nodes, which only whole items have.
 _WIDE = listing.ItemKind(
-    "/v1/tokens",
+    lambda api: api.tokens.page,
     TokenList,
     Page[TokenView],
     lambda items, _wide: tables.wide_tokens(items),
@@ -104,14 +104,14 @@ def add_create(parser: Parser) -> None:
     parser.set_defaults(run=create)
 
 
-def mint(admin: Transport, request: Callable[..., MintRequest]) -> tuple[MintedView, str]:
+def mint(api: Api, request: Callable[..., MintRequest]) -> tuple[MintedView, str]:
     """Mint a token. ``request`` builds the request from the public key; the private key stays here."""
     seed = TokenSeed.generate()
-    minted = admin.change(MintedView, "POST", "/v1/tokens", request(public_key=seed.public_key))
+    minted = api.tokens.create(request(public_key=seed.public_key))
     return minted, seed.assemble(minted.signed)
 
 
-def create(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def create(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Mint a token and show it."""
     request = partial(
         MintRequest,
@@ -126,14 +126,14 @@ def create(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit
         labels=dict(map(_label, args.label)) or UNSET,
         replace=UNSET if args.replace is None else args.replace,
     )
-    minted, token = mint(admin, request)
+    minted, token = mint(api, request)
     if args.output == "json":
         import json  # noqa: PLC0415 - only for -o json
 
         render.lines(json.dumps(_as_json(minted, token), indent=2))
     elif args.output in join_command.LINES:
         if minted.installer is None:
-            admin.change(TokenView, "POST", f"/v1/tokens/{minted.jti}/revoke", RevokeRequest())
+            api.tokens.revoke(minted.jti, RevokeRequest())
             raise error(Code.NO_LINE)
         render.lines(lines(minted, token)[args.output])
         render.say(_revocable(minted))
@@ -264,12 +264,12 @@ def add_ls(parser: Parser) -> None:
     parser.set_defaults(run=ls)
 
 
-def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List tokens."""
     if args.output == "wide":
-        listing.show(_WIDE, args, admin, render)
+        listing.show(_WIDE, args, api, render)
     else:
-        listing.show(_TOKENS, args, admin, render)
+        listing.show(_TOKENS, args, api, render)
     return Exit.DONE
 
 
@@ -281,9 +281,9 @@ def add_inspect(parser: Parser) -> None:
     parser.set_defaults(run=inspect)
 
 
-def inspect(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def inspect(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show one token: its limits, its uses and the nodes that joined with it."""
-    token = admin.get(TokenView, f"/v1/tokens/{part(args.id)}")
+    token = api.tokens.get(args.id)
     render.emit(
         token,
         args.output,
@@ -301,11 +301,9 @@ def add_revoke(parser: Parser) -> None:
     parser.set_defaults(run=revoke)
 
 
-def revoke(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def revoke(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Refuse further uses of a token."""
-    token = admin.change(
-        TokenView, "POST", f"/v1/tokens/{part(args.id)}/revoke", RevokeRequest(cascade=args.cascade)
-    )
+    token = api.tokens.revoke(args.id, RevokeRequest(cascade=args.cascade))
     render.out(token.jti)
     removed = len(token.nodes) if args.cascade else 0
     render.say(

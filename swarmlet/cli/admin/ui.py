@@ -27,12 +27,11 @@ from swarmlet.cli.output import recipes
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error, invalid_request, usage_error
 from swarmlet.model.people import PrincipalKind
 from swarmlet.model.requests import MintRequest
-from swarmlet.model.views import ClusterView
 from swarmlet.system.port_holders import holder_of
 from swarmlet.tokens.durations import length_of_time
 
@@ -55,17 +54,17 @@ def add_ui(parser: Parser) -> None:
     parser.set_defaults(run=ui)
 
 
-def ui(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def ui(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Serve the dashboard until interrupted, or print the address of the coordinator's."""
     if args.link:
-        return link(args, admin, render)
+        return link(args, api, render)
     for option in ("role", "name", "expires"):
         if getattr(args, option):
             raise usage_error(f"--{option} needs --link", "stratoswarm ui --link")
-    cluster = admin.get(ClusterView, "/v1/cluster")  # a failure is printed here, not in the browser
+    cluster = api.cluster.get()  # a failure is printed here, not in the browser
     with _listener(args.port) as listener:
         render.say(f"the dashboard of {cluster.name}; end it with Ctrl+C")
-        asyncio.run(_serve(listener, admin, render, is_opened=not args.no_browser))
+        asyncio.run(_serve(listener, api, render, is_opened=not args.no_browser))
     return Exit.DONE
 
 
@@ -87,7 +86,7 @@ def _listener(port: int) -> socket.socket:
     return listener
 
 
-async def _serve(listener: socket.socket, admin: Transport, render: Renderer, *, is_opened: bool) -> None:
+async def _serve(listener: socket.socket, api: Api, render: Renderer, *, is_opened: bool) -> None:
     """Serve the page and print its address, and a new one whenever the user presses Enter."""
     from swarmlet.coordinator.dashboard.relay import Behind, Relay  # noqa: PLC0415 - loads the HTTP server
     from swarmlet.coordinator.dashboard.sessions import Sessions  # noqa: PLC0415
@@ -98,9 +97,9 @@ async def _serve(listener: socket.socket, admin: Transport, render: Renderer, *,
     def address() -> str:
         return f"http://{_HERE}:{port}/#t={sessions.new_code()}"
 
-    way = admin.way
+    way = api.way
     behind = Behind(way.shown, way.context, way.headers)
-    relay = Relay(behind, sessions, f"{_HERE}:{port}", partial(invite, admin))
+    relay = Relay(behind, sessions, f"{_HERE}:{port}", partial(invite, api))
     async with relay.serving(listener):
         render.out(address())
         if is_opened and _has_screen():
@@ -138,14 +137,14 @@ def _has_screen() -> bool:
 LIFE: Final = "90d"
 
 
-def link(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def link(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Print an address that works once, also as a QR code. The browser exchanges its code for a token."""
     lasts_s = length_of_time(args.expires or LIFE)
-    if not admin.get(ClusterView, "/v1/cluster").api:
+    if not api.cluster.get().api:
         raise error(Code.API_OFF)
     role = args.role if args.name else args.role or "viewer"
-    user = known_or_new(admin, PrincipalKind.ROBOT, args.name or f"screen-{role}", role)
-    invitation, code = new_invitation(admin, user.name, lasts_s)
+    user = known_or_new(api, PrincipalKind.ROBOT, args.name or f"screen-{role}", role)
+    invitation, code = new_invitation(api, user.name, lasts_s)
     address = f"https://{invitation.endpoints[0]}/#i={base64.urlsafe_b64encode(code).decode().rstrip('=')}"
     render.say(
         f"open this there, once, within an hour; that browser is {user.name} ({user.role.value}) then:"
@@ -179,7 +178,7 @@ class Invitation(msgspec.Struct):
     forms: dict[str, str]
 
 
-def invite(admin: Transport, body: bytes) -> bytes:
+def invite(api: Api, body: bytes) -> bytes:
     """Return an invitation as JSON.
 
     Raises:
@@ -189,7 +188,7 @@ def invite(admin: Transport, body: bytes) -> bytes:
         request = msgspec.json.decode(body, type=Wishes)
     except (msgspec.MsgspecError, UnicodeError) as failure:
         raise invalid_request(str(failure), "open the page anew") from None
-    minted, token = tokens.mint(admin, partial(MintRequest, **msgspec.structs.asdict(request)))
+    minted, token = tokens.mint(api, partial(MintRequest, **msgspec.structs.asdict(request)))
     invitation = tokens.invitation(minted, token)
     forms = {name: recipe(invitation).rstrip() for name, recipe in recipes.RECIPES.items()}
     forms |= tokens.lines(minted, token)

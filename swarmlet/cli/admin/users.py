@@ -10,7 +10,7 @@ from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age, instant
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.people import (
@@ -20,7 +20,6 @@ from swarmlet.model.people import (
     GrantRequest,
     PrincipalKind,
     Proof,
-    UserList,
     UserRequest,
     UserView,
 )
@@ -129,9 +128,9 @@ def _add_yes(parser: Parser) -> None:
     )
 
 
-def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List people and robots with their tokens."""
-    users = admin.get(UserList, "/v1/users")
+    users = api.users.list()
     now_ms = SystemClock().wall_ms()
 
     def table(_wide: bool) -> tuple[list[str], list[list[str]]]:
@@ -170,37 +169,37 @@ def _used(credential: CredentialView, now_ms: int) -> str:
     return "-" if credential.used_ms is None else f"{age(max(0, now_ms - credential.used_ms))} ago"
 
 
-def invite(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def invite(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Make an invitation for a person, who logs in with it."""
     lasts_s = length_of_time(args.expires)
-    user = known_or_new(admin, PrincipalKind.PERSON, args.name, args.role, enters=args.exec, scope=args.on)
-    invitation, code = new_invitation(admin, user.name, lasts_s)
+    user = known_or_new(api, PrincipalKind.PERSON, args.name, args.role, enters=args.exec, scope=args.on)
+    invitation, code = new_invitation(api, user.name, lasts_s)
     text = invitation_text(Invitation(invitation.endpoints, invitation.pin, code))
     render.say(f"{user.name} ({user.role.value}) runs this on the other machine, once, within an hour:")
     render.out(text if args.quiet else f"stratoswarm login {text}")
     return Exit.DONE
 
 
-def new_invitation(admin: Transport, name: str, lasts_s: int) -> tuple[CredentialView, bytes]:
+def new_invitation(api: Api, name: str, lasts_s: int) -> tuple[CredentialView, bytes]:
     """Create an invitation for a user; return it with its code, which the cluster does not store."""
     code = os.urandom(16)
     request = CredentialRequest(digest=digest_of(code), proof=Proof.INVITATION, lasts_s=lasts_s)
-    return admin.change(CredentialView, "POST", f"/v1/users/{part(name)}/credentials", request), code
+    return api.users.add_credential(name, request), code
 
 
-def new_token(admin: Transport, name: str, lasts_s: int) -> tuple[CredentialView, str]:
+def new_token(api: Api, name: str, lasts_s: int) -> tuple[CredentialView, str]:
     """Create a token for a user; return it with its text, which the cluster does not store."""
     secret = os.urandom(32)
     request = CredentialRequest(digest=digest_of(secret), lasts_s=lasts_s)
-    credential = admin.change(CredentialView, "POST", f"/v1/users/{part(name)}/credentials", request)
+    credential = api.users.add_credential(name, request)
     return credential, token_text(secret)
 
 
-def token(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def token(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Create a token for a program and show it, this once."""
     lasts_s = length_of_time(args.expires)
-    user = known_or_new(admin, PrincipalKind.ROBOT, args.name, args.role, enters=args.exec, scope=args.on)
-    credential, text = new_token(admin, user.name, lasts_s)
+    user = known_or_new(api, PrincipalKind.ROBOT, args.name, args.role, enters=args.exec, scope=args.on)
+    credential, text = new_token(api, user.name, lasts_s)
     render.out(text)
     until = instant(credential.expires_ms)
     render.say(f"{user.name} ({user.role.value}) can use it until {until}; it is not shown again")
@@ -214,7 +213,7 @@ def token(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
 
 
 def known_or_new(  # noqa: PLR0913 - as the options are
-    admin: Transport,
+    api: Api,
     kind: PrincipalKind,
     name: str,
     role: str | None,
@@ -229,13 +228,13 @@ def known_or_new(  # noqa: PLR0913 - as the options are
     Raises:
         SwarmletError: ``SWL-400`` for a new user without a role, ``SWL-708`` for a user with other rights.
     """
-    known = next((user for user in admin.get(UserList, "/v1/users").items if user.name == name), None)
+    known = next((user for user in api.users.list().items if user.name == name), None)
     if known is None:
         if role is None:
             detail = f"nobody is called {name} yet, so say what they may do"
             raise usage_error(detail, f"--role {' | '.join(ROLES)}")
         request = UserRequest(name=name, kind=kind, role=Granted(role), exec=enters, scope=scope or "")
-        return admin.change(UserView, "POST", "/v1/users", request)
+        return api.users.add(request)
     if (
         role not in {None, known.role.value}
         or (enters and not known.exec)
@@ -245,37 +244,37 @@ def known_or_new(  # noqa: PLR0913 - as the options are
     return known
 
 
-def grant(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def grant(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Give somebody another role."""
     if args.role != Granted.ADMIN:
-        _confirm_last_admin(args, admin, render)
+        _confirm_last_admin(args, api, render)
     request = GrantRequest(role=Granted(args.role), exec=args.exec, scope=args.on)
-    user = admin.change(UserView, "POST", f"/v1/users/{part(args.name)}/grant", request)
+    user = api.users.grant(args.name, request)
     inside = "may" if user.exec else "may not"
     where = f" on nodes with {user.scope}" if user.scope else ""
     render.out(f"{user.name} has the role {user.role.value}{where} and {inside} go inside replicas")
     return Exit.DONE
 
 
-def remove(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Remove somebody, with all their tokens."""
-    _confirm_last_admin(args, admin, render)
-    admin.change(UserList, "DELETE", f"/v1/users/{part(args.name)}")
+    _confirm_last_admin(args, api, render)
+    api.users.remove(args.name)
     render.out(f"{args.name} removed")
     return Exit.DONE
 
 
-def _confirm_last_admin(args: argparse.Namespace, admin: Transport, render: Renderer) -> None:
+def _confirm_last_admin(args: argparse.Namespace, api: Api, render: Renderer) -> None:
     """Ask for consent before nobody can administer the cluster from another machine."""
-    admins = [user.name for user in admin.get(UserList, "/v1/users").items if user.role is Granted.ADMIN]
+    admins = [user.name for user in api.users.list().items if user.role is Granted.ADMIN]
     if admins == [args.name] and not args.yes:
         left = "only root and the coordinator's user, on its machine, can administer the cluster after this"
         warning = f"{args.name} is the last administrator: {left}"
-        agree(warning, f"{warning}; go on", "stratoswarm users invite NAME --role admin", admin, render)
+        agree(warning, f"{warning}; go on", "stratoswarm users invite NAME --role admin", api, render)
 
 
-def revoke(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def revoke(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Revoke one token; its open connections end."""
-    admin.change(UserList, "DELETE", f"/v1/credentials/{part(args.id)}")
+    api.users.revoke(args.id)
     render.out(f"{args.id} revoked")
     return Exit.DONE

@@ -11,10 +11,10 @@ from pathlib import Path
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
+from swarmlet.client.api import Api
 from swarmlet.client.transfers import Progress, converse, follow
-from swarmlet.client.transport import Transport, part
 from swarmlet.errors import Exit, usage_error
-from swarmlet.model.backups import BackedUpRequest, BackupPlan, BackupRequest, ExportRequest, TransferList
+from swarmlet.model.backups import BackedUpRequest, BackupPlan, BackupRequest, ExportRequest
 from swarmlet.model.names import few
 from swarmlet.model.sizes import amount
 from swarmlet.transfer import archive
@@ -48,25 +48,24 @@ def add_backup(parser: Parser) -> None:
     parser.set_defaults(run=backup)
 
 
-def backup(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Back up an application, which is paused for a moment."""
     _refuse_contradictions(args)
-    route = f"/v1/backups/{part(args.app)}"
     if args.folder:
         request = BackupRequest(folder=args.folder, node=args.node, keep=args.keep or 0)
-        (job,) = admin.change(TransferList, "POST", route, request).items
-        render.out(follow(admin, render, job).stage)
+        (job,) = api.volumes.back_up(args.app, request).items
+        render.out(follow(api, render, job).stage)
         place = f"--folder {args.folder}{args.node and ' --node '}{args.node}"
         name = job.name.rpartition(" ")[2]
         render.say(f"to bring it back:  stratoswarm volume restore {name} {place}")
         return Exit.DONE
-    plan = admin.get(BackupPlan, route)
+    plan = api.volumes.backup_plan(args.app)
     path = _path_of(args, plan)
     with staging(archive.staging_path(str(path.parent), plan.name)) as staged:
         try:
             for source in plan.sources:
                 work = partial(receive_into, staged, Progress(f"from {source}", render))
-                converse(admin, render, f"{route}/export", ExportRequest(source=source), work)
+                converse(partial(api.volumes.export, args.app, ExportRequest(source=source)), render, work)
         except KeyboardInterrupt:
             render.say(f"the same command goes on with what is in {staged.path}")
             raise
@@ -78,7 +77,7 @@ def backup(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit
         render.warn(warning)
     if deleted:
         render.say(f"deleted {few(deleted, 3)}")
-    admin.change(TransferList, "POST", f"{route}/done", BackedUpRequest(made_ms=plan.now_ms))
+    api.volumes.record_backup(args.app, BackedUpRequest(made_ms=plan.now_ms))
     return Exit.DONE
 
 

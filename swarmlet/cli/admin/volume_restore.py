@@ -21,7 +21,7 @@ from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import instant
 from swarmlet.client import transfers
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
 from swarmlet.client.uploads import Local, bring
 from swarmlet.client.wait import is_over
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
@@ -41,8 +41,6 @@ from swarmlet.model.redeploy_request import as_copy, differences_of_copy, image_
 from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.sizes import amount
 from swarmlet.model.spec import File
-from swarmlet.model.uploads import ImageList, ImageView
-from swarmlet.model.views import WorkloadList
 from swarmlet.transfer.archive import Archive, check_archive
 from swarmlet.transfer.backup_fetch import write_backup
 from swarmlet.transfer.messages import Tree
@@ -85,14 +83,14 @@ def add_restore(parser: Parser) -> None:
     parser.set_defaults(run=restore)
 
 
-def restore(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def restore(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Check a backup, send its volumes to nodes, and deploy its application as it was."""
     if args.name is not None and not is_node_name(args.name):
         hint = f"--as {to_node_name(args.name) or 'shop-copy'}"
         raise usage_error("--as takes a name of small letters, digits and hyphens", hint)
     if args.node and not args.folder:
         raise usage_error("--node names the node that lends a folder", f"--to {args.node}  restores on it")
-    with _fetched(args, admin, render) if args.folder else _opened(args.file) as (file, backup):
+    with _fetched(args, api, render) if args.folder else _opened(args.file) as (file, backup):
         manifest = backup.manifest
         trees = [tree.name for tree in manifest.trees if tree.name != APPLICATION]
         if odd := next((tree for tree in trees if tree.count("/") != _TREE_DEPTH), None):
@@ -125,21 +123,21 @@ def restore(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exi
             identities=_identities(backup, file, only_workload) or UNSET,
         )
         render.say(f"{file} is whole: {manifest.name} as of {instant(manifest.made_ms)}")
-        request, plan = _planned(admin, render, request, partial(_advice, args, file, trees), is_copy=is_copy)
+        request, plan = _planned(api, render, request, partial(_advice, args, file, trees), is_copy=is_copy)
         if is_copy:
-            _refuse_other_application(admin, request)
+            _refuse_other_application(api, request)
         for source in sources:
             _say_place(render, source, plan)
-        images = _images_to_name(admin, render, images, keeps_present=bool(args.only))
+        images = _images_to_name(api, render, images, keeps_present=bool(args.only))
         if args.dry_run:
             return Exit.DONE
-        _bring_content(admin, backup)
-        transfers.send_volumes(admin, render, plan, sources)
+        _bring_content(api, backup)
+        transfers.send_volumes(api, render, plan, sources)
         for name, digest in images.items():
-            admin.change(ImageView, "POST", "/v1/images", ImageRequest(name=name, digest=digest))
-    job = transfers.finish_restore(admin, render, request, plan)
+            api.images.push(ImageRequest(name=name, digest=digest))
+    job = transfers.finish_restore(api, render, request, plan)
     render.out(f"{args.name or manifest.name} is restored")
-    return Exit.DONE if args.detach else follow_changes(job.changes, admin, render, None)
+    return Exit.DONE if args.detach else follow_changes(job.changes, api, render, None)
 
 
 @contextlib.contextmanager
@@ -159,18 +157,18 @@ def _opened(path: str) -> Iterator[tuple[str, Archive]]:
 
 
 @contextlib.contextmanager
-def _fetched(args: argparse.Namespace, admin: Transport, render: Renderer) -> Iterator[tuple[str, Archive]]:
+def _fetched(args: argparse.Namespace, api: Api, render: Renderer) -> Iterator[tuple[str, Archive]]:
     """Yield a backup of a lent folder with its name; it is a temporary file of this machine meanwhile."""
     if "/" in args.folder:
         hint = "the name is that in  SWARM_FOLDERS=NAME=/PATH  of the node"
         raise usage_error("--folder takes the name under which a node lends a folder, and no path", hint)
-    path = f"/v1/backups/{part(Path(args.file).name or args.file)}/fetch"
     request = FetchRequest(folder=args.folder, node=args.node)
+    connect = partial(api.volumes.fetch_backup, Path(args.file).name or args.file, request)
     with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryFile() as file:
         try:
             with staging(f"{folder}/backup") as staged:
                 progress = transfers.Progress(f"from {args.folder}", render)
-                transfers.converse(admin, render, path, request, partial(receive_into, staged, progress))
+                transfers.converse(connect, render, partial(receive_into, staged, progress))
                 name = write_backup(staged, file)
         except SwarmletError as failure:
             if failure.code == Code.NO_ROOM_FOR_COPY:
@@ -225,13 +223,13 @@ def _advice(args: argparse.Namespace, file: str, trees: Sequence[str], fields: M
     return f"{command}{only}  restores only what is missing;  {_OVER_DATA}"
 
 
-def _refuse_other_application(admin: Transport, request: RestoreRequest) -> None:
+def _refuse_other_application(api: Api, request: RestoreRequest) -> None:
     """Refuse a copy that would become part of an application, or replace its workloads unasked."""
     deployment = request.deployment
     own = {workload.name for workload in deployment.workloads}
     present = {
         item.spec.own_name
-        for item in admin.get(WorkloadList, "/v1/workloads").items
+        for item in api.workloads.list().items
         if (item.spec.app == deployment.app if deployment.app else item.spec.name in own)
         and not is_over(item)
     }
@@ -256,12 +254,10 @@ def _tree_of(tree: str, workload: str) -> str:
 
 
 def _images_to_name(
-    admin: Transport, render: Renderer, images: Mapping[str, str], *, keeps_present: bool
+    api: Api, render: Renderer, images: Mapping[str, str], *, keeps_present: bool
 ) -> dict[str, str]:
     """Return the pushed images of a backup that get their names; warn of each name that means another now."""
-    present = (
-        {image.name: image.digest for image in admin.get(ImageList, "/v1/images").items} if images else {}
-    )
+    present = {image.name: image.digest for image in api.images.list().items} if images else {}
     named = {
         name: digest for name, digest in images.items() if not (keeps_present and short_name(name) in present)
     }
@@ -292,7 +288,7 @@ def _read(backup: Archive, path: str, kind: type[_Value], file: str) -> _Value:
 
 
 def _planned(
-    admin: Transport,
+    api: Api,
     render: Renderer,
     request: RestoreRequest,
     advice: Callable[[Mapping[str, str]], str],
@@ -301,13 +297,13 @@ def _planned(
 ) -> tuple[RestoreRequest, RestorePlan]:
     """Return the request with its plan; a copy goes without the ports if another workload has one."""
     try:
-        return request, transfers.plan_restore(admin, request, advice)
+        return request, transfers.plan_restore(api, request, advice)
     except SwarmletError as refusal:
         if refusal.code != Code.PORT_PUBLISHED or not is_copy:
             raise
         render.warn(f"{refusal.what}, so the copy opens no port;  stratoswarm port-forward  reaches it")
     request = replace(request, deployment=unpublished(request.deployment))
-    return request, transfers.plan_restore(admin, request, advice)
+    return request, transfers.plan_restore(api, request, advice)
 
 
 def _say_place(render: Renderer, source: transfers.Source, plan: RestorePlan) -> None:
@@ -318,11 +314,11 @@ def _say_place(render: Renderer, source: transfers.Source, plan: RestorePlan) ->
         render.warn(f"{workload}/{name} is left out: this cluster has no node {place.removeprefix('on-')}")
 
 
-def _bring_content(admin: Transport, backup: Archive) -> None:
+def _bring_content(api: Api, backup: Archive) -> None:
     """Upload the files and the parts of pushed images that the coordinator lacks."""
     entries = [item.entry for item in backup.items(APPLICATION)]
     for entry in entries:
         folder, _, digest = entry.path.decode(errors="replace").partition("/")
         if folder == CONTENT and digest:
             read = partial(_content, backup, f"{CONTENT}/{digest}")
-            bring(admin, Local(File(path=digest, digest=digest, size=entry.size), digest, read))
+            bring(api, Local(File(path=digest, digest=digest, size=entry.size), digest, read))

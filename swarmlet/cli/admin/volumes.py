@@ -8,12 +8,12 @@ from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import age, whole
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error
 from swarmlet.model.names import to_node_name
 from swarmlet.model.sizes import amount
-from swarmlet.model.volume_list import VolumeList, VolumeView
+from swarmlet.model.volume_list import VolumeView
 
 
 def add_ls(parser: Parser) -> None:
@@ -37,9 +37,9 @@ def add_rm(parser: Parser) -> None:
     parser.set_defaults(run=remove)
 
 
-def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List volumes."""
-    volumes = admin.get(VolumeList, "/v1/volumes")
+    volumes = api.volumes.list()
     now_ms = SystemClock().wall_ms()
 
     def is_unmeasured(volume: VolumeView) -> bool:
@@ -76,9 +76,9 @@ def ls(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def remove(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Remove volumes, once the user has agreed."""
-    volumes = _selected(args, admin.get(VolumeList, "/v1/volumes").items)
+    volumes = _selected(args, api.volumes.list().items)
     for volume in volumes:
         if volume.used_by is not None:
             raise error(
@@ -94,13 +94,12 @@ def remove(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit
                 f"up the lost data of {summary}",
                 "stratoswarm volume restore FILE  brings a backup",
             )
-            agree(f"this gives {what}", f"give {what}, and begin empty", otherwise, admin, render)
+            agree(f"this gives {what}", f"give {what}, and begin empty", otherwise, api, render)
         else:
             what, otherwise = f"the data in {summary}", "stratoswarm cp  copies data out first"
-            agree(f"this destroys {what}", f"destroy {what}", otherwise, admin, render)
+            agree(f"this destroys {what}", f"destroy {what}", otherwise, api, render)
     for volume in volumes:
-        path = "/".join(map(part, (volume.workload, str(volume.replica), volume.name)))
-        admin.change(VolumeList, "DELETE", f"/v1/nodes/{part(volume.node_uid)}/volumes/{path}")
+        api.volumes.remove(volume.node_uid, volume.workload, volume.replica, volume.name)
         render.out(f"{_full_name(volume)} on {volume.node} removed")
     return Exit.DONE
 

@@ -6,6 +6,7 @@ Tables and names need brief rows only. JSON and YAML are one value, which is req
 from __future__ import annotations
 
 import argparse
+import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Any, Generic, NamedTuple, TypeVar
@@ -15,13 +16,14 @@ from msgspec import UNSET
 
 from swarmlet.cli.output import tables
 from swarmlet.cli.output.tables import Table
-from swarmlet.cli.render import Renderer, layout
-from swarmlet.client.polling import show_updates
-from swarmlet.client.transport import Transport
+from swarmlet.cli.render import OutputLine, Renderer, layout
+from swarmlet.client.api import Api
+from swarmlet.client.transport import riding
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.brief import Page
 from swarmlet.model.text import printable
 
+T = TypeVar("T")
 Row = TypeVar("Row")
 Listed = TypeVar("Listed", bound=msgspec.Struct)
 
@@ -34,7 +36,7 @@ class ItemKind(NamedTuple, Generic[Row]):
     """A kind of items that commands list.
 
     Attributes:
-        path: The route.
+        route: Returns the method that fetches a page.
         whole: The type of the whole answer.
         page: The type of a page of it.
         table: Returns headers and rows for some items, given whether the table is a wide one.
@@ -43,7 +45,7 @@ class ItemKind(NamedTuple, Generic[Row]):
         narrow: Returns those of some items that are to be shown.
     """
 
-    path: str
+    route: Callable[[Api], Callable[..., Any]]
     whole: type[Any]
     page: type[Page[Row]]
     table: Callable[[Sequence[Row], bool], Table]
@@ -52,14 +54,12 @@ class ItemKind(NamedTuple, Generic[Row]):
     narrow: Callable[[Sequence[Any]], tuple[Any, ...]] = tuple
 
 
-def show(
-    kind: ItemKind[Row], args: argparse.Namespace, admin: Transport, render: Renderer, **query: str
-) -> bool:
+def show(kind: ItemKind[Row], args: argparse.Namespace, api: Api, render: Renderer, **query: str) -> bool:
     """List in the format ``args.output``, for ever with ``args.watch``; return whether there was an item."""
     output, is_watched = args.output, getattr(args, "watch", False)
     if output in {"json", "yaml"}:
         listing = show_updates(
-            lambda: _narrowed(kind, admin.get(kind.whole, kind.path, **query)),
+            lambda: _narrowed(kind, kind.route(api)(kind.whole, **query)),
             lambda view: _put_whole(view, output, render),
             again=is_watched,
             render=render,
@@ -67,34 +67,57 @@ def show(
         return bool(listing.items)
     if is_watched:
         show_updates(
-            lambda: _joined(pages(kind, admin, **query)),
+            lambda: _joined(pages(kind, api, **query)),
             lambda page: _put(kind, [page], output, render),
             again=True,
             render=render,
         )
-    parts = pages(kind, admin, **query)
+    parts = pages(kind, api, **query)
     first = next(parts)
     _put(kind, chain([first], parts), output, render)
     return bool(first.items)
 
 
-def pages(kind: ItemKind[Row], admin: Transport, **query: str) -> Iterator[Page[Row]]:
+def show_updates(fetch: Callable[[], T], show: Callable[[T], None], *, again: bool, render: Renderer) -> T:
+    """Fetch and show once; with ``again`` fetch every second and show changes, until interrupted.
+
+    Returns:
+        The value that was fetched last.
+    """
+    previous: list[OutputLine] | None = None
+    while True:
+        value = fetch()
+        if previous is None and again:
+            fetch = riding(fetch, render.say)
+        with render.hold_back() as lines:
+            show(value)
+        if lines != previous:
+            if again:
+                render.clear()
+            render.write(lines)
+            previous = lines
+        if not again:
+            return value
+        time.sleep(1)
+
+
+def pages(kind: ItemKind[Row], api: Api, **query: str) -> Iterator[Page[Row]]:
     """Yield a listing page by page, at least one page.
 
     Raises:
         SwarmletError: As :meth:`Transport.get`.
     """
-    paged = {**query, "view": kind.view}
+    fetch, paged = kind.route(api), {**query, "view": kind.view}
     try:
-        page = admin.get(kind.page, kind.path, limit=str(FIRST), **paged)
+        page = fetch(kind.page, limit=str(FIRST), **paged)
     except SwarmletError as refusal:
         if refusal.code != Code.REQUEST_REFUSED:
             raise
         # A coordinator of version 0.1 refuses unknown parameters, and returns the whole list.
-        page = admin.get(kind.page, kind.path, **query)
+        page = fetch(kind.page, **query)
     yield _narrowed(kind, page)
     while page.next:
-        page = admin.get(kind.page, kind.path, limit=str(FURTHER), after=page.next, **paged)
+        page = fetch(kind.page, limit=str(FURTHER), after=page.next, **paged)
         yield _narrowed(kind, page)
 
 

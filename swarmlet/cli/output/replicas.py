@@ -4,32 +4,31 @@ from __future__ import annotations
 
 import re
 
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
 from swarmlet.errors import NotFoundError
-from swarmlet.model.views import WorkloadView
 
 _REPLICA = re.compile(r"(.+)\.([0-9]{1,9})\Z")
 
 
-def meant(admin: Transport, text: str, replica: int | None) -> tuple[str, int | None]:
+def meant(api: Api, text: str, replica: int | None) -> tuple[str, int | None]:
     """Return the workload and the replica that a user names; ``NAME.N`` names both.
 
     A workload whose own name ends like that comes first.
 
     Args:
-        admin: The cluster.
+        api: The cluster.
         text: The name that the user typed.
         replica: The value of ``--replica``.
     """
     parsed = _REPLICA.match(text) if replica is None else None
-    if parsed is None or _is_there(admin, text) or not _is_there(admin, parsed[1]):
+    if parsed is None or _is_there(api, text) or not _is_there(api, parsed[1]):
         return text, replica
     return parsed[1], int(parsed[2])
 
 
-def _is_there(admin: Transport, name: str) -> bool:
+def _is_there(api: Api, name: str) -> bool:
     try:
-        admin.get(WorkloadView, f"/v1/workloads/{part(name)}")
+        api.workloads.get(name)
     except NotFoundError:
         return False
     return True

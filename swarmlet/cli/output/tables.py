@@ -7,10 +7,7 @@ from collections.abc import Iterable, Sequence
 
 from swarmlet.cli.words import age, gigabytes, instant, percent_of
 from swarmlet.model.brief import NodeRow, TokenRow, WorkloadRow
-from swarmlet.model.cron import run_name
-from swarmlet.model.health import Health
 from swarmlet.model.membership import NodeState
-from swarmlet.model.node_conditions import current
 from swarmlet.model.views import AssignmentView, AuditView, EventView, NodeView, TokenView, WorkloadView
 from swarmlet.model.workload import TERMINAL, AssignmentState
 
@@ -59,6 +56,9 @@ def nodes(items: Sequence[NodeRow | NodeView], *, wide: bool) -> Table:
 
 def status_of(node: NodeRow | NodeView) -> str:
     """Return a node's state, with its availability, its health problems, and its state among its peers."""
+    from swarmlet.model.health import Health  # noqa: PLC0415 - ``ps`` does without
+    from swarmlet.model.node_conditions import current  # noqa: PLC0415
+
     words: list[str] = [node.state, *([] if node.availability == "active" else [node.availability])]
     health = Health[node.health.upper()] if node.health else Health.OK
     words += current(node.ailments, health, node.disk_free)  # coordinators of ``c0fc4cf`` name none
@@ -165,6 +165,8 @@ def assignments(item: WorkloadView, now_ms: int) -> Table:
 
 def runs(item: WorkloadView) -> Table:
     """Return the last runs of a schedule, the newest first, wherever they were."""
+    from swarmlet.model.cron import run_name  # noqa: PLC0415 - ``ps`` does without
+
     pairs = [(run, replica.node) for replica in item.assignments for run in replica.runs]
     pairs.sort(key=lambda pair: pair[0].due, reverse=True)
     return ["RUN", "NODE", "ENDED", "EXIT", "HOW"], [

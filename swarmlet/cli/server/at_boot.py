@@ -23,7 +23,8 @@ from swarmlet.cli.server import up
 from swarmlet.cli.server.up_record import Record
 from swarmlet.cli.services import sudo
 from swarmlet.client.admin_socket import socket_of
-from swarmlet.client.transport import ELECTING, Transport
+from swarmlet.client.api import Api
+from swarmlet.client.transport import ELECTING
 from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.config.load import CLUSTER, NODE, Loaded, load
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
@@ -49,7 +50,7 @@ class Steps(NamedTuple):
     """
 
     prepare: Callable[[], bool]
-    announce: Callable[[ClusterView, Transport, bool], None]
+    announce: Callable[[ClusterView, Api, bool], None]
 
 
 def install(args: argparse.Namespace, render: Renderer, steps: Steps) -> int:
@@ -88,7 +89,7 @@ def install(args: argparse.Namespace, render: Renderer, steps: Steps) -> int:
     start.announce(installation.manager, render, steps, founded=founded)
     if caller and start.cluster and loaded.config.local_logins:
         try:
-            render.say(sudo_login.log_in(caller, start.cluster, Transport(socket_of(directory))))
+            render.say(sudo_login.log_in(caller, start.cluster, Api(socket_of(directory))))
         except SwarmletError as failure:
             render.warn(f"commands need sudo, as {caller.pw_name} could not be logged in: {failure.what}")
     installation.report(_UNDO)
@@ -142,7 +143,7 @@ class _Start:
         if not installed.is_cluster(self._directory):
             return self._is_node_up()
         try:
-            self.cluster = Transport(socket_of(self._directory)).get(ClusterView, "/v1/cluster")
+            self.cluster = Api(socket_of(self._directory)).cluster.get()
         except SwarmletError as failure:
             if failure.code not in ELECTING:
                 return False
@@ -165,7 +166,7 @@ class _Start:
                 up.WAITS if self._answered else late if installed.is_cluster(self._directory) else up.ALONE
             )
             return
-        steps.announce(self.cluster, Transport(socket_of(self._directory)), founded)
+        steps.announce(self.cluster, Api(socket_of(self._directory)), founded)
         if self._has_node and not self._is_node_up():
             render.warn(f"the local node is not ready; to see why:  {log}")
 

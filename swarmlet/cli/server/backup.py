@@ -20,12 +20,10 @@ from swarmlet.cli.server.reexec import become_newest
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.cli.words import instant
 from swarmlet.client.admin_socket import check_directory, socket_of
+from swarmlet.client.api import Api
 from swarmlet.client.context_files import LOCAL
-from swarmlet.client.transport import Transport
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, SwarmletError, usage_error
-from swarmlet.model.coordinators import CoordinatorList
-from swarmlet.model.views import ClusterView
 from swarmlet.signals import asking_to_end
 
 #: For so long nodes remember a removed node, and tell a coordinator that forgot the removal.
@@ -110,9 +108,9 @@ def _endpoints(directory: Path) -> tuple[str, ...]:
     """Return the addresses of the cluster's coordinators for nodes, if the one in ``directory`` runs."""
     endpoints: list[str] = []
     with contextlib.suppress(SwarmletError):
-        admin = Transport(socket_of(str(directory)), timeout_s=_ASKING_S)
-        endpoints += admin.get(ClusterView, "/v1/cluster").endpoints
-        for coordinator in admin.get(CoordinatorList, "/v1/coordinators").items:
+        api = Api(socket_of(str(directory)), timeout_s=_ASKING_S)
+        endpoints += api.cluster.get().endpoints
+        for coordinator in api.coordinators.list().items:
             endpoints += coordinator.endpoints
     return tuple(dict.fromkeys(endpoints))
 

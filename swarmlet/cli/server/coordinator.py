@@ -19,8 +19,8 @@ from swarmlet.cli.services import is_kept, last_line, logout_warning, path_advic
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.cli.words import instant
 from swarmlet.client.admin_socket import end_of, socket_of
+from swarmlet.client.api import Api
 from swarmlet.client.context_files import LOCAL
-from swarmlet.client.transport import Transport
 from swarmlet.clock import SystemClock
 from swarmlet.config import cluster_settings
 from swarmlet.config.load import CLUSTER
@@ -129,9 +129,9 @@ def add_status(parser: Parser) -> None:
     parser.set_defaults(run=status)
 
 
-def status(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def status(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show the cluster and the coordinator that answers."""
-    cluster = admin.get(ClusterView, "/v1/cluster")
+    cluster = api.cluster.get()
     if args.output != "table":
         render.emit(cluster, args.output, table=lambda _wide: ([], []), names=list)
         return Exit.DONE
@@ -166,9 +166,9 @@ def add_metrics(parser: Parser) -> None:
     parser.set_defaults(run=metrics)
 
 
-def metrics(_args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def metrics(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Print the cluster's metrics in Prometheus' text format, for a file that a collector picks up."""
-    for chunk in admin.stream("/v1/metrics"):
+    for chunk in api.cluster.metrics():
         render.raw(chunk)
     return Exit.DONE
 
@@ -282,13 +282,13 @@ def _up(
     founded = not os.path.exists(f"{directory}/{places.DATABASE}")  # noqa: PTH110
     if founded:
         render.out(_found(args, render))
-    admin, record = Transport(socket_of(directory)), Record(directory)
+    api, record = Api(socket_of(directory)), Record(directory)
     children: list[up.Child] = []
     meanwhile = up.Meanwhile(node, children, record, render)
     try:
         plan = _coordinator_plan(args)
         try:
-            coordinator, cluster = up.start_coordinator(plan, directory, admin, interrupted, meanwhile)
+            coordinator, cluster = up.start_coordinator(plan, directory, api, interrupted, meanwhile)
         except up.EndedError as ended:
             if founded:
                 render.say(f"the new cluster stays in {directory}; the next  stratoswarm up  starts it")
@@ -301,12 +301,12 @@ def _up(
         if not args.no_node and len(children) == 1:
             # The coordinator may have another port than the one that the node knows.
             known = node and node._replace(words=(*node.words, "--cluster", cluster.endpoints[0]))
-            children.append(up.Child(known or _new_node(directory, cluster, admin, root=not args.no_root)))
+            children.append(up.Child(known or _new_node(directory, cluster, api, root=not args.no_root)))
             up.note(children, record)
-            _await_node(children[-1], admin, render, interrupted)
+            _await_node(children[-1], api, render, interrupted)
             if children[-1].given_up:
                 render.say(_MEND)
-        _welcome(args, cluster, admin, render, founded=founded)
+        _welcome(args, cluster, api, render, founded=founded)
         return up.keep_running(children, record, render, interrupted)
     except BaseException as failure:
         up.end(children)
@@ -339,14 +339,14 @@ def _is_displaced(node_directory: str) -> bool:
 
 
 def _welcome(
-    args: argparse.Namespace, cluster: ClusterView, admin: Transport, render: Renderer, *, founded: bool
+    args: argparse.Namespace, cluster: ClusterView, api: Api, render: Renderer, *, founded: bool
 ) -> None:
     """Print that the cluster is up, and which arguments have no effect."""
     if args.name not in {_NAME, cluster.name}:
         render.warn(f"the cluster keeps its name {cluster.name}: --name is only for a new cluster")
     # A file, the journal or a container's log keeps this output, and no live token may be there (T11).
     on_terminal = sys.stdout.isatty() and not args.no_invitation
-    _announce(cluster, admin, render, invite=founded and on_terminal)
+    _announce(cluster, api, render, invite=founded and on_terminal)
     if (context := meant(args)) != LOCAL:
         render.warn(f"commands here are for the context {context}; next: stratoswarm context use {LOCAL}")
     if not args.no_invitation:
@@ -372,11 +372,11 @@ def _steps(args: argparse.Namespace, render: Renderer) -> at_boot.Steps:
         if is_new:
             render.out(_found(args, render))
         if args.accept_clock:
-            up.start_once(_coordinator_plan(args), directory, Transport(socket_of(directory)))
+            up.start_once(_coordinator_plan(args), directory, Api(socket_of(directory)))
         return is_new
 
-    def announce(cluster: ClusterView, admin: Transport, founded: bool) -> None:
-        _announce(cluster, admin, render, invite=founded and sys.stdout.isatty())
+    def announce(cluster: ClusterView, api: Api, founded: bool) -> None:
+        _announce(cluster, api, render, invite=founded and sys.stdout.isatty())
 
     return at_boot.Steps(prepare, announce)
 
@@ -404,12 +404,12 @@ def _known_node(directory: str) -> up.Plan | None:
     return None
 
 
-def _new_node(directory: str, cluster: ClusterView, admin: Transport, *, root: bool) -> up.Plan:
+def _new_node(directory: str, cluster: ClusterView, api: Api, *, root: bool) -> up.Plan:
     """Return the plan that starts a new local node, which joins by a token of its own."""
     node_directory = f"{directory}/node"
     # Devices and folders are used only if SWARM_DEVICES and SWARM_FOLDERS lend them.
     allow = ("device", "docker", "gpu", *(() if root else ("no-root",)))
-    token, _ = _mint(admin, expires_s=600, allow=allow)
+    token, _ = _mint(api, expires_s=600, allow=allow)
     words = up.program(
         "swarmlet",
         "join",
@@ -423,12 +423,12 @@ def _new_node(directory: str, cluster: ClusterView, admin: Transport, *, root: b
     return up.Plan("node", words, secret=token)
 
 
-def _await_node(child: up.Child, admin: Transport, render: Renderer, interrupted: up.Interrupted) -> None:
+def _await_node(child: up.Child, api: Api, render: Renderer, interrupted: up.Interrupted) -> None:
     """Wait a moment for the local node to be ready, so that the next command finds it."""
     until = time.monotonic() + _NODE_TIMEOUT_S
     while child.process.poll() is None and time.monotonic() < until:
         interrupted.check()
-        if admin.get(ClusterView, "/v1/cluster").nodes.get(NodeState.READY):
+        if api.cluster.get().nodes.get(NodeState.READY):
             return
         time.sleep(0.03)
     code = child.process.poll()
@@ -439,21 +439,21 @@ def _await_node(child: up.Child, admin: Transport, render: Renderer, interrupted
     render.warn("the local node is not ready yet; the cluster goes on without it")
 
 
-def _mint(admin: Transport, *, expires_s: int, allow: tuple[str, ...] = ()) -> tuple[str, MintedView]:
+def _mint(api: Api, *, expires_s: int, allow: tuple[str, ...] = ()) -> tuple[str, MintedView]:
     from swarmlet._native import TokenSeed  # noqa: PLC0415 - only where a token is made
 
     seed = TokenSeed.generate()
     request = MintRequest(public_key=seed.public_key, expires_s=expires_s, allow=allow)
-    minted = admin.change(MintedView, "POST", "/v1/tokens", request)
+    minted = api.tokens.create(request)
     return seed.assemble(minted.signed), minted
 
 
-def _announce(cluster: ClusterView, admin: Transport, render: Renderer, *, invite: bool) -> None:
+def _announce(cluster: ClusterView, api: Api, render: Renderer, *, invite: bool) -> None:
     render.say(f"{_UP} {cluster.name}, {cluster.endpoints[0]}, key {cluster.fingerprint[:23]}...")
     for note in cluster.notes:
         render.warn(note)
     if invite:
-        token, minted = _mint(admin, expires_s=_JOIN_LINE_LIVES_S)
+        token, minted = _mint(api, expires_s=_JOIN_LINE_LIVES_S)
         render.say("to join one device within an hour, run on it:")
         if minted.installer is not None:
             render.out(join_command.curl(minted.installer, token))
@@ -484,8 +484,8 @@ def _detach(args: argparse.Namespace, directory: str, render: Renderer) -> Exit 
     while time.monotonic() < until:
         output = Path(log).read_text(errors="replace")
         if _UP in output:
-            admin = Transport(socket_of(directory))
-            _announce(admin.get(ClusterView, "/v1/cluster"), admin, render, invite=founded)
+            api = Api(socket_of(directory))
+            _announce(api.cluster.get(), api, render, invite=founded)
             _pass_on_node(output, render)
             render.say(f"the cluster runs in the background (process {child.pid}, log {log})")
             render.say("to stop it: stratoswarm down")

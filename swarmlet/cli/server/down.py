@@ -15,10 +15,9 @@ from swarmlet.cli.server.up_record import Record
 from swarmlet.cli.services import service_of
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.client.admin_socket import socket_of
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.errors import Code, Exit, SwarmletError, error
 from swarmlet.model.names import few
-from swarmlet.model.views import WorkloadList
 
 #: Workloads that a sentence names.
 _NAMED = 5
@@ -91,7 +90,7 @@ def _uninstall(directory: str, manager: Manager | None, containers: list[str], r
 def _containers(directory: str) -> list[str]:
     """Return the workloads whose containers outlive the cluster; none when it does not answer."""
     with contextlib.suppress(SwarmletError):
-        workloads = Transport(socket_of(directory)).get(WorkloadList, "/v1/workloads").items
+        workloads = Api(socket_of(directory)).workloads.list().items
         return [
             workload.name for workload in workloads if workload.spec.kind.outlives_agent and workload.running
         ]

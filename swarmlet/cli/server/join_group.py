@@ -9,12 +9,12 @@ from typing import Final
 
 from swarmlet.cli.admin.login import admitted
 from swarmlet.cli.render import Renderer
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.errors import Code, error
 from swarmlet.model import places
 from swarmlet.model.address import Address, parse_address
-from swarmlet.model.coordinators import API_PORT, EnteredView, EnterRequest
+from swarmlet.model.coordinators import API_PORT, EnterRequest
 from swarmlet.system import directories
 
 #: The cluster's data while they are fetched.
@@ -46,15 +46,15 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
     directories.make(str(directory))
     directories.check_writable(str(directory))  # before the invitation is used up
     token_file, copy = directory / places.JOIN_TOKEN, directory / _COPY
-    admin, endpoint = admitted(text, render.say, token_file)
+    api, endpoint = admitted(text, render.say, token_file)
     request = _request(config, _own_host(endpoint), machine_name())
-    entered = admin.change(EnteredView, "POST", "/v1/coordinators", request)
+    entered = api.coordinators.add(request)
     render.say(
         f"this machine becomes the coordinator {entered.name} of {entered.cluster}; fetching everything ..."
     )
     own = Own(entered.number, entered.name)
     try:
-        _fetch(admin, copy)
+        _fetch(api, copy)
         restore_backup(
             str(copy),
             directory,
@@ -88,7 +88,7 @@ def _request(config: ClusterConfig, host: str, name: str) -> EnterRequest:
     return EnterRequest(name=name, api=api_address, endpoints=endpoints)
 
 
-def _fetch(admin: Transport, path: Path) -> None:
+def _fetch(api: Api, path: Path) -> None:
     handle = os.open(path, os.O_CREAT | os.O_TRUNC | os.O_WRONLY | os.O_CLOEXEC, 0o600)
     with open(handle, "wb") as file:  # noqa: PTH123 - a descriptor
-        file.writelines(admin.stream("/v1/coordinators/copy"))
+        file.writelines(api.coordinators.copy())

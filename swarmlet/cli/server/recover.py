@@ -13,11 +13,11 @@ from swarmlet.cli.server.up_record import Record
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.cli.words import instant
 from swarmlet.client.admin_socket import socket_of
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model import places
-from swarmlet.model.coordinators import CoordinatorList, Part
+from swarmlet.model.coordinators import Part
 
 
 def add_recover(parser: Parser) -> None:
@@ -77,7 +77,7 @@ def _refuse_needless(directory: str) -> None:
         SwarmletError: ``SWL-733``.
     """
     try:
-        coordinators = Transport(socket_of(directory)).get(CoordinatorList, "/v1/coordinators").items
+        coordinators = Api(socket_of(directory)).coordinators.list().items
     except SwarmletError:
         return
     for member in coordinators:

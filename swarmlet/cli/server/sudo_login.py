@@ -15,14 +15,14 @@ from swarmlet.cli.admin.login import free_name
 from swarmlet.cli.admin.users import known_or_new, new_token
 from swarmlet.cli.services import sudo_user
 from swarmlet.client import context_files
+from swarmlet.client.api import Api
 from swarmlet.client.context_files import LOCAL, ContextInfo
 from swarmlet.client.endpoints import There
-from swarmlet.client.transport import Transport, part
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.tls import client_context
 from swarmlet.model.address import Address, parse_address
 from swarmlet.model.coordinators import API_PORT
-from swarmlet.model.people import LONGEST_S, Granted, MeView, PrincipalKind, UserList
+from swarmlet.model.people import LONGEST_S, Granted, MeView, PrincipalKind
 from swarmlet.model.views import ClusterView
 
 #: Makes the coordinator answer such a login while its port for other machines is off.
@@ -49,13 +49,13 @@ def _name_here(user: pwd.struct_passwd) -> str:
     return name_of(user.pw_name, socket.gethostname().partition(".")[0])
 
 
-def log_in(user: pwd.struct_passwd, cluster: ClusterView, admin: Transport) -> str:
+def log_in(user: pwd.struct_passwd, cluster: ClusterView, api: Api) -> str:
     """Give a user a context as administrator of the cluster, unless they have it; return a line about it.
 
     Raises:
         SwarmletError: The cluster refuses, its port does not answer, or the user's home cannot be written.
     """
-    authority = b"".join(admin.stream("/v1/ca")).decode("ascii")
+    authority = b"".join(api.cluster.authority()).decode("ascii")
     if not authority and not cluster.api:
         raise error(
             Code.COORDINATOR_NOT_RUNNING,
@@ -68,9 +68,7 @@ def log_in(user: pwd.struct_passwd, cluster: ClusterView, admin: Transport) -> s
     person = _name_here(user)
 
     def ask(token: str) -> MeView:
-        return Transport(There(endpoints, client_context(authority), token), restart_s=0).get(
-            MeView, "/v1/me"
-        )
+        return Api(There(endpoints, client_context(authority), token), restart_s=0).users.me()
 
     with _acting_as(user):
         name = free_name(cluster.name, authority)
@@ -81,7 +79,7 @@ def log_in(user: pwd.struct_passwd, cluster: ClusterView, admin: Transport) -> s
         with _acting_as(user):
             context_files.move(context, endpoints)
     except SwarmletError:  # there is none, or the cluster does not take it any more
-        token, expires_ms = _replace_token(admin, person)
+        token, expires_ms = _replace_token(api, person)
         ask(token)
         with _acting_as(user), context_files.drafted(authority, token) as draft:
             context_files.keep(draft, name, ContextInfo(endpoints, cluster.name, person, expires_ms))
@@ -95,12 +93,12 @@ def log_in(user: pwd.struct_passwd, cluster: ClusterView, admin: Transport) -> s
     )
 
 
-def _replace_token(admin: Transport, person: str) -> tuple[str, int]:
+def _replace_token(api: Api, person: str) -> tuple[str, int]:
     """Return a token of an administrator in place of their earlier ones, and when it expires."""
-    known = known_or_new(admin, PrincipalKind.PERSON, person, Granted.ADMIN.value, enters=True)
+    known = known_or_new(api, PrincipalKind.PERSON, person, Granted.ADMIN.value, enters=True)
     for earlier in known.credentials:
-        admin.change(UserList, "DELETE", f"/v1/credentials/{part(earlier.credential_id)}")
-    credential, token = new_token(admin, person, LONGEST_S)
+        api.users.revoke(earlier.credential_id)
+    credential, token = new_token(api, person, LONGEST_S)
     return token, credential.expires_ms
 
 

@@ -21,7 +21,8 @@ from swarmlet.boot.service import KEPT
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.server import up_log
 from swarmlet.cli.server.up_record import STOP_TIMEOUT_S, Record, end_with_parent
-from swarmlet.client.transport import ELECTING, Transport
+from swarmlet.client.api import Api
+from swarmlet.client.transport import ELECTING
 from swarmlet.errors import Code, Exit, SwarmletError
 from swarmlet.model import places
 from swarmlet.model.views import ClusterView
@@ -183,7 +184,7 @@ def program(name: str, *words: str) -> tuple[str, ...]:
 
 
 def start_coordinator(
-    plan: Plan, directory: str, admin: Transport, interrupted: Interrupted, meanwhile: Callable[[Child], None]
+    plan: Plan, directory: str, api: Api, interrupted: Interrupted, meanwhile: Callable[[Child], None]
 ) -> tuple[Child, ClusterView]:
     """Start the coordinator of a directory and wait until this process answers, not an earlier one.
 
@@ -196,26 +197,26 @@ def start_coordinator(
     """
     child = Child(plan)
     try:
-        return child, _await_answer(child, directory, admin, interrupted, meanwhile)
+        return child, _await_answer(child, directory, api, interrupted, meanwhile)
     except BaseException:
         child.end()
         raise
 
 
-def start_once(plan: Plan, directory: str, admin: Transport) -> None:
+def start_once(plan: Plan, directory: str, api: Api) -> None:
     """Start a coordinator and end it again, for what only its first start does; it prints its own failure."""
 
     def give_up(_child: Child) -> None:
         raise EndedError(Exit.DONE)
 
     with contextlib.suppress(EndedError):
-        start_coordinator(plan, directory, admin, Interrupted(), give_up)[0].end()
+        start_coordinator(plan, directory, api, Interrupted(), give_up)[0].end()
 
 
 def _await_answer(
     child: Child,
     directory: str,
-    admin: Transport,
+    api: Api,
     interrupted: Interrupted,
     meanwhile: Callable[[Child], None],
 ) -> ClusterView:
@@ -227,7 +228,7 @@ def _await_answer(
         if code is not None:
             raise EndedError(code)
         try:
-            cluster = _answer(admin, final=time.monotonic() > until)
+            cluster = _answer(api, final=time.monotonic() > until)
         except SwarmletError as failure:
             if failure.code not in ELECTING:
                 raise
@@ -240,10 +241,10 @@ def _await_answer(
         time.sleep(0.03)
 
 
-def _answer(admin: Transport, *, final: bool) -> ClusterView | None:
+def _answer(api: Api, *, final: bool) -> ClusterView | None:
     """Return the coordinator's view of the cluster, or ``None`` while none answers and there is time."""
     try:
-        return admin.get(ClusterView, "/v1/cluster")
+        return api.cluster.get()
     except SwarmletError as failure:
         if failure.code != Code.COORDINATOR_NOT_RUNNING or final:
             raise

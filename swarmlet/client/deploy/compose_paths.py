@@ -12,16 +12,16 @@ from pathlib import Path
 from typing import Final
 
 from swarmlet.client import folder_archive
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.errors import RefusedError, SwarmletError
 from swarmlet.manifests.compose.mounts import LentPath, PathKind, normal_path
-from swarmlet.model.folder_list import FolderList, FolderView
+from swarmlet.model.folder_list import FolderView
 from swarmlet.model.names import to_node_name
 from swarmlet.model.paths import is_in
 from swarmlet.model.sizes import amount
 from swarmlet.model.spec import Access
-from swarmlet.model.views import FINISHED, WorkloadList, WorkloadView
-from swarmlet.model.volume_list import VolumeList, VolumeView
+from swarmlet.model.views import FINISHED, WorkloadView
+from swarmlet.model.volume_list import VolumeView
 from swarmlet.model.workload import WorkloadSpec
 
 #: Most bytes of a folder that is copied: the coordinator and the node each keep it.
@@ -31,14 +31,14 @@ _MOST_BYTES: Final = 1_000_000_000
 class KnownPaths:
     """The paths of this machine, and the lent ones (``manifests/compose/volumes.py``: ``Paths``)."""
 
-    def __init__(self, folder: str, admin: Transport, *, adopts: bool = False) -> None:
-        """Begin relative paths at ``folder``; ask ``admin`` for lent folders once a file names one.
+    def __init__(self, folder: str, api: Api, *, adopts: bool = False) -> None:
+        """Begin relative paths at ``folder``; ask ``api`` for lent folders once a file names one.
 
         With ``adopts`` all volumes get their data from Docker Compose.
         """
         self._adopts = adopts
         self._folder = folder
-        self._admin = admin
+        self._api = api
 
     def kind(self, path: str) -> PathKind:
         """Return what a path leads to."""
@@ -164,15 +164,15 @@ class KnownPaths:
 
     @functools.cached_property
     def _workloads(self) -> tuple[WorkloadView, ...]:
-        return self._admin.get(WorkloadList, "/v1/workloads", all="true").items
+        return self._api.workloads.list(ended=True).items
 
     @functools.cached_property
     def _volumes(self) -> tuple[VolumeView, ...]:
         try:
-            return self._admin.get(VolumeList, "/v1/volumes").items
+            return self._api.volumes.list().items
         except RefusedError:  # a user of a part of the cluster sees none
             return ()
 
     @functools.cached_property
     def _lent(self) -> tuple[FolderView, ...]:
-        return self._admin.get(FolderList, "/v1/folders").items
+        return self._api.deployments.folders().items

@@ -9,10 +9,10 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from swarmlet.client.api import Api
 from swarmlet.client.deploy.compose_paths import KnownPaths
 from swarmlet.client.docker.builds import find_builder
 from swarmlet.client.inputs import descriptor_of, open_input
-from swarmlet.client.transport import Transport
 from swarmlet.config.text_decoding import MOST_BYTES, UnclearError, text_of
 from swarmlet.errors import usage_error
 from swarmlet.manifests import document
@@ -28,7 +28,7 @@ from swarmlet.manifests.variables import raw_variables, variables_in
 from swarmlet.model.devices import asked, find_lent, name_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import MOST_SECRET
-from swarmlet.model.views import NodeList, NodeView, WorkloadList
+from swarmlet.model.views import NodeView
 
 #: The files that Compose looks for, in its order, and those that it lays over them.
 _NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
@@ -165,7 +165,7 @@ class Project:
         chosen: Chosen,
         first: tuple[Value, list[Fault]],
         budget: Budget,
-        admin: Transport,
+        api: Api,
         *,
         adopts: bool = False,
     ) -> None:
@@ -175,7 +175,7 @@ class Project:
         #: The files that the project's own files name, and that were read.
         self.named: list[Path] = []
         self._typed = folder_of(chosen.paths[0])
-        self._admin, self._places = admin, KnownPaths(self._typed, admin, adopts=adopts)
+        self._api, self._places = api, KnownPaths(self._typed, api, adopts=adopts)
         self._folder = Path(os.path.abspath(self._typed))  # noqa: PTH100 - a link to a folder keeps its name
         self.paths = [*chosen.paths]
         if not chosen.is_whole and chosen.paths[0] != "-":
@@ -328,7 +328,7 @@ class Project:
         """Return the published ports of all workloads that are not of an application."""
         return {
             (port.publish, port.is_udp): workload.name
-            for workload in self._admin.get(WorkloadList, "/v1/workloads").items
+            for workload in self._api.workloads.list().items
             for port in workload.spec.ports
             if port.publish and workload.spec.app != app
         }
@@ -345,7 +345,7 @@ class Project:
 
     @functools.cached_property
     def _nodes(self) -> tuple[NodeView, ...]:
-        return self._admin.get(NodeList, "/v1/nodes").items
+        return self._api.nodes.list().items
 
     def values_of(self, secrets: Mapping[str, Value], faults: list[Fault]) -> dict[str, bytes]:
         """Return the values of secrets from their files and variables; add to ``faults`` what has none."""

@@ -15,13 +15,13 @@ from msgspec.structs import replace
 
 from swarmlet.cli.parser import Parser
 from swarmlet.cli.render import Renderer
-from swarmlet.client.transport import Transport, riding
+from swarmlet.client.api import Api
+from swarmlet.client.transport import riding
 from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model import cron
 from swarmlet.model.pulls import Arriving, FetchLine, Finding
 from swarmlet.model.requests import DeployRequest
 
-_ROUTE: Final = "/v1/deployments/images"
 #: Words for ``--every``, as cron has them.
 _TIMES: Final = {**cron.WORDS, "off": ""}
 #: Seconds between two lines about one image.
@@ -80,7 +80,7 @@ def fetches_first(request: DeployRequest, *, detach: bool) -> bool:
 
 
 def fetch(
-    admin: Transport, request: DeployRequest, render: Renderer, limit_s: float | None
+    api: Api, request: DeployRequest, render: Renderer, limit_s: float | None
 ) -> tuple[Finding, ...] | None:
     """Wait until nodes have the images of a request, and return what tags mean; nothing changes meanwhile.
 
@@ -92,22 +92,22 @@ def fetch(
     """
     began = time.monotonic()
     try:
-        return riding(lambda: _follow(admin, request, render, began, limit_s), render.say)()
+        return riding(lambda: _follow(api, request, render, began, limit_s), render.say)()
     except KeyboardInterrupt:
         render.say("nothing was deployed")
         raise
     except SwarmletError as failure:
-        if f"there is no POST {_ROUTE}" in failure.what and not request.pull:  # 83b5fb21
+        if "there is no POST /v1/deployments/images" in failure.what and not request.pull:  # 83b5fb21
             return None
         raise
 
 
 def _follow(
-    admin: Transport, request: DeployRequest, render: Renderer, began: float, limit_s: float | None
+    api: Api, request: DeployRequest, render: Renderer, began: float, limit_s: float | None
 ) -> tuple[Finding, ...]:
     """Print the progress of the nodes up to the last line, and return what that has."""
     next_line: dict[tuple[str, str], float] = {}
-    for line in _lines(admin.stream(_ROUTE, request)):
+    for line in _lines(api.deployments.fetch_images(request)):
         for warning in line.warnings:
             render.warn(warning)
         if line.found is not None:
@@ -119,7 +119,7 @@ def _follow(
             if now >= next_line.get((image.image, image.node), now):
                 next_line[image.image, image.node] = now + _LINE_S
                 render.say(_progress(image))
-    raise error(Code.COORDINATOR_NOT_RUNNING, path=admin.way.shown, detail="it hung up", first="")
+    raise error(Code.COORDINATOR_NOT_RUNNING, path=api.way.shown, detail="it hung up", first="")
 
 
 def _lines(chunks: Iterable[bytes]) -> Iterator[FetchLine]:

@@ -4,26 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
 from swarmlet.model.requests import SecretRequest
-from swarmlet.model.uploads import SecretView
 
 
-def keep(admin: Transport, values: Mapping[str, bytes]) -> None:
+def keep(api: Api, values: Mapping[str, bytes]) -> None:
     """Set secrets; workloads get changed ones with their next version."""
     for name, value in values.items():
-        admin.change(SecretView, "PUT", f"/v1/secrets/{part(name)}", SecretRequest(value=value, update=False))
+        api.secrets.put(name, SecretRequest(value=value, update=False))
 
 
-def changed(admin: Transport, values: Mapping[str, bytes]) -> tuple[str, ...]:
+def changed(api: Api, values: Mapping[str, bytes]) -> tuple[str, ...]:
     """Return the secrets that are new or have another value in the cluster, and change nothing."""
     views = {
-        name: admin.change(
-            SecretView,
-            "PUT",
-            f"/v1/secrets/{part(name)}",
-            SecretRequest(value=value, update=False, dry_run=True),
-        )
+        name: api.secrets.put(name, SecretRequest(value=value, update=False, dry_run=True))
         for name, value in values.items()
     }
     return tuple(name for name, view in views.items() if not view.is_same)

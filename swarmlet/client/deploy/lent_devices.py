@@ -9,17 +9,16 @@ from msgspec.structs import replace
 
 from swarmlet.model.devices import Lent, find_lent, name_of
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.views import NodeList
 
 if TYPE_CHECKING:
-    from swarmlet.client.transport import Transport
+    from swarmlet.client.api import Api
 
 
-def with_kinds(admin: Transport, request: DeployRequest) -> DeployRequest:
+def with_kinds(api: Api, request: DeployRequest) -> DeployRequest:
     """Return a request whose devices have their known names where nodes lend them so."""
     if not any(name_of(device) for workload in request.workloads for device in workload.devices):
         return request
-    lent = [device for node in admin.get(NodeList, "/v1/nodes").items for device in node.profile.devices]
+    lent = [device for node in api.nodes.list().items for device in node.profile.devices]
     workloads = (
         replace(workload, devices=_by_kind(workload.devices, lent)) if workload.devices else workload
         for workload in request.workloads

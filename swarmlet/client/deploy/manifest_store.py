@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from swarmlet.cli.admin.workloads.apps import NO_OBJECTS, objects_path
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
+from swarmlet.client.applications import NO_OBJECTS
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.manifests.kubernetes.names import Key, Manifest, key_of
 from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.names import is_node_name
-from swarmlet.model.objects import ObjectList, ObjectsRequest
-from swarmlet.model.views import WorkloadView
+from swarmlet.model.objects import ObjectsRequest
 
 #: Refusals that may be about the objects alone: their form or size, too many, another coordinator's version.
 _NOT_STORED: Final = frozenset(
@@ -27,12 +26,12 @@ class ObjectStore:
         manifests: Those that run nothing; with ``prune`` only the ones that it leaves.
     """
 
-    def __init__(self, admin: Transport, namespaces: Iterable[str], *, prune: bool) -> None:
+    def __init__(self, api: Api, namespaces: Iterable[str], *, prune: bool) -> None:
         self.manifests: dict[Key, Manifest] = {}
-        self._admin, self._can_store = admin, True
+        self._api, self._can_store = api, True
         try:
             for namespace in filter(is_node_name, namespaces):
-                items = admin.get(ObjectList, objects_path(namespace), prune=str(prune)).items
+                items = api.objects.list(namespace, prune=prune).items
                 self.manifests |= {key_of(item, namespace): item for item in items}
         except SwarmletError as refusal:
             if refusal.code not in NO_OBJECTS:
@@ -45,7 +44,7 @@ class ObjectStore:
         if deployment.dry_run or not self._can_store:
             return self._deploy_workloads(request)
         try:
-            return self._admin.change(DeploymentView, "POST", objects_path(deployment.app), request)
+            return self._api.objects.apply(deployment.app, request)
         except SwarmletError as refusal:
             if refusal.code not in _NOT_STORED:
                 raise
@@ -56,7 +55,7 @@ class ObjectStore:
 
     def _deploy_workloads(self, request: ObjectsRequest) -> DeploymentView:
         deployment = request.deployment
-        view = self._admin.change(DeploymentView, "POST", "/v1/deployments", deployment)
+        view = self._api.deployments.apply(deployment)
         for workload_id in () if deployment.dry_run or deployment.prune else request.stop:
-            self._admin.change(WorkloadView, "POST", f"/v1/workloads/{workload_id}/stop")
+            self._api.workloads.stop(workload_id)
         return view

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from swarmlet.cli.render import Renderer
 from swarmlet.client import wait
+from swarmlet.client.api import Api
 from swarmlet.client.deploy.manifest_store import ObjectStore
-from swarmlet.client.transport import Transport
 from swarmlet.client.uploads import Uploads
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.manifests.document import Fault
@@ -25,8 +25,7 @@ from swarmlet.model.deployment_view import Change, DeploymentView
 from swarmlet.model.names import few, is_node_name
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.uploads import SecretList
-from swarmlet.model.views import WorkloadList, WorkloadView
+from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload_requests import MOST_WORKLOADS
 
 
@@ -39,7 +38,7 @@ class Manifests:
         notices: The warnings, each sentence once.
     """
 
-    def __init__(self, files: Mapping[str, bytes], args: argparse.Namespace, admin: Transport) -> None:
+    def __init__(self, files: Mapping[str, bytes], args: argparse.Namespace, api: Api) -> None:
         """Convert files by name, for the options of ``deploy``.
 
         Raises:
@@ -50,8 +49,8 @@ class Manifests:
         self._objects = objects = Objects(files, args.namespace)
         self._args = args
         self._running: list[WorkloadView] = []
-        self._store = ObjectStore(admin, {key.namespace for key in objects.manifests}, prune=args.prune)
-        self._results = results = self._converted(args, admin) if objects.is_whole else {}
+        self._store = ObjectStore(api, {key.namespace for key in objects.manifests}, prune=args.prune)
+        self._results = results = self._converted(args, api) if objects.is_whole else {}
         refusals = [(key, remark) for key, result in results.items() for remark in result.refusals]
         self.faults = [*objects.faults, *(objects.fault(*pair) for pair in refusals), *self._conflicts()]
         with_data = {remark.without for _, remark in refusals if remark.has_data}
@@ -78,9 +77,9 @@ class Manifests:
                 "deploy them with the manifests of those:  stratoswarm deploy FOLDER",
             )
 
-    def _converted(self, args: argparse.Namespace, admin: Transport) -> dict[Key, Converted]:
+    def _converted(self, args: argparse.Namespace, api: Api) -> dict[Key, Converted]:
         manifests = self._objects.manifests
-        workloads = admin.get(WorkloadList, "/v1/workloads").items
+        workloads = api.workloads.list().items
         self._running = [item for item in workloads if not wait.is_over(item)]
         named = {(key.namespace, workload_name(key.name)) for key in manifests}
         others = (item.spec for item in self._running if (item.spec.app, pod_of(item.spec)[0]) not in named)
@@ -97,13 +96,13 @@ class Manifests:
         if any(
             key.kind == "Secret" and key not in manifests for item in results.values() for key in item.uses
         ):
-            return convert_all(among, options._replace(stored_secrets=self._stored_secrets(admin)), manifests)
+            return convert_all(among, options._replace(stored_secrets=self._stored_secrets(api)), manifests)
         return results
 
-    def _stored_secrets(self, admin: Transport) -> set[str]:
+    def _stored_secrets(self, api: Api) -> set[str]:
         """Return the secrets of the cluster for which the files have no key; none if the user may not ask."""
         try:
-            stored = {item.name for item in admin.get(SecretList, "/v1/secrets").items}
+            stored = {item.name for item in api.secrets.list().items}
         except SwarmletError:
             return set()
         secrets = ((key, item) for key, item in self._objects.manifests.items() if key.kind == "Secret")

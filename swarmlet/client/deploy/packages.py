@@ -11,15 +11,15 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from swarmlet.client.api import Api
 from swarmlet.client.deploy import pip
 from swarmlet.client.folder_archive import refuse_special
-from swarmlet.client.transport import Transport
 from swarmlet.client.uploads import bring, look
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.interpreter import words as in_words
 from swarmlet.model.spec import File
-from swarmlet.model.uploads import InterpreterList, InterpreterView
+from swarmlet.model.uploads import InterpreterView
 from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest
 
 #: Interpreters for which packages are chosen at a time; most of that is waiting for an index.
@@ -37,7 +37,7 @@ class Chosen(NamedTuple):
 
 
 def packages(  # noqa: PLR0913 - one value for each thing that it depends on
-    admin: Transport,
+    api: Api,
     request: SubmitRequest,
     asked: Sequence[str],
     folder: Path,
@@ -48,7 +48,7 @@ def packages(  # noqa: PLR0913 - one value for each thing that it depends on
     """Return a request with the packages that it needs.
 
     Args:
-        admin: The cluster.
+        api: The cluster.
         request: The workload.
         asked: Requirements such as ``smbus2==0.5.0``, and names of requirements files.
         folder: The folder that contains those files.
@@ -64,7 +64,7 @@ def packages(  # noqa: PLR0913 - one value for each thing that it depends on
         if path.exists():  # pip says which are missing
             refuse_special(path)
     program = pip.find()
-    nodes = admin.change(InterpreterList, "POST", "/v1/interpreters", request).items
+    nodes = api.deployments.interpreters(request).items
     if not nodes:
         detail = (
             "packages are chosen for the Python of nodes, and there is no node yet that this could run on"
@@ -86,7 +86,7 @@ def packages(  # noqa: PLR0913 - one value for each thing that it depends on
             files = (
                 ()
                 if fault
-                else tuple(_look(file, admin if send else None) for file in sorted(target.iterdir()))
+                else tuple(_look(file, api if send else None) for file in sorted(target.iterdir()))
             )
         return Chosen(interpreter, files, fault)
 
@@ -98,11 +98,11 @@ def packages(  # noqa: PLR0913 - one value for each thing that it depends on
     return replace(request, packages=combined(choices))
 
 
-def _look(wheel: Path, admin: Transport | None) -> File:
-    """Return the request for a wheel, and upload the wheel if ``admin`` is given."""
+def _look(wheel: Path, api: Api | None) -> File:
+    """Return the request for a wheel, and upload the wheel if ``api`` is given."""
     local = look(wheel, wheel.name)
-    if admin is not None:
-        bring(admin, local)
+    if api is not None:
+        bring(api, local)
     return local.request
 
 

@@ -13,14 +13,14 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.cli.render import Renderer
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
 from swarmlet.errors import Code, Exit, SwarmletError, error
 from swarmlet.model.address import parse_address
-from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Port
 from swarmlet.model.unserved import closed_ports, reached_at
-from swarmlet.model.views import ClusterView, WorkloadView
+from swarmlet.model.views import WorkloadView
 
 #: Seconds that the programs of a deployment get to listen, and between two tries.
 _LISTEN_S = 3.0
@@ -44,36 +44,36 @@ def leads(ports: Iterable[Port]) -> str:
     return ", ".join(texts)
 
 
-def check_open(admin: Transport, item: WorkloadView, render: Renderer, *, is_new: bool) -> Exit:
+def check_open(api: Api, item: WorkloadView, render: Renderer, *, is_new: bool) -> Exit:
     """Report the published ports of a workload that did not open; of a new one also the addresses."""
     if not any(port.publish for port in item.spec.ports):
         return Exit.DONE
-    item = _opened(admin, item.workload_id)  # the answer to a request is from before the ports were tried
+    item = _opened(api, item.workload_id)  # the answer to a request is from before the ports were tried
     if item.agent_moved_to:
         render.say(
             f"the agent on the coordinator's machine gave its port up to {item.name};"
             f" its local API moved to 127.0.0.1:{item.agent_moved_to}"
         )
     # A coordinator of 83b5fb21 does not name the addresses.
-    if is_new and (addresses := item.reached or reached_at(item.spec.ports, item.unserved, _hosts(admin))):
+    if is_new and (addresses := item.reached or reached_at(item.spec.ports, item.unserved, _hosts(api))):
         render.say(f"{item.name} can be reached at {addresses}{'' if item.running else ' once it runs'}")
     if item.unserved:
         return render.fail(error(Code.PORT_NOT_OPEN, workload=item.name, ports=closed_ports(item.unserved)))
     return Exit.DONE
 
 
-def check_accepted(admin: Transport, changes: Iterable[ChangeView], render: Renderer) -> Exit:
+def check_accepted(api: Api, changes: Iterable[ChangeView], render: Renderer) -> Exit:
     """Report the published ports that did not open, for a deployment that is not followed."""
     kept = (change for change in changes if change.change not in {Change.GONE, Change.REMOVE})
-    items = (admin.get(WorkloadView, f"/v1/workloads/{part(change.workload_id)}") for change in kept)
-    return max((check_open(admin, item, render, is_new=False) for item in items), default=Exit.DONE)
+    items = (api.workloads.get(change.workload_id) for change in kept)
+    return max((check_open(api, item, render, is_new=False) for item in items), default=Exit.DONE)
 
 
-def _opened(admin: Transport, workload_id: str) -> WorkloadView:
+def _opened(api: Api, workload_id: str) -> WorkloadView:
     """Return a workload once its published ports are open, or after a moment: an agent may give one up."""
     until = time.monotonic() + _OPEN_S
     while True:
-        item = admin.get(WorkloadView, f"/v1/workloads/{part(workload_id)}")
+        item = api.workloads.get(workload_id)
         if not item.unserved or time.monotonic() >= until:
             return item
         time.sleep(_PAUSE_S)
@@ -85,8 +85,8 @@ def print_reached(item: WorkloadView, render: Renderer) -> None:
         render.out(f"it can be reached at {item.reached}")
 
 
-def _hosts(admin: Transport) -> list[str]:
-    return [parse_address(text).host for text in admin.get(ClusterView, "/v1/cluster").endpoints]
+def _hosts(api: Api) -> list[str]:
+    return [parse_address(text).host for text in api.cluster.get().endpoints]
 
 
 # ---- before a deployment
@@ -100,12 +100,12 @@ def warn_taken(changes: Iterable[ChangeView], render: Renderer) -> None:
             render.warn(f"{change.name} will not be reached as asked: {reasons}; free it, or publish another")
 
 
-def check_free(admin: Transport, request: DeployRequest, render: Renderer) -> None:
+def check_free(api: Api, request: DeployRequest, render: Renderer) -> None:
     """Warn of the published ports of a request that will not open; leave refusals to the deployment."""
     if any(port.publish for workload in request.workloads for port in workload.ports):
         trial = replace(request, dry_run=True, pull=UNSET)
         with contextlib.suppress(SwarmletError):
-            changes = admin.change(DeploymentView, "POST", "/v1/deployments", trial).items
+            changes = api.deployments.apply(trial).items
             warn_taken((change for change in changes if change.change is not Change.UNCHANGED), render)
 
 
@@ -120,7 +120,7 @@ class _Target(NamedTuple):
     port: int | None
 
 
-def check_listening(admin: Transport, items: Iterable[WorkloadView], render: Renderer) -> None:
+def check_listening(api: Api, items: Iterable[WorkloadView], render: Renderer) -> None:
     """Warn of published TCP ports behind which nothing accepts connections within a few seconds."""
     targets = (
         _Target(item.workload_id, item.name, port.port if item.spec.kind.has_own_network else None)
@@ -129,10 +129,10 @@ def check_listening(admin: Transport, items: Iterable[WorkloadView], render: Ren
         if item.running and port.publish and not port.is_udp
     )
     until = time.monotonic() + _LISTEN_S
-    closed = _closed(admin, list(dict.fromkeys(targets)))
+    closed = _closed(api, list(dict.fromkeys(targets)))
     while closed and time.monotonic() < until:
         time.sleep(_PAUSE_S)
-        closed = _closed(admin, list(closed))
+        closed = _closed(api, list(closed))
     grouped: dict[tuple[str, str], list[str]] = {}
     for target, why in closed.items():
         grouped.setdefault((target.name, why), []).append(str(target.port or ""))
@@ -144,7 +144,7 @@ def check_listening(admin: Transport, items: Iterable[WorkloadView], render: Ren
             render.warn(f"{ports} of {name} cannot be reached: {why}")
 
 
-def _closed(admin: Transport, targets: Sequence[_Target]) -> dict[_Target, str]:
+def _closed(api: Api, targets: Sequence[_Target]) -> dict[_Target, str]:
     """Return the ports that accept no connection, with the reasons; none where the user may not try."""
     closed: dict[_Target, str] = {}
     with contextlib.ExitStack() as stack:
@@ -152,7 +152,7 @@ def _closed(admin: Transport, targets: Sequence[_Target]) -> dict[_Target, str]:
         for target in targets:
             query = {} if target.port is None else {"port": str(target.port)}
             try:
-                connection, greeting = admin.join(f"/v1/workloads/{part(target.workload_id)}/port", **query)
+                connection, greeting = api.workloads.port(target.workload_id, **query)
             except SwarmletError as failure:
                 if failure.code == Code.PORT_CLOSED:
                     closed[target] = str(failure.fields.get("detail", _REFUSED))

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from swarmlet.client.api import Api
 from swarmlet.client.inputs import descriptor_of, open_input
-from swarmlet.client.transport import Transport
 from swarmlet.client.uploads import Local, bring, brought, from_bytes, look
 from swarmlet.errors import usage_error
 from swarmlet.model.workload_requests import SubmitRequest
@@ -21,7 +21,7 @@ _MOST_PIPED = 64 * 1024 * 1024
 
 
 def with_files(
-    admin: Transport, request: SubmitRequest, args: argparse.Namespace, say: Callable[[str], None]
+    api: Api, request: SubmitRequest, args: argparse.Namespace, say: Callable[[str], None]
 ) -> SubmitRequest:
     """Upload the program and the files that the options name, and return the request with them.
 
@@ -33,9 +33,9 @@ def with_files(
     if args.file or args.source:
         request, uploads = brought(request, args.source, args.file)
         for upload in () if args.dry_run else uploads:
-            bring(admin, upload)
+            bring(api, upload)
     if args.python is not None:
-        request = with_script(admin, request, args.python, args.requirements, say, send=not args.dry_run)
+        request = with_script(api, request, args.python, args.requirements, say, send=not args.dry_run)
     return request
 
 
@@ -57,7 +57,7 @@ def how_to_bring(file: str, *, is_program: bool = False) -> str:
 
 
 def with_script(  # noqa: PLR0913 - as packages()
-    admin: Transport,
+    api: Api,
     request: SubmitRequest,
     script: str,
     requirements: Sequence[str],
@@ -76,9 +76,9 @@ def with_script(  # noqa: PLR0913 - as packages()
     local = _script_at(script) if descriptor_of(script) is None else _piped_script(script)
     program = local.request.path
     request = replace(request, command=(program, *request.command), files=(*request.files, local.request))
-    request = packages(admin, request, requirements, Path(), say, send=send)
+    request = packages(api, request, requirements, Path(), say, send=send)
     if send:
-        bring(admin, local)
+        bring(api, local)
     return request
 
 

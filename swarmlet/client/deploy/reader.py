@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from msgspec import UNSET
 
 from swarmlet.cli.render import Renderer
+from swarmlet.client.api import Api
 from swarmlet.client.deploy import compose_project, manifest_files, outside_files
 from swarmlet.client.deploy.compose_project import Project
 from swarmlet.client.shells import unreplaced
-from swarmlet.client.transport import Transport
 from swarmlet.client.uploads import Uploads
 from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.manifests.budget import Budget, TooLargeError
@@ -48,7 +48,7 @@ class Choose(Protocol):
 
 
 def read_manifests(
-    args: argparse.Namespace, admin: Transport, render: Renderer, read: Callable[[str], bytes]
+    args: argparse.Namespace, api: Api, render: Renderer, read: Callable[[str], bytes]
 ) -> Manifests | None:
     """Return the requests of the manifests of Kubernetes that ``args`` names; ``None`` for other files.
 
@@ -66,7 +66,7 @@ def read_manifests(
         raise usage_error("--adopt is for Compose files, and these are manifests", "leave it out")
     name = " and ".join("stdin" if path == "-" else path for path in args.file)
     with _within_limits(name):
-        manifests = Manifests(files, args, admin)
+        manifests = Manifests(files, args, api)
     if manifests.faults:
         hint = "change that and deploy again; docs/kubectl.md lists every kind and field"
         if manifests.optional:
@@ -80,7 +80,7 @@ def read_manifests(
 
 def read_request(
     args: argparse.Namespace,
-    admin: Transport,
+    api: Api,
     render: Renderer,
     choose: Choose,
     read: Callable[[str], bytes] | None = None,
@@ -95,7 +95,7 @@ def read_request(
     chosen = compose_project.choose(args.file)
     name = "stdin" if chosen.paths[0] == "-" else chosen.paths[0]
     with _within_limits(name):
-        root, faults, around, project, volumes = _read_files(chosen, args, admin, render, read or read_file)
+        root, faults, around, project, volumes = _read_files(chosen, args, api, render, read or read_file)
         root, needed, unfit = scripts.prepared(root, around.has)
         root, unread = sources.resolved(root, around)
         deployment, invalid = deploy_workloads.parse_workloads(root)
@@ -163,7 +163,7 @@ class _Files(NamedTuple):
 def _read_files(
     chosen: compose_project.Chosen,
     args: argparse.Namespace,
-    admin: Transport,
+    api: Api,
     render: Renderer,
     read: Callable[[str], bytes],
 ) -> _Files:
@@ -191,7 +191,7 @@ def _read_files(
         workloads = parts_of(parts_of(root).get("workloads")).values()
         deploy_workloads.count_workloads(workloads, Budget(), ("files", "volumes"))
         return _Files(root, faults, around)
-    project = compose_project.Project(chosen, (root, faults), budget, admin, adopts=args.adopt)
+    project = compose_project.Project(chosen, (root, faults), budget, api, adopts=args.adopt)
     root, notices, faults, secrets, builds, _, volumes, _ = _converted(
         project, around, args.without.split(",")
     )

@@ -12,13 +12,12 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from swarmlet.cli.admin.workloads import apps
 from swarmlet.cli.render import Renderer
-from swarmlet.client import transfers, wait
+from swarmlet.client import applications, transfers, wait
+from swarmlet.client.api import Api
 from swarmlet.client.docker.compose_engine import ComposeEngine
 from swarmlet.client.docker.local_engine import engine_socket
 from swarmlet.client.polling import wait_until
-from swarmlet.client.transport import Transport, part
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.manifests.compose.containers import PROJECT, Container, adopted, containers_of
 from swarmlet.model.backups import RestoreRequest
@@ -27,7 +26,7 @@ from swarmlet.model.names import few
 from swarmlet.model.oci import short_name
 from swarmlet.model.pulls import Finding
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.views import WorkloadList, WorkloadView
+from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.transfer.messages import Tree
 from swarmlet.transfer.tree_reader import Item
@@ -38,7 +37,7 @@ class Adoption:
 
     def __init__(
         self,
-        admin: Transport,
+        api: Api,
         render: Renderer,
         request: DeployRequest,
         *,
@@ -52,7 +51,7 @@ class Adoption:
         Raises:
             SwarmletError: There is no such project, the cluster would refuse it, or run another image.
         """
-        self._admin, self._render, self._app = admin, render, request.app
+        self._api, self._render, self._app = api, render, request.app
         self._engine = ComposeEngine(engine_socket())
         every = self._engine.containers()
         self._containers = containers_of(request.app, every)
@@ -64,7 +63,7 @@ class Adoption:
         trees = tuple(volume.tree for volume in self._volumes)
         self._request = RestoreRequest(deployment=request, trees=trees, replace=replaces)
         self._plan = transfers.plan_restore(
-            admin, self._request, "--replace  puts that of Compose in its place"
+            api, self._request, "--replace  puts that of Compose in its place"
         )
         for volume in self._volumes:
             _, workload, _, name = volume.tree.split("/")
@@ -93,9 +92,7 @@ class Adoption:
                     self._engine.stop(container)
                 self._send(readers, ahead=False)
                 copying.close()
-                code = follow(
-                    transfers.finish_restore(self._admin, self._render, restore, self._plan).changes
-                )
+                code = follow(transfers.finish_restore(self._api, self._render, restore, self._plan).changes)
             except (SwarmletError, KeyboardInterrupt):
                 self._go_back()
                 raise
@@ -140,7 +137,7 @@ class Adoption:
             for volume, read in zip(self._volumes, readers, strict=True)
         ]
         with self._engine.reading():
-            transfers.send_volumes(self._admin, self._render, self._plan, sources, ahead=ahead)
+            transfers.send_volumes(self._api, self._render, self._plan, sources, ahead=ahead)
 
     def _go_back(self) -> None:
         """Stop what the cluster runs of the application, which has its ports, and start the project again."""
@@ -157,12 +154,12 @@ class Adoption:
 
     def _stop_ours(self) -> None:
         def ours() -> list[WorkloadView]:
-            workloads = self._admin.get(WorkloadList, "/v1/workloads").items
+            workloads = self._api.workloads.list().items
             return [item for item in workloads if item.spec.app == self._app and not wait.is_over(item)]
 
-        stopping = apps.members([self._app], self._admin) if ours() else []
+        stopping = applications.members([self._app], self._api) if ours() else []
         for item in stopping:
-            self._admin.change(WorkloadView, "POST", f"/v1/workloads/{part(item.workload_id)}/stop")
+            self._api.workloads.stop(item.workload_id)
         limit_s = wait.PLACE_S + max((item.spec.stop_grace_s for item in stopping), default=0)
         wait_until(
             ours, lambda left: not left, timeout_s=limit_s, late=lambda left: wait.late(limit_s, left[0])

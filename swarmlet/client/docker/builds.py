@@ -15,8 +15,8 @@ from msgspec.structs import replace
 
 from swarmlet.cli.admin.images import upload
 from swarmlet.cli.render import Renderer
+from swarmlet.client.api import Api
 from swarmlet.client.docker.local_engine import started_socket
-from swarmlet.client.transport import Transport, part
 from swarmlet.errors import Code, error
 from swarmlet.hardware.engine import find_engine
 from swarmlet.manifests.compose.build import Build
@@ -26,8 +26,7 @@ from swarmlet.model.engines import PLATFORMS
 from swarmlet.model.names import to_node_name
 from swarmlet.model.profile import container_architecture
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.uploads import ImageList, ImageView
-from swarmlet.model.views import NodeList
+from swarmlet.model.uploads import ImageView
 
 #: Seconds for an engine to name its processor.
 _ANSWER_S: Final = 10.0
@@ -90,12 +89,12 @@ def find_builder() -> Builder | None:
 
 
 def with_images(
-    admin: Transport, render: Renderer, request: DeployRequest, builds: Mapping[str, Build], folder: Path
+    api: Api, render: Renderer, request: DeployRequest, builds: Mapping[str, Build], folder: Path
 ) -> DeployRequest:
     """Return a request with the names of built images; a dry run builds none and counts with earlier ones.
 
     Args:
-        admin: The cluster.
+        api: The cluster.
         render: Shows the progress.
         request: The request.
         builds: How images are built, by workload.
@@ -104,7 +103,7 @@ def with_images(
     Raises:
         SwarmletError: ``SWL-539`` when an image cannot be built, or as :func:`upload`.
     """
-    pushed = admin.get(ImageList, "/v1/images").items
+    pushed = api.images.list().items
     workloads = []
     for workload in request.workloads:
         if build := builds.get(workload.name):
@@ -117,23 +116,23 @@ def with_images(
                 image = newest.name if newest else f"{name}:new"
             else:
                 render.say(f"builds {name} from {build.context}")
-                builder, ids = _build_for_all(render, name, build, folder, _platforms(admin))
+                builder, ids = _build_for_all(render, name, build, folder, _platforms(api))
                 image = f"{name}:{_tag(ids)}"
                 if image in earlier:
                     render.say(f"{image} is in the cluster already")
                 else:
-                    upload(admin, render, builder.socket, ids, image)
-                _remove(admin, (other for other in earlier.values() if other.name != image))
+                    upload(api, render, builder.socket, ids, image)
+                _remove(api, (other for other in earlier.values() if other.name != image))
             workload = replace(workload, image=image)  # noqa: PLW2901 - the same with its image
         workloads.append(workload)
     return replace(request, workloads=tuple(workloads))
 
 
-def _remove(admin: Transport, images: Iterable[ImageView]) -> None:
+def _remove(api: Api, images: Iterable[ImageView]) -> None:
     """Remove earlier images that no workload needs."""
     for image in images:
         if not image.used_by:
-            admin.change(ImageView, "DELETE", f"/v1/images/{part(image.name)}")
+            api.images.remove(image.name)
 
 
 def _tag(ids: Sequence[str]) -> str:
@@ -175,9 +174,9 @@ def _build_for_all(
     return builder, list(dict.fromkeys(images.values()))
 
 
-def _platforms(admin: Transport) -> Sequence[str]:
+def _platforms(api: Api) -> Sequence[str]:
     """Return the platforms of the nodes that run containers."""
-    profiles = (node.profile for node in admin.get(NodeList, "/v1/nodes").items)
+    profiles = (node.profile for node in api.nodes.list().items)
     found = {container_architecture(profile) for profile in profiles if profile.container_engine is not None}
     return sorted(PLATFORMS[name] for name in PLATFORMS if name in found)
 

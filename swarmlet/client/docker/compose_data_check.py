@@ -6,38 +6,36 @@ import contextlib
 
 from swarmlet.cli.render import Renderer
 from swarmlet.client import wait
+from swarmlet.client.api import Api
 from swarmlet.client.docker.compose_engine import ComposeEngine
 from swarmlet.client.docker.local_engine import engine_socket
-from swarmlet.client.transport import Transport
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests.compose.containers import containers_of
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.views import WorkloadList
-from swarmlet.model.volume_list import VolumeList
 
 #: Seconds for each answer of the engine: a deployment does not need it.
 _PATIENCE_S = 2.0
 
 
-def warn(admin: Transport, request: DeployRequest, render: Renderer) -> None:
+def warn(api: Api, request: DeployRequest, render: Renderer) -> None:
     """Warn if an application does not run yet, and Compose has newer data of it than the cluster."""
     with contextlib.suppress(SwarmletError):
-        if notice := _notice(admin, request, ComposeEngine(engine_socket(), _PATIENCE_S)):
+        if notice := _notice(api, request, ComposeEngine(engine_socket(), _PATIENCE_S)):
             render.warn(notice)
 
 
-def _notice(admin: Transport, request: DeployRequest, engine: ComposeEngine) -> str:
+def _notice(api: Api, request: DeployRequest, engine: ComposeEngine) -> str:
     app = request.app
     containers = [one for one in containers_of(app, engine.containers()) if one.mounts]
     if not containers and not engine.has_volumes(app):
         return ""
-    workloads = admin.get(WorkloadList, "/v1/workloads").items
+    workloads = api.workloads.list().items
     if any(item.spec.app == app and not wait.is_over(item) for item in workloads):
         return ""
     names = {workload.name for workload in request.workloads}
     uses_ms = [
         volume.used_ms
-        for volume in admin.get(VolumeList, "/v1/volumes").items
+        for volume in api.volumes.list().items
         if volume.app == app or (not volume.app and volume.workload in names)
     ]
     if not uses_ms:

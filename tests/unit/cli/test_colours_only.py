@@ -15,6 +15,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.errors import error
 from swarmlet.model.escapes import ColoursOnly
 from swarmlet.model.lines import Line, LineKind, encode
+from tests.fakes.api import FakeApi
 
 
 @pytest.mark.parametrize(
@@ -48,7 +49,7 @@ def test_only_a_terminal_gets_less(capsysbinary, monkeypatch, is_terminal: bool,
 
 @pytest.mark.parametrize("words", [["--previous"], [], ["--timestamps"]])
 def test_logs_writes_nothing_past_the_filter(capsysbinary, monkeypatch, words: list[str]) -> None:
-    class Cluster:
+    class Cluster(FakeApi):
         def get(self, *_: object, **__: str) -> None:
             raise error("SWL-504", name="web")
 

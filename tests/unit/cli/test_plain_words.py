@@ -14,6 +14,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.errors import error
 from swarmlet.model.views import EventView
 from swarmlet.report.logs import ConsoleFormatter, JsonFormatter
+from tests.fakes.api import FakeApi
 
 #: Clears the screen, in both forms a terminal knows; sets its title; turns the writing direction round.
 SAID = "pi\x1b[2J \x9b2J \x1b]0;x\x07 \u202e"
@@ -53,7 +54,7 @@ def test_a_format_for_programs_is_plain_and_keeps_the_value(fmt, read, capsys):
 
 
 def test_followed_events_are_plain_and_one_line_each(capsys):
-    class Coordinator:
+    class Coordinator(FakeApi):
         def get(self, kind, _path, **_query):
             return kind(items=(event,))
 

@@ -21,7 +21,7 @@ class Coordinator:
         self.answers = list(answers)
         self.asked: list[dict[str, str]] = []
 
-    def read(self, query: dict[str, str]) -> Iterator[bytes]:
+    def read(self, **query: str) -> Iterator[bytes]:
         self.asked.append(query)
         chunks, failure = self.answers.pop(0)
         yield from chunks

@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from swarmlet.cli.output.listing import show_updates
 from swarmlet.cli.render import Renderer
-from swarmlet.client.polling import show_updates, wait_until
+from swarmlet.client.polling import wait_until
 from swarmlet.client.transport import Transport, until_failure
 from swarmlet.coordinator.http.answers import body_of
 from swarmlet.errors import Exit, SwarmletError, error

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import threading
+from functools import partial
 from itertools import groupby
 
 from swarmlet.cli.admin.workloads.logs import Writer, followed_lines
 from swarmlet.cli.render import ReaderGoneError, Renderer
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
 from swarmlet.errors import SwarmletError
 from swarmlet.model.lines import Line, LineKind
 from swarmlet.model.views import WorkloadView
@@ -21,9 +22,9 @@ _STDERR = _ERRORS | {LineKind.NOTE, LineKind.ASIDE}
 class Attachment:
     """Copies the output of a workload on a thread, while the command waits for the workload's end."""
 
-    def __init__(self, admin: Transport, render: Renderer) -> None:
-        """Read from ``admin`` and write to ``render``."""
-        self._admin = admin
+    def __init__(self, api: Api, render: Renderer) -> None:
+        """Read from ``api`` and write to ``render``."""
+        self._api = api
         self._render = render
         self._thread: threading.Thread | None = None
         self._failure: SwarmletError | ReaderGoneError | OSError | None = None
@@ -53,10 +54,10 @@ class Attachment:
             raise self._failure
 
     def _copy(self, item: WorkloadView) -> None:
-        path, render = f"/v1/workloads/{part(item.workload_id)}/lines", self._render
+        read = partial(self._api.workloads.lines, item.workload_id)
         writer = Writer(item.name if item.wanted > 1 else "", item.wanted - 1)
         try:
-            for lines in followed_lines(self._admin, path, _ALL, writer, render):
+            for lines in followed_lines(read, _ALL, writer, self._render):
                 self._write(lines, writer)
         except (SwarmletError, ReaderGoneError, OSError) as failure:
             self._failure = failure

@@ -20,10 +20,10 @@ from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.cli.words import whole
 from swarmlet.client import copy_in
+from swarmlet.client.api import Api
 from swarmlet.client.copy_out import Remarks, fetch, fetch_content
 from swarmlet.client.folder_archive import refuse_special, special
 from swarmlet.client.inputs import descriptor_of, open_input, output_descriptor_of
-from swarmlet.client.transport import Transport, part
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model import parts
 from swarmlet.model.parts import Part
@@ -56,13 +56,13 @@ def add_cp(parser: Parser) -> None:
     parser.set_defaults(run=copy)
 
 
-def copy(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def copy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Copy files into a replica or out of it, as ``cp -r`` does; name what is left out, and go on."""
     *sources, target = args.paths
     destination = _parse_remote(target)
     remotes = (source for source in sources if not (destination and os.path.lexists(source)))
     places = [place for source in remotes if (place := _parse_remote(source))]
-    open_remote = partial(_remote, admin, args.replica)
+    open_remote = partial(_remote, api, args.replica)
     if destination is not None and sources and not places:
         with _explaining(render, f"{target} may have a part of a file; run the same command again"):
             upload = _upload_archive if sources == ["-"] else partial(_upload_files, sources)
@@ -80,10 +80,10 @@ def copy(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     raise usage_error("cp copies from here into a workload, or from there to here", hint)
 
 
-def _remote(admin: Transport, number: int | None, place: tuple[str, str], *, into: bool) -> Remote:
+def _remote(api: Api, number: int | None, place: tuple[str, str], *, into: bool) -> Remote:
     """Open a path inside a workload; the workload's name may include the replica."""
-    name, replica = replicas.meant(admin, place[0], number)
-    return Remote(admin, name, place[1], replica, into=into)
+    name, replica = replicas.meant(api, place[0], number)
+    return Remote(api, name, place[1], replica, into=into)
 
 
 @contextlib.contextmanager
@@ -131,7 +131,7 @@ class Remote:
         faults: What the replica could not copy, once it has finished.
     """
 
-    def __init__(self, admin: Transport, name: str, path: str, replica: int | None, *, into: bool) -> None:
+    def __init__(self, api: Api, name: str, path: str, replica: int | None, *, into: bool) -> None:
         """Open ``path`` in the workload ``name``.
 
         Raises:
@@ -142,8 +142,8 @@ class Remote:
         self.faults: list[str] = []
         self._into = into
         request = FilesRequest(path=as_text(path), into=into, replica=replica)
-        self.far, buffered = admin.join(f"/v1/workloads/{part(name)}/files", request)
-        self._output = self._bytes(received(self.far, buffered, name, admin))
+        self.far, buffered = api.workloads.files(name, request)
+        self._output = self._bytes(received(self.far, buffered, name, api))
         self._buffer = b""
         try:
             while b"\n" not in self._buffer:

@@ -14,16 +14,16 @@ from msgspec.structs import replace
 from swarmlet.cli import habits
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
+from swarmlet.client.api import Api
 from swarmlet.client.deploy import image_fetch, kept_secrets, lent_devices, ports
 from swarmlet.client.rollout import follow
-from swarmlet.client.transport import Transport
 from swarmlet.client.uploads import Uploads
 from swarmlet.errors import Code, Exit, SwarmletError, usage_error
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.file_volumes import why_not_kept, with_plain_files, written_files
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.views import FINISHED, WorkloadList
+from swarmlet.model.views import FINISHED
 from swarmlet.model.workload import ends_by_itself
 from swarmlet.model.workload_requests import SubmitRequest
 from swarmlet.system.pip_commands import missing_package
@@ -93,14 +93,14 @@ def add_deploy(parser: Parser) -> None:
     parser.set_defaults(run=deploy)
 
 
-def deploy(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def deploy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Deploy a file and follow its workloads until each got through or failed."""
     limit_s = None if args.timeout is None else float(length_of_time(args.timeout))
 
     def choose(workload: SubmitRequest, requirements: Sequence[str], folder: Path) -> SubmitRequest:
         from swarmlet.client.deploy.packages import packages  # noqa: PLC0415 - loads what runs pip
 
-        return packages(admin, workload, requirements, folder, render.say, send=not args.dry_run)
+        return packages(api, workload, requirements, folder, render.say, send=not args.dry_run)
 
     _refuse_contradictions(args)
     try:
@@ -108,37 +108,37 @@ def deploy(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit
     except ImportError:
         raise missing_package("deploy", "yaml") from None
     read = cache(read_file)  # standard input and pipes can be read once
-    if manifests := read_manifests(args, admin, render, read):
-        return _deploy_manifests(manifests, args, admin, render, limit_s)
-    request, around = read_request(args, admin, render, choose, read)
-    request = _for_coordinator(admin, request, render)
-    adoption = _adoption(args, admin, render, request, around) if args.adopt else None
+    if manifests := read_manifests(args, api, render, read):
+        return _deploy_manifests(manifests, args, api, render, limit_s)
+    request, around = read_request(args, api, render, choose, read)
+    request = _for_coordinator(api, request, render)
+    adoption = _adoption(args, api, render, request, around) if args.adopt else None
     if request.app_volumes and not args.adopt:
         from swarmlet.client.docker import compose_data_check  # noqa: PLC0415 - for Compose files alone
 
-        compose_data_check.warn(admin, request, render)
-    request = _prepared(request, around, args, admin, render, limit_s)
-    kept_secrets.keep(admin, {} if request.dry_run else around.secrets)
+        compose_data_check.warn(api, request, render)
+    request = _prepared(request, around, args, api, render, limit_s)
+    kept_secrets.keep(api, {} if request.dry_run else around.secrets)
     if adoption is not None and not request.dry_run:
-        return adoption.run(request, lambda changes: follow_changes(changes, admin, render, limit_s))
-    return _report(_send(admin, request), args, admin, render, limit_s)
+        return adoption.run(request, lambda changes: follow_changes(changes, api, render, limit_s))
+    return _report(_send(api, request), args, api, render, limit_s)
 
 
-def _send(admin: Transport, request: DeployRequest) -> DeploymentView:
-    return admin.change(DeploymentView, "POST", "/v1/deployments", request)
+def _send(api: Api, request: DeployRequest) -> DeploymentView:
+    return api.deployments.apply(request)
 
 
-def _for_coordinator(admin: Transport, request: DeployRequest, render: Renderer) -> DeployRequest:
+def _for_coordinator(api: Api, request: DeployRequest, render: Renderer) -> DeployRequest:
     """Return a request without ``compose`` and single files if the coordinator is of ``32b09f17``."""
     if request.compose:
         try:
-            _send(admin, DeployRequest(workloads=(), dry_run=True, compose=request.compose))
+            _send(api, DeployRequest(workloads=(), dry_run=True, compose=request.compose))
         except SwarmletError as refusal:
             if refusal.code != Code.REQUEST_REFUSED:
                 raise
             for workload in filter(written_files, request.workloads):
                 render.warn(why_not_kept(workload.name or "", written_files(workload)))
-            stored = admin.get(WorkloadList, "/v1/workloads", all="true").items
+            stored = api.workloads.list(ended=True).items
             files = {
                 item.spec.own_name: item.spec.files for item in stored[::-1] if item.spec.app == request.app
             }
@@ -151,34 +151,32 @@ def _prepared(  # noqa: PLR0913, PLR0917 - the request, and all that the command
     request: DeployRequest,
     around: Uploads,
     args: argparse.Namespace,
-    admin: Transport,
+    api: Api,
     render: Renderer,
     limit_s: float | None,
 ) -> DeployRequest:
     """Return a request whose files and images are in the cluster; no workload or secret has changed yet."""
     request = _bring(
-        admin, image_fetch.with_options(lent_devices.with_kinds(admin, request), args), around, render
+        api, image_fetch.with_options(lent_devices.with_kinds(api, request), args), around, render
     )
     if not (request.dry_run or args.adopt):  # Compose has the ports of a project until it is stopped
-        new_secrets = kept_secrets.changed(admin, around.secrets) if around.secrets else request.new_secrets
-        ports.check_free(admin, replace(request, new_secrets=new_secrets), render)
+        new_secrets = kept_secrets.changed(api, around.secrets) if around.secrets else request.new_secrets
+        ports.check_free(api, replace(request, new_secrets=new_secrets), render)
     if image_fetch.fetches_first(request, detach=args.detach):
-        request = _fetched(admin, request, around, render, limit_s)
+        request = _fetched(api, request, around, render, limit_s)
     return request
 
 
 def _deploy_manifests(
-    manifests: Manifests, args: argparse.Namespace, admin: Transport, render: Renderer, limit_s: float | None
+    manifests: Manifests, args: argparse.Namespace, api: Api, render: Renderer, limit_s: float | None
 ) -> Exit:
     """Deploy each namespace, after the coordinator has accepted all of them in a dry run."""
     around = manifests.around
-    trial = kept_secrets.changed(admin, around.secrets)
+    trial = kept_secrets.changed(api, around.secrets)
     for request in () if args.dry_run else manifests.requests:
-        _send(
-            admin, replace(lent_devices.with_kinds(admin, request), dry_run=True, new_secrets=trial or UNSET)
-        )
-    requests = [_prepared(request, around, args, admin, render, limit_s) for request in manifests.requests]
-    kept_secrets.keep(admin, {} if args.dry_run else around.secrets)
+        _send(api, replace(lent_devices.with_kinds(api, request), dry_run=True, new_secrets=trial or UNSET))
+    requests = [_prepared(request, around, args, api, render, limit_s) for request in manifests.requests]
+    kept_secrets.keep(api, {} if args.dry_run else around.secrets)
     if trial:
         render.say(f"{'would set' if args.dry_run else 'has set'} the secrets {few(trial, 5)}")
     views = manifests.send(requests, render)
@@ -188,20 +186,20 @@ def _deploy_manifests(
         dry_run=args.dry_run,
         warnings=tuple(warning for view in views for warning in view.warnings),
     )
-    return _report(view, args, admin, render, limit_s)
+    return _report(view, args, api, render, limit_s)
 
 
 def _report(
-    view: DeploymentView, args: argparse.Namespace, admin: Transport, render: Renderer, limit_s: float | None
+    view: DeploymentView, args: argparse.Namespace, api: Api, render: Renderer, limit_s: float | None
 ) -> Exit:
     """Show the changes of a deployment, and follow them unless the user does not want to wait."""
     if view.dry_run:
         return report_dry_run(view, args.output, render, tries_ports=not args.adopt)
     _show(view, args.output, render)
     if args.detach:
-        return ports.check_accepted(admin, view.items, render)
+        return ports.check_accepted(api, view.items, render)
     try:
-        return follow_changes(view.items, admin, render, limit_s)
+        return follow_changes(view.items, api, render, limit_s)
     except KeyboardInterrupt:
         render.say("the deployment goes on without being watched; look: stratoswarm ps")
         raise
@@ -230,15 +228,15 @@ def _refuse_contradictions(args: argparse.Namespace) -> None:
 
 
 def _adoption(
-    args: argparse.Namespace, admin: Transport, render: Renderer, request: DeployRequest, around: Uploads
+    args: argparse.Namespace, api: Api, render: Renderer, request: DeployRequest, around: Uploads
 ) -> Adoption:
     from swarmlet.client.docker.adoption import Adoption  # noqa: PLC0415 - once for each application
 
-    trial = replace(request, new_secrets=kept_secrets.changed(admin, around.secrets))
-    return Adoption(admin, render, trial, replaces=args.replace, built=around.builds)
+    trial = replace(request, new_secrets=kept_secrets.changed(api, around.secrets))
+    return Adoption(api, render, trial, replaces=args.replace, built=around.builds)
 
 
-def _bring(admin: Transport, request: DeployRequest, around: Uploads, render: Renderer) -> DeployRequest:
+def _bring(api: Api, request: DeployRequest, around: Uploads, render: Renderer) -> DeployRequest:
     """Send the files of the workloads, and return the request with the images that were built.
 
     For a dry run nothing is sent, and the request names the secrets that would change.
@@ -246,16 +244,16 @@ def _bring(admin: Transport, request: DeployRequest, around: Uploads, render: Re
     if around.builds:
         from swarmlet.client.docker.builds import with_images  # noqa: PLC0415 - few files need it
 
-        request = with_images(admin, render, request, around.builds, around.folder)
+        request = with_images(api, render, request, around.builds, around.folder)
     if not request.dry_run:
-        around.bring(admin)
+        around.bring(api)
     elif around.secrets:
-        return replace(request, new_secrets=kept_secrets.changed(admin, around.secrets))
+        return replace(request, new_secrets=kept_secrets.changed(api, around.secrets))
     return request
 
 
 def _fetched(
-    admin: Transport, request: DeployRequest, around: Uploads, render: Renderer, limit_s: float | None
+    api: Api, request: DeployRequest, around: Uploads, render: Renderer, limit_s: float | None
 ) -> DeployRequest:
     """Let nodes fetch the images of a request, before its secrets are set; return it with what tags mean."""
     # What a dry run would build has no registry.
@@ -263,8 +261,8 @@ def _fetched(
         replace(workload, pull="never") if request.dry_run and workload.name in around.builds else workload
         for workload in request.workloads
     )
-    trial = replace(request, workloads=workloads, new_secrets=kept_secrets.changed(admin, around.secrets))
-    found = image_fetch.fetch(admin, trial, render, limit_s)
+    trial = replace(request, workloads=workloads, new_secrets=kept_secrets.changed(api, around.secrets))
+    found = image_fetch.fetch(api, trial, render, limit_s)
     return request if found is None else replace(request, found=found)
 
 
@@ -303,13 +301,11 @@ def _what(item: ChangeView) -> str:
 # ---- to the end
 
 
-def follow_changes(
-    items: Iterable[ChangeView], admin: Transport, render: Renderer, limit_s: float | None
-) -> Exit:
+def follow_changes(items: Iterable[ChangeView], api: Api, render: Renderer, limit_s: float | None) -> Exit:
     """Report the progress of each workload until it succeeds or fails; return the worst exit code."""
     code, changed = Exit.DONE, []
     changes = [item for item in items if item.change is not Change.GONE]
-    for result in follow(admin, changes, render, limit_s):
+    for result in follow(api, changes, render, limit_s):
         if result.failure is not None:
             code = max(code, render.fail(result.failure))
         elif result.told.change is not Change.UNCHANGED:
@@ -319,7 +315,7 @@ def follow_changes(
             render.say(f"to run it again:  stratoswarm trigger {result.item.name}")
         if result.failure is None:
             is_new = result.told.change is Change.CREATE and bool(result.item.running)
-            code = max(code, ports.check_open(admin, result.item, render, is_new=is_new))
+            code = max(code, ports.check_open(api, result.item, render, is_new=is_new))
     if code is Exit.DONE:
-        ports.check_listening(admin, changed, render)
+        ports.check_listening(api, changed, render)
     return code

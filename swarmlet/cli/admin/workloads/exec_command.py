@@ -20,12 +20,11 @@ from swarmlet.cli.output import replicas
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
 from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model import parts
 from swarmlet.model.parts import Part, Parts, Size
 from swarmlet.model.requests import ExecRequest
-from swarmlet.model.views import WorkloadView
 
 _PIECE = 32 * 1024
 
@@ -45,7 +44,7 @@ def add_exec(parser: Parser) -> None:
     parser.set_defaults(run=execute)
 
 
-def execute(args: argparse.Namespace, admin: Transport, render: Renderer) -> int:
+def execute(args: argparse.Namespace, api: Api, render: Renderer) -> int:
     """Run a command and return its exit code."""
     command = (*args.words, *args.rest)
     if not command:
@@ -54,9 +53,9 @@ def execute(args: argparse.Namespace, admin: Transport, render: Renderer) -> int
     if args.tty and not (sys.stdin.isatty() and sys.stdout.isatty()):
         hint = "leave -t out when input or output is a file or a pipe"
         raise usage_error("-t needs a terminal here", hint)
-    args.workload, args.replica = replicas.meant(admin, args.workload, args.replica)
+    args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
     request = ExecRequest(command=command, terminal=_size() if args.tty else None, replica=args.replica)
-    connection, buffered = admin.join(f"/v1/workloads/{part(args.workload)}/exec", request)
+    connection, buffered = api.workloads.exec(args.workload, request)
     with connection, _raw() if args.tty and args.interactive else contextlib.nullcontext():
         line = PartSender(connection)
         if args.tty:
@@ -65,7 +64,7 @@ def execute(args: argparse.Namespace, admin: Transport, render: Renderer) -> int
             threading.Thread(target=_send_input, args=(line,), daemon=True).start()
         else:
             line.send(parts.packed(Part.INPUT))
-        return watch(connection, buffered, args.workload, admin, render)
+        return watch(connection, buffered, args.workload, api, render)
 
 
 class PartSender:
@@ -97,12 +96,10 @@ class PartSender:
                     self._room.release()
 
 
-def watch(
-    connection: socket.socket, buffered: bytes, workload: str, admin: Transport, render: Renderer
-) -> int:
+def watch(connection: socket.socket, buffered: bytes, workload: str, api: Api, render: Renderer) -> int:
     """Print the output of a command and return its exit code; raises as :func:`received`."""
     code = 0
-    for kind, data in received(connection, buffered, workload, admin):
+    for kind, data in received(connection, buffered, workload, api):
         if kind is Part.OUTPUT:
             render.raw(data)
         elif kind is Part.ERRORS:
@@ -113,7 +110,7 @@ def watch(
 
 
 def received(
-    connection: socket.socket, buffered: bytes, workload: str, admin: Transport
+    connection: socket.socket, buffered: bytes, workload: str, api: Api
 ) -> Iterator[tuple[Part, bytes]]:
     """Yield the parts that a command sends, up to its exit code.
 
@@ -121,7 +118,7 @@ def received(
         connection: The connection to the command.
         buffered: The bytes that already arrived over it.
         workload: The workload in which the command runs.
-        admin: Finds out why a connection ended.
+        api: Finds out why a connection ended.
 
     Raises:
         SwarmletError: The command did not reach its end.
@@ -139,12 +136,12 @@ def received(
         except ConnectionResetError:
             buffered = b""
         if not buffered:
-            raise _cut_off(workload, admin)
+            raise _cut_off(workload, api)
 
 
-def _cut_off(workload: str, admin: Transport) -> SwarmletError:
+def _cut_off(workload: str, api: Api) -> SwarmletError:
     try:
-        admin.get(WorkloadView, f"/v1/workloads/{part(workload)}")
+        api.workloads.get(workload)
     except SwarmletError as failure:
         return failure  # the coordinator itself has gone
     return error(Code.EXEC_CUT_OFF, workload=workload, detail="the connection to its node ended")

@@ -5,17 +5,16 @@ from __future__ import annotations
 import argparse
 from functools import partial
 
-from swarmlet.cli.admin.workloads import apps
 from swarmlet.cli.output import legends, tables
 from swarmlet.cli.output.for_each import with_each
-from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.parser import Parser, add_app, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import instant
-from swarmlet.client import wait
+from swarmlet.client import applications, wait
+from swarmlet.client.api import Api
 from swarmlet.client.deploy import ports
 from swarmlet.client.polling import wait_until
 from swarmlet.client.progress import in_window
-from swarmlet.client.transport import Transport, part
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, usage_error
 from swarmlet.model.views import PlacementView, WorkloadState, WorkloadView
@@ -29,9 +28,9 @@ def add_inspect(parser: Parser) -> None:
     parser.set_defaults(run=inspect)
 
 
-def inspect(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def inspect(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show one workload: where it runs and why there, or why it waits."""
-    item = admin.get(WorkloadView, f"/v1/workloads/{part(args.workload)}")
+    item = api.workloads.get(args.workload)
     if args.output not in ("table", "wide"):
         render.emit(item, args.output, table=lambda _wide: ([], []), names=lambda: [item.name])
         return Exit.DONE
@@ -137,34 +136,33 @@ def add_stop(parser: Parser) -> None:
     """Add the options of ``stop``."""
     add_common(parser)
     parser.add_argument("workload", nargs="*", help="name, id or an unambiguous prefix")
-    apps.add_app(parser, "stop all workloads of")
+    add_app(parser, "stop all workloads of")
     parser.add_argument(
         "--no-wait", action="store_true", help="return at once, without waiting until it has ended"
     )
     parser.set_defaults(run=stop)
 
 
-def stop(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def stop(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Stop workloads, and wait until they have ended."""
     if not args.workload and not args.app:
         raise usage_error(
             "nothing says what to stop", "stratoswarm stop NAME,  or  stop --app APP  for all of it"
         )
-    items = apps.members(args.app, admin)
+    items = applications.members(args.app, api)
     members = [item.workload_id for item in items]
     for workload_id in members:  # all at once: each may take its whole grace
-        admin.change(WorkloadView, "POST", f"/v1/workloads/{part(workload_id)}/stop")
-    apps.remove_objects({item.spec.app for item in items}, admin)
-    return with_each([*args.workload, *members], lambda name: _stop(name, args, admin, render), render)
+        api.workloads.stop(workload_id)
+    applications.remove_objects({item.spec.app for item in items}, api)
+    return with_each([*args.workload, *members], lambda name: _stop(name, args, api, render), render)
 
 
-def _stop(name: str, args: argparse.Namespace, admin: Transport, render: Renderer) -> None:
-    item = admin.change(WorkloadView, "POST", f"/v1/workloads/{part(name)}/stop")
+def _stop(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> None:
+    item = api.workloads.stop(name)
     if not args.no_wait and not wait.is_over(item):
-        path = f"/v1/workloads/{part(item.workload_id)}"
         limit = item.spec.stop_grace_s + wait.PLACE_S
         item = wait_until(
-            lambda: admin.get(WorkloadView, path),
+            partial(api.workloads.get, item.workload_id),
             wait.is_over,
             timeout_s=limit,
             late=partial(wait.late, limit),

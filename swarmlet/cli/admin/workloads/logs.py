@@ -7,14 +7,15 @@ import queue
 import threading
 import time
 from collections.abc import Iterator
+from functools import partial
 
-from swarmlet.cli.admin.workloads import apps
 from swarmlet.cli.output import replicas
-from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.parser import Parser, add_app, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import exact, moment, whole
-from swarmlet.client.log_stream import follow, follow_lines, in_parts
-from swarmlet.client.transport import Transport, part
+from swarmlet.client import applications
+from swarmlet.client.api import Api
+from swarmlet.client.log_stream import Open, follow, follow_lines, in_parts
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, NotFoundError, SwarmletError, usage_error
 from swarmlet.model.lines import PARTS, Line, LineKind, Reader
@@ -30,7 +31,7 @@ def add_logs(parser: Parser) -> None:
     """Add the options of ``logs``."""
     add_common(parser)
     parser.add_argument("workload", nargs="?", help="name, id or an unambiguous prefix")
-    apps.add_app(parser, "show the output of all workloads of")
+    add_app(parser, "show the output of all workloads of")
     add_range(parser)
     parser.add_argument("--replica", type=whole, metavar="N", help="show only this replica (all of them)")
     parser.add_argument(
@@ -60,18 +61,18 @@ def add_node_logs(parser: Parser) -> None:
     parser.set_defaults(run=node_logs)
 
 
-def node_logs(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def node_logs(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show what the agent on a node logged."""
     writer = Writer(timestamps=args.timestamps, ours=True)
-    if show_lines(admin, f"/v1/nodes/{part(args.node)}/lines", range_of(args), writer, render):
+    if show_lines(partial(api.nodes.lines, args.node), range_of(args), writer, render):
         render.say(f"the agent on {args.node} has logged nothing of that")
     return Exit.DONE
 
 
-def logs(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def logs(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show what a workload wrote."""
     if args.app and not (args.workload or args.previous or args.replica is not None):
-        return _of_apps(args, admin, render)
+        return _of_apps(args, api, render)
     if args.app or not args.workload:
         detail = (
             "--app takes no name, --replica or --previous"
@@ -79,22 +80,22 @@ def logs(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
             else "nothing says whose output to show"
         )
         raise usage_error(detail, "stratoswarm logs NAME,  or  logs --app APP  for all of it")
-    args.workload, args.replica = replicas.meant(admin, args.workload, args.replica)
+    args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
     if args.previous:
-        return _previous(args, admin, render)
-    workload = _known(admin, args.workload)
+        return _previous(args, api, render)
+    workload = _known(api, args.workload)
     if args.replica is not None or workload is None:
-        _show_replicas(args, admin, workload, render)
+        _show_replicas(args, api, workload, render)
     elif workload.state in FINISHED and not workload.assignments:
         render.say(f"{workload.name} wrote nothing: it is {workload.state} and never ran")
-    elif _show_replicas(args, admin, workload, render) and args.tail != 0:
+    elif _show_replicas(args, api, workload, render) and args.tail != 0:
         render.say(_why_silent(workload, args.since))
     return Exit.DONE
 
 
-def _of_apps(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def _of_apps(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show the newest workload of each name in applications: one after the other, or followed together."""
-    by_age = sorted(apps.members(args.app, admin, ended=True), key=lambda item: item.created_ms)
+    by_age = sorted(applications.members(args.app, api, ended=True), key=lambda item: item.created_ms)
     items = {item.spec.name: item for item in by_age}.values()
     query, width = range_of(args), max(len(item.name) for item in items)
     ends: queue.SimpleQueue[Exit | OSError] = queue.SimpleQueue()
@@ -103,7 +104,7 @@ def _of_apps(args: argparse.Namespace, admin: Transport, render: Renderer) -> Ex
         writer = Writer(item.name, timestamps=args.timestamps, width=width + len(".0"))
         end: Exit | OSError = Exit.FAILED
         try:
-            show_lines(admin, f"/v1/workloads/{part(item.workload_id)}/lines", query, writer, render)
+            show_lines(partial(api.workloads.lines, item.workload_id), query, writer, render)
             end = Exit.DONE
         except SwarmletError as failure:
             end = render.fail(failure, about=item.name)
@@ -133,18 +134,18 @@ def _why_silent(workload: WorkloadView, since: str | None) -> str:
     return f"{workload.name} {silent}{since}; it is {workload.state}{why}"
 
 
-def _previous(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def _previous(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show the output of a replica that has ended."""
     if args.follow or args.timestamps or args.since is not None:
         detail = "--previous shows all that an ended replica wrote; it takes no -f, -t or --since"
         raise usage_error(detail, f"stratoswarm logs --previous {args.workload}")
-    if _show_text(admin, args.workload, {"previous": "true", **_query(args)}, render):
+    if _show_text(api, args.workload, {"previous": "true", **_query(args)}, render):
         render.say(f"it wrote nothing; what became of it: stratoswarm inspect {args.workload}")
     return Exit.DONE
 
 
 def _show_replicas(
-    args: argparse.Namespace, admin: Transport, workload: WorkloadView | None, render: Renderer
+    args: argparse.Namespace, api: Api, workload: WorkloadView | None, render: Renderer
 ) -> bool:
     """Show the output of all replicas, or of ``args.replica``; return whether there was none.
 
@@ -162,10 +163,10 @@ def _show_replicas(
         assignments = () if workload is None else workload.assignments
         last = max((assignment.replica for assignment in assignments), default=0)
         writer = Writer(name, last, timestamps=args.timestamps)
-        return show_lines(admin, f"/v1/workloads/{part(args.workload)}/lines", _query(args), writer, render)
-    is_silent = _show_text(admin, args.workload, _query(args), render)
+        return show_lines(partial(api.workloads.lines, args.workload), _query(args), writer, render)
+    is_silent = _show_text(api, args.workload, _query(args), render)
     if args.follow and args.replica is None:
-        _follow_successors(admin, workload, render)
+        _follow_successors(api, workload, render)
     return is_silent
 
 
@@ -182,11 +183,11 @@ def _name_before_lines(args: argparse.Namespace, workload: WorkloadView | None) 
     return workload.name if workload.wanted > 1 else ""
 
 
-def _follow_successors(admin: Transport, item: WorkloadView, render: Renderer) -> None:
+def _follow_successors(api: Api, item: WorkloadView, render: Renderer) -> None:
     """Follow each replica that replaces an ended one, until the workload is over."""
     shown = {assignment.assignment_id for assignment in item.assignments}
     while True:
-        workload = _known(admin, item.workload_id)
+        workload = _known(api, item.workload_id)
         if workload is None or workload.state in FINISHED or workload.state is WorkloadState.STOPPING:
             return
         others = (assignment for assignment in workload.assignments if assignment.assignment_id not in shown)
@@ -196,13 +197,13 @@ def _follow_successors(admin: Transport, item: WorkloadView, render: Renderer) -
             continue
         shown.add(successor.assignment_id)
         render.say(f"{item.name} goes on on {successor.node}")
-        _show_text(admin, item.workload_id, {"follow": "true", "replica": str(successor.replica)}, render)
+        _show_text(api, item.workload_id, {"follow": "true", "replica": str(successor.replica)}, render)
 
 
-def _known(admin: Transport, reference: str) -> WorkloadView | None:
+def _known(api: Api, reference: str) -> WorkloadView | None:
     """Return a workload, or ``None`` when the cluster no longer stores it; its output may still exist."""
     try:
-        return admin.get(WorkloadView, f"/v1/workloads/{part(reference)}")
+        return api.workloads.get(reference)
     except NotFoundError:
         return None
 
@@ -219,39 +220,30 @@ def range_of(args: argparse.Namespace) -> dict[str, str]:
     return query
 
 
-def _show_text(admin: Transport, workload: str, query: dict[str, str], render: Renderer) -> bool:
+def _show_text(api: Api, workload: str, query: dict[str, str], render: Renderer) -> bool:
     """Show the output of one replica as it comes; return whether there was none."""
-    path, silent = f"/v1/workloads/{part(workload)}/logs", True
-    chunks = (
-        follow(lambda parameters: admin.stream(path, **parameters), query, render.say)
-        if "follow" in query
-        else admin.stream(path, **query)
-    )
-    for chunk in chunks:
+    read, silent = partial(api.workloads.logs, workload), True
+    for chunk in follow(read, query, render.say) if "follow" in query else read(**query):
         silent = False
         render.output(chunk)
     return silent
 
 
 def followed_lines(
-    admin: Transport, path: str, query: dict[str, str], writer: Writer, render: Renderer
+    read: Open, query: dict[str, str], writer: Writer, render: Renderer
 ) -> Iterator[list[Line]]:
     """Yield lines as they come; unfinished ones too, if ``writer`` can continue them."""
-
-    def read(parameters: dict[str, str]) -> Iterator[bytes]:
-        return admin.stream(path, **parameters)
-
     return follow_lines(in_parts(read) if writer.is_plain else read, query, render.say)
 
 
-def show_lines(admin: Transport, path: str, query: dict[str, str], writer: Writer, render: Renderer) -> bool:
+def show_lines(read: Open, query: dict[str, str], writer: Writer, render: Renderer) -> bool:
     """Show output line by line; return whether there was none."""
     silent = True
     reader = Reader()
     batches = (
-        followed_lines(admin, path, query, writer, render)
+        followed_lines(read, query, writer, render)
         if "follow" in query
-        else (list(reader.feed(chunk)) for chunk in admin.stream(path, **query))
+        else (list(reader.feed(chunk)) for chunk in read(**query))
     )
     for lines in batches:
         for line in lines:

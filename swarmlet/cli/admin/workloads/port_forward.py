@@ -9,16 +9,19 @@ import os
 import re
 import socket
 import threading
+from collections.abc import Callable
+from functools import partial
 
 from swarmlet.cli.output import replicas
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
+from swarmlet.client.transport import Joined
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.link.here import is_here
 from swarmlet.model.address import Address
-from swarmlet.model.views import NodeView, WorkloadView
+from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import AssignmentState
 from swarmlet.system.port_holders import holder_of
 
@@ -43,27 +46,27 @@ def add_port_forward(parser: Parser) -> None:
     parser.set_defaults(run=port_forward)
 
 
-def port_forward(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def port_forward(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Forward connections until interrupted."""
     local, port = _ports(args.ports)
-    args.workload, args.replica = replicas.meant(admin, args.workload, args.replica)
-    item = admin.get(WorkloadView, f"/v1/workloads/{part(args.workload)}")
+    args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
+    item = api.workloads.get(args.workload)
     port = port or _own_port(item)
     query = {} if port is None else {"port": str(port)}
     if args.replica is not None:
         query["replica"] = str(args.replica)
-    path = f"/v1/workloads/{part(item.workload_id)}/port"
+    connect = partial(api.workloads.port, item.workload_id, **query)
     try:
-        admin.join(path, **query)[0].close()  # an unreachable port fails before anybody connects
+        connect()[0].close()  # an unreachable port fails before anybody connects
     except SwarmletError as failure:
         raise _with_own(failure, item.name, port if local is None else local) from None
-    with _listener_for(args, local, port, item, admin, render) as listener:
+    with _listener_for(args, local, port, item, api, render) as listener:
         address = Address(*listener.getsockname()[:2])
         target = f"port {port}" if port else "the port"
         render.say(f"{address} leads to {target} of {item.name}; end it with Ctrl+C")
         while True:
             client, _ = listener.accept()
-            threading.Thread(target=_forward, args=(client, admin, path, query, render), daemon=True).start()
+            threading.Thread(target=_forward, args=(client, connect, render), daemon=True).start()
 
 
 def _ports(text: str | None) -> tuple[int | None, int | None]:
@@ -107,7 +110,7 @@ def _listener_for(  # noqa: PLR0913, PLR0917 - what was asked, and whom to ask
     local: int | None,
     port: int | None,
     item: WorkloadView,
-    admin: Transport,
+    api: Api,
     render: Renderer,
 ) -> socket.socket:
     """Listen on the typed port, or on the workload's; if nobody typed that one, any free port may do."""
@@ -117,7 +120,7 @@ def _listener_for(  # noqa: PLR0913, PLR0917 - what was asked, and whom to ask
     except SwarmletError as failure:
         if failure.code != Code.PORT_IN_USE or wanted is None:
             raise
-        itself = wanted == port and _runs_here(item, admin)
+        itself = wanted == port and _runs_here(item, api)
         holder = f" by {item.name} itself" if itself else holder_of(wanted, args.address)
         if args.ports is None:
             render.say(f"port {wanted} of this machine is taken{holder}: another one leads there, too")
@@ -128,12 +131,12 @@ def _listener_for(  # noqa: PLR0913, PLR0917 - what was asked, and whom to ask
         raise error(Code.PORT_IN_USE, port=str(wanted), holder=holder, key=key) from None
 
 
-def _runs_here(item: WorkloadView, admin: Transport) -> bool:
+def _runs_here(item: WorkloadView, api: Api) -> bool:
     """Return whether a process of a workload listens on its port of this very machine."""
     if item.spec.kind.has_own_network:
         return False
     node_ids = {replica.node_uid for replica in item.assignments if replica.state is AssignmentState.RUNNING}
-    nodes = (admin.get(NodeView, f"/v1/nodes/{part(uid)}") for uid in sorted(node_ids)[:_MOST_NODES])
+    nodes = (api.nodes.get(uid) for uid in sorted(node_ids)[:_MOST_NODES])
     return any(is_here(node.boot_id, node.seen) for node in nodes)
 
 
@@ -153,13 +156,11 @@ def _listener(address: str, port: int | None) -> socket.socket:
     return listener
 
 
-def _forward(
-    client: socket.socket, admin: Transport, path: str, query: dict[str, str], render: Renderer
-) -> None:
+def _forward(client: socket.socket, connect: Callable[[], Joined], render: Renderer) -> None:
     """Forward the bytes of one connection in both directions."""
     with client:
         try:
-            remote, buffered = admin.join(path, **query)
+            remote, buffered = connect()
         except SwarmletError as failure:
             render.say(str(failure))
             return

@@ -5,18 +5,17 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from swarmlet.cli.admin.workloads import apps
 from swarmlet.cli.output import listing, tables
-from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.parser import Parser, add_app, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit
 from swarmlet.model.brief import Page, WorkloadRow
 from swarmlet.model.views import WorkloadList
 
 _WORKLOADS = listing.ItemKind(
-    "/v1/workloads",
+    lambda api: api.workloads.page,
     WorkloadList,
     Page[WorkloadRow],
     lambda items, wide: tables.workloads(items, SystemClock().wall_ms(), wide=wide),
@@ -34,21 +33,23 @@ def add_ps(parser: Parser) -> None:
         action="store_true",
         help="look every second and print the list again when it has changed",
     )
-    apps.add_app(parser, "show only the workloads of")
+    add_app(parser, "show only the workloads of")
     add_output(parser)
     parser.set_defaults(run=ps)
 
 
-def ps(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def ps(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List workloads."""
     query = {"all": "true"} if args.all else {}
 
     def of_apps(items: Sequence[WorkloadRow]) -> tuple[WorkloadRow, ...]:
-        ids = {item.workload_id for item in apps.members(args.app, admin, ended=True)}
+        from swarmlet.client import applications  # noqa: PLC0415 - for this option alone
+
+        ids = {item.workload_id for item in applications.members(args.app, api, ended=True)}
         return tuple(item for item in items if item.workload_id in ids)
 
     kind = _WORKLOADS._replace(narrow=of_apps) if args.app else _WORKLOADS
-    has_workloads = listing.show(kind, args, admin, render, **query)
+    has_workloads = listing.show(kind, args, api, render, **query)
     if not has_workloads and not args.all and args.output in ("table", "wide"):
         render.say("no workload is running; to see finished ones: stratoswarm ps --all")
     return Exit.DONE

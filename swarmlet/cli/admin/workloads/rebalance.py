@@ -8,10 +8,10 @@ from functools import partial
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client import wait
+from swarmlet.client.api import Api
 from swarmlet.client.polling import wait_until
-from swarmlet.client.transport import Transport, part
 from swarmlet.errors import Code, Exit, error
-from swarmlet.model.views import AssignmentView, WorkloadList, WorkloadView
+from swarmlet.model.views import AssignmentView, WorkloadView
 from swarmlet.model.workload import TERMINAL, AssignmentState, RestartPolicy
 
 
@@ -26,21 +26,21 @@ def add_rebalance(parser: Parser) -> None:
     parser.set_defaults(run=rebalance)
 
 
-def rebalance(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def rebalance(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Move work from crowded nodes to idle ones, one replica after the other; each begins anew there.
 
     Where a new copy may run beside the old one, that goes on until the new one is well.
     """
-    names = args.workload or _services(admin, render)
-    moved = sum(_spread(admin, name, render) for name in names)
+    names = args.workload or _services(api, render)
+    moved = sum(_spread(api, name, render) for name in names)
     if not moved:
         render.say("nothing to move: no other node suits this work better")
     return Exit.DONE
 
 
-def _services(admin: Transport, render: Renderer) -> list[str]:
+def _services(api: Api, render: Renderer) -> list[str]:
     """Return the workloads that can move without harm; print how many cannot."""
-    workloads = admin.get(WorkloadList, "/v1/workloads").items
+    workloads = api.workloads.list().items
     services = [
         workload.workload_id for workload in workloads if workload.spec.restart is RestartPolicy.ALWAYS
     ]
@@ -53,20 +53,19 @@ def _services(admin: Transport, render: Renderer) -> list[str]:
     return services
 
 
-def _spread(admin: Transport, name: str, render: Renderer) -> int:
+def _spread(api: Api, name: str, render: Renderer) -> int:
     """Move replicas of one workload until none has a better node; return how many moved."""
     moved = 0
     while True:
-        item = admin.change(WorkloadView, "POST", f"/v1/workloads/{part(name)}/rebalance")
+        item = api.workloads.rebalance(name)
         moving = next((replica for replica in item.assignments if _is_moving(replica, item)), None)
         if moving is None or moved >= item.wanted:
             return moved
         previous = frozenset(replica.assignment_id for replica in item.assignments)
         policy = item.spec.update
         limit_s = item.spec.stop_grace_s + policy.deadline_s + policy.healthy_for_s + wait.PLACE_S
-        path = f"/v1/workloads/{part(item.workload_id)}"
         item = wait_until(
-            partial(admin.get, WorkloadView, path),
+            partial(api.workloads.get, item.workload_id),
             partial(_is_over, moving, previous),
             timeout_s=limit_s,
             late=partial(wait.late, limit_s),

@@ -12,11 +12,10 @@ from swarmlet.cli.admin.workloads.run_request import build_request
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.client import inputs, wait
+from swarmlet.client.api import Api
 from swarmlet.client.deploy import ports, programs
 from swarmlet.client.shells import unreplaced
-from swarmlet.client.transport import Transport, part
 from swarmlet.errors import Exit, SwarmletError, usage_error
-from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.spec import LogsPolicy
 from swarmlet.model.views import WorkloadState, WorkloadView
 from swarmlet.model.workload_requests import SubmitRequest
@@ -60,10 +59,10 @@ def add_run(parser: Parser) -> None:
     parser.set_defaults(run=run)
 
 
-def run(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit | int:
+def run(args: argparse.Namespace, api: Api, render: Renderer) -> Exit | int:
     """Submit a workload and follow its placement."""
     _refuse_contradictions(args)
-    request = programs.with_files(admin, build_request(args, args.rest, render.warn), args, render.say)
+    request = programs.with_files(api, build_request(args, args.rest, render.warn), args, render.say)
     if literal := unreplaced(request.command, request.env):
         render.warn(literal)
     if args.attach and inputs.has_waiting_data():
@@ -71,23 +70,21 @@ def run(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit | 
     request = replace(request, logs=request.logs or _WHILE_ATTACHED) if args.attach else request
     limit = None if args.timeout is None else float(length_of_time(args.timeout))
     if args.dry_run:
-        return _dry_run(admin, request, args.output, render)
-    return _submit(args, admin, request, render, limit)
+        return _dry_run(api, request, args.output, render)
+    return _submit(args, api, request, render, limit)
 
 
 def _submit(
-    args: argparse.Namespace, admin: Transport, request: SubmitRequest, render: Renderer, limit: float | None
+    args: argparse.Namespace, api: Api, request: SubmitRequest, render: Renderer, limit: float | None
 ) -> Exit | int:
     """Submit a workload, wait as long as the options ask, and return the exit code."""
-    item = admin.change(WorkloadView, "POST", "/v1/workloads", request)
+    item = api.workloads.submit(request)
     if args.attach or args.wait:  # these end with the exit code of the workload
-        ports.check_open(admin, item, render, is_new=False)
+        ports.check_open(api, item, render, is_new=False)
     if args.attach:
-        item = _attached(admin, item, render, limit)
+        item = _attached(api, item, render, limit)
     else:
-        item = _followed(
-            args, admin, item, render, limit, may_miss_file=bool(programs.unbrought_file(request))
-        )
+        item = _followed(args, api, item, render, limit, may_miss_file=bool(programs.unbrought_file(request)))
     unstarted = wait.not_started(item)
     is_program = unstarted is not None
     if item.state is WorkloadState.FAILED and (
@@ -104,19 +101,19 @@ def _submit(
         then = f"; next: {wait.why_failed(item)}" if item.state is WorkloadState.FAILED else ""
         render.say(_outcome(item) + then)
         return _own_code(item) if args.wait else Exit.FAILED
-    return ports.check_open(admin, item, render, is_new=True)
+    return ports.check_open(api, item, render, is_new=True)
 
 
-def _dry_run(admin: Transport, request: SubmitRequest, output: str, render: Renderer) -> Exit:
+def _dry_run(api: Api, request: SubmitRequest, output: str, render: Renderer) -> Exit:
     from swarmlet.cli.admin.workloads.deploy import report_dry_run  # noqa: PLC0415 - for this option alone
 
-    view = admin.change(DeploymentView, "POST", "/v1/workloads/dry-run", request)
+    view = api.deployments.dry_run(request)
     return report_dry_run(view, output, render)
 
 
 def _followed(  # noqa: PLR0913 - as _attached, with the options
     args: argparse.Namespace,
-    admin: Transport,
+    api: Api,
     item: WorkloadView,
     render: Renderer,
     limit_s: float | None,
@@ -124,15 +121,14 @@ def _followed(  # noqa: PLR0913 - as _attached, with the options
     may_miss_file: bool,
 ) -> WorkloadView:
     """Wait for a workload as long as the options ask, and print its name whatever ends the wait."""
-    path = f"/v1/workloads/{part(item.workload_id)}"
     try:
         if args.wait:
-            item = wait.until_over(admin, path, item, render, limit_s)
+            item = wait.until_over(api, item, render, limit_s)
         elif args.detach:
             wait.delay_reporter(render)(item)
         else:
-            item = wait.until_placed(admin, path, item, render)
-            item = wait.after_first_moments(admin, path, item) if may_miss_file else item
+            item = wait.until_placed(api, item, render)
+            item = wait.after_first_moments(api, item) if may_miss_file else item
     except KeyboardInterrupt:
         _show_submitted(item, args.output, render)
         render.say(f"{item.name} keeps running; to stop it, stratoswarm stop {item.name}")
@@ -154,15 +150,15 @@ def _refuse_contradictions(args: argparse.Namespace) -> None:
         raise usage_error(f"--attach prints the workload's output, and {other} would not", "leave one out")
 
 
-def _attached(admin: Transport, item: WorkloadView, render: Renderer, limit_s: float | None) -> WorkloadView:
+def _attached(api: Api, item: WorkloadView, render: Renderer, limit_s: float | None) -> WorkloadView:
     """Show a workload's output until it ends; stop it when nobody wants the output any more."""
     from swarmlet.cli.admin.workloads.attach import Attachment  # noqa: PLC0415 - loads threads
 
-    attachment, path = Attachment(admin, render), f"/v1/workloads/{part(item.workload_id)}"
+    attachment = Attachment(api, render)
     try:
-        item = wait.until_over(admin, path, item, render, limit_s, attachment.observe)
+        item = wait.until_over(api, item, render, limit_s, attachment.observe)
     except (KeyboardInterrupt, ReaderGoneError) as cause:
-        admin.change(WorkloadView, "POST", f"{path}/stop")
+        api.workloads.stop(item.workload_id)
         render.say(f"{item.name} is stopping")
         if isinstance(cause, KeyboardInterrupt):  # for its last words; another Ctrl-C ends the wait
             attachment.finish(item.spec.stop_grace_s + _LAST_WORDS_S)

@@ -5,17 +5,16 @@ from __future__ import annotations
 import argparse
 from functools import partial
 
-from swarmlet.cli.admin.workloads import apps
 from swarmlet.cli.output import replicas
 from swarmlet.cli.output.for_each import with_each
-from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.parser import Parser, add_app, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import instant, whole
-from swarmlet.client import wait
+from swarmlet.client import applications, wait
+from swarmlet.client.api import Api
 from swarmlet.client.polling import wait_until
 from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.client.rollout import until_settled
-from swarmlet.client.transport import Transport, part
 from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.membership import NodeState
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
@@ -34,11 +33,11 @@ def _add_waiting(parser: Parser) -> None:
     parser.add_argument("--timeout", metavar="TIME", help="stop waiting after this time; the change goes on")
 
 
-def _follow(item: WorkloadView, args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def _follow(item: WorkloadView, args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Follow a change to its end, unless the user detaches."""
     if not args.detach:
         limit = None if args.timeout is None else float(length_of_time(args.timeout))
-        item = until_settled(admin, item, render, limit)
+        item = until_settled(api, item, render, limit)
     version = item.update.good if item.update and item.update.opens_ms else item.version
     render.out(f"{item.name}: {item.running} of {item.wanted} running, version {version}")
     return Exit.DONE
@@ -54,12 +53,11 @@ def add_scale(parser: Parser) -> None:
     parser.set_defaults(run=scale)
 
 
-def scale(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def scale(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Change the number of replicas of workloads; replicas that stay are not touched."""
     for name, count in _counts(args.workload):
-        path = f"/v1/workloads/{part(name)}/scale"
-        item = admin.change(WorkloadView, "POST", path, ScaleRequest(replicas=count))
-        _follow(item, args, admin, render)
+        item = api.workloads.scale(name, ScaleRequest(replicas=count))
+        _follow(item, args, api, render)
     return Exit.DONE
 
 
@@ -84,23 +82,23 @@ def add_restart(parser: Parser) -> None:
     """Add the options of ``restart``."""
     add_common(parser)
     parser.add_argument("workload", nargs="*", help=_WORKLOAD)
-    apps.add_app(parser, "restart, one after the other, all services of")
+    add_app(parser, "restart, one after the other, all services of")
     _add_waiting(parser)
     parser.set_defaults(run=restart)
 
 
-def restart(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def restart(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Replace every replica by a new one, as an update does: a few at a time."""
     if not args.workload and not args.app:
         hint = "stratoswarm restart NAME,  or  restart --app APP  for all of it"
         raise usage_error("nothing says what to restart", hint)
-    services = [item.name for item in apps.members(args.app, admin) if not ends_by_itself(item.spec)]
+    services = [item.name for item in applications.members(args.app, api) if not ends_by_itself(item.spec)]
     if not args.workload and not services:
         raise usage_error("all workloads of that application run to their end", "stratoswarm trigger NAME")
 
     def renew(name: str) -> None:
-        item = admin.change(WorkloadView, "POST", f"/v1/workloads/{part(name)}/restart")
-        _follow(item, args, admin, render)
+        item = api.workloads.restart(name)
+        _follow(item, args, api, render)
 
     return with_each([*args.workload, *services], renew, render)
 
@@ -114,14 +112,13 @@ def add_steer(parser: Parser, action: str) -> None:
     parser.set_defaults(run=partial(steer, UpdateAction(action)))
 
 
-def steer(action: UpdateAction, args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def steer(action: UpdateAction, args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Pause an update, go on with it, or go back to the version before."""
-    path = f"/v1/workloads/{part(args.workload)}/update"
-    item = admin.change(WorkloadView, "POST", path, SteerRequest(action=action))
+    item = api.workloads.steer_update(args.workload, SteerRequest(action=action))
     if action is UpdateAction.PAUSE:
         render.out(_status(item))
         return Exit.DONE
-    return _follow(item, args, admin, render)
+    return _follow(item, args, api, render)
 
 
 def add_status(parser: Parser) -> None:
@@ -132,9 +129,9 @@ def add_status(parser: Parser) -> None:
     parser.set_defaults(run=status)
 
 
-def status(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def status(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show how the update of a workload goes, or how the last one went."""
-    item = admin.get(WorkloadView, f"/v1/workloads/{part(args.workload)}")
+    item = api.workloads.get(args.workload)
     if args.output == "json":
         render.emit(item, "json", table=lambda _wide: ([], []), names=list)
     else:
@@ -172,11 +169,11 @@ def add_trigger(parser: Parser) -> None:
     parser.set_defaults(run=trigger)
 
 
-def trigger(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def trigger(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Run scheduled workloads once outside their schedule, and ended batches again."""
 
     def trigger_one(name: str) -> None:
-        item = admin.change(WorkloadView, "POST", f"/v1/workloads/{part(name)}/trigger")
+        item = api.workloads.trigger(name)
         replica = next((replica for replica in item.assignments if replica.state not in TERMINAL), None)
         if ends_by_itself(item.spec):
             when = "runs again"
@@ -211,14 +208,13 @@ def add_migrate(parser: Parser) -> None:
     parser.set_defaults(run=migrate)
 
 
-def migrate(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def migrate(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Move a replica to another node; where possible, the new copy starts before the old one ends."""
-    args.workload, args.replica = replicas.meant(admin, args.workload, args.replica)
-    if not args.leave_volumes and _moves_with_volumes(args, admin, render):
+    args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
+    if not args.leave_volumes and _moves_with_volumes(args, api, render):
         return Exit.DONE
-    path = f"/v1/workloads/{part(args.workload)}"
     request = MigrateRequest(node=args.to, replica=args.replica, leave_volumes=args.leave_volumes)
-    item = admin.change(WorkloadView, "POST", f"{path}/migrate", request)
+    item = api.workloads.migrate(args.workload, request)
     if args.detach:
         render.out(f"{item.name} moves to {args.to}")
         return Exit.DONE
@@ -226,7 +222,7 @@ def migrate(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exi
     limit = wait.PLACE_S + policy.deadline_s + policy.healthy_for_s + item.spec.stop_grace_s
     limit = limit if args.timeout is None else float(length_of_time(args.timeout))
     item = wait_until(
-        lambda: admin.get(WorkloadView, f"/v1/workloads/{part(item.workload_id)}"),
+        lambda: api.workloads.get(item.workload_id),
         lambda workload: bool(workload.stuck) or _has_moved(workload),
         timeout_s=limit,
         late=partial(wait.late, limit),
@@ -239,16 +235,16 @@ def migrate(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exi
     return Exit.DONE
 
 
-def _moves_with_volumes(args: argparse.Namespace, admin: Transport, render: Renderer) -> bool:
+def _moves_with_volumes(args: argparse.Namespace, api: Api, render: Renderer) -> bool:
     """Move an application, or a replica that has volumes; return false for anything else."""
     from swarmlet.client import transfers  # noqa: PLC0415 - other changes need none of it
 
     limit_s = None if args.timeout is None else float(length_of_time(args.timeout))
-    job = transfers.begin_move(admin, args.to, args.workload, args.replica)
+    job = transfers.begin_move(api, args.to, args.workload, args.replica)
     if job is not None and args.detach:
         render.out(f"{args.workload} moves to {args.to}")
     elif job is not None:
-        render.out(transfers.follow(admin, render, job, limit_s).stage)
+        render.out(transfers.follow(api, render, job, limit_s).stage)
     return job is not None
 
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import argparse
 import sys
 import time
+from functools import partial
 
 from swarmlet.cli.output import legends
+from swarmlet.cli.output.listing import show_updates
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.client.polling import show_updates
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
 from swarmlet.errors import Exit
 from swarmlet.model.usage import ReplicaUsage, UsageList
 
@@ -28,15 +29,15 @@ def add_top(parser: Parser) -> None:
     parser.set_defaults(run=top)
 
 
-def top(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def top(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show the usage of replicas: repeatedly on a terminal, else once."""
-    path = f"/v1/workloads/{part(args.workload)}/usage" if args.workload else "/v1/usage"
+    fetch = partial(api.usage.of, args.workload) if args.workload else api.usage.list
     previous: dict[str, ReplicaUsage] = {}
 
     def measure() -> tuple[UsageList, dict[str, ReplicaUsage]]:
         nonlocal previous
         for remaining in reversed(range(_LOOKS)):
-            current, earlier = admin.get(UsageList, path), previous
+            current, earlier = fetch(), previous
             previous = _by_id(current)
             if previous.keys() <= earlier.keys() or not remaining:
                 break

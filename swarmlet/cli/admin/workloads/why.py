@@ -11,12 +11,12 @@ from swarmlet.cli.output import legends, tables
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
+from swarmlet.client.api import Api
 from swarmlet.client.deploy import ports
 from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
-from swarmlet.client.transport import Transport, part
 from swarmlet.errors import Exit, SwarmletError
 from swarmlet.model.engines import untested
-from swarmlet.model.views import NodeView, PlacementView, ScoreView, WorkloadView
+from swarmlet.model.views import PlacementView, ScoreView, WorkloadView
 
 #: Replicas that are explained one by one.
 _ONE_BY_ONE = 4
@@ -32,9 +32,9 @@ def add_why(parser: Parser) -> None:
     parser.set_defaults(run=why)
 
 
-def why(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
+def why(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Print why each replica is on its node, and why the others wait."""
-    item = admin.get(WorkloadView, f"/v1/workloads/{part(args.workload)}")
+    item = api.workloads.get(args.workload)
     render.out(f"{item.name} is {item.state}" + (f": {item.reason}" if item.reason else ""))
     ports.print_reached(item, render)
     if item.update is not None and item.update.failed is not None:
@@ -50,7 +50,7 @@ def why(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     for decision in shown:
         for line in explained(decision):
             render.out(line)
-    _print_untested(admin, render, shown if item.spec.kind.needs_engine else ())
+    _print_untested(api, render, shown if item.spec.kind.needs_engine else ())
     if len(shown) < len(wanted):
         render.out(f"and {len(wanted) - len(shown)} more; to see one, stratoswarm why {item.name} N")
     if not wanted:
@@ -64,11 +64,11 @@ def why(args: argparse.Namespace, admin: Transport, render: Renderer) -> Exit:
     return Exit.DONE
 
 
-def _print_untested(admin: Transport, render: Renderer, decisions: Iterable[PlacementView]) -> None:
+def _print_untested(api: Api, render: Renderer, decisions: Iterable[PlacementView]) -> None:
     """Print a line for each node whose container engine is newer than the tested ones."""
     for name in sorted({decision.node for decision in decisions if decision.node}):
         with contextlib.suppress(SwarmletError):  # it was removed since
-            if note := untested(admin.get(NodeView, f"/v1/nodes/{part(name)}").profile.container_engine):
+            if note := untested(api.nodes.get(name).profile.container_engine):
                 render.out(f"on {name} {note}")
 
 

@@ -18,9 +18,10 @@ from swarmlet.model.spec import Volume
 from swarmlet.model.views import WorkloadState
 from swarmlet.model.volume_paths import name_of
 from swarmlet.model.workload_requests import SubmitRequest
+from tests.fakes.api import FakeApi
 
 
-class Shop:
+class Shop(FakeApi):
     """A project with the folder ``data`` and the file ``users.db``, and its cluster."""
 
     def __init__(self, root: Path) -> None:

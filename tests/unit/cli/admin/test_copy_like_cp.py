@@ -13,7 +13,7 @@ import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
-from typing import IO, Any, cast
+from typing import IO, Any
 
 import pytest
 
@@ -21,13 +21,13 @@ from swarmlet.cli.admin.workloads import copy
 from swarmlet.cli.output import replicas
 from swarmlet.cli.render import Renderer
 from swarmlet.client import copy_in
-from swarmlet.client.transport import Transport
 from swarmlet.errors import Exit, SwarmletError
 from swarmlet.model import parts
 from swarmlet.model.parts import Part
 from swarmlet.model.requests import FilesRequest
 from swarmlet.model.workload import Kind
 from swarmlet.workloads.file_copy import commands
+from tests.fakes.api import FakeApi
 
 NAMES = ["a b", "-rf", "two\nlines\n", "caf\udce9", "\uef80", "n" * 255, "*", "back\\n", "..dots", "a:b"]
 #: Sources and target, as ``cp`` gets them.
@@ -86,7 +86,7 @@ def listing(root: Path) -> dict[str, object]:
     return found
 
 
-class Replica:
+class Replica(FakeApi):
     """Runs the commands of an agent in a folder, and passes their bytes on as a node does."""
 
     def __init__(self, way: str, programs: str, folder: Path) -> None:
@@ -150,9 +150,7 @@ def run(replica: Replica, root: Path, case: list[str], *, into: bool) -> Exit:
     render = Renderer()
     try:
         with contextlib.chdir(root / ("from" if into else "to")):
-            return copy.copy(
-                argparse.Namespace(paths=paths, replica=None), cast("Transport", replica), render
-            )
+            return copy.copy(argparse.Namespace(paths=paths, replica=None), replica, render)
     except SwarmletError as failure:
         return render.fail(failure)
     finally:

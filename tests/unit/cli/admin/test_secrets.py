@@ -11,13 +11,13 @@ import pytest
 from swarmlet.cli.cluster import build
 from swarmlet.cli.parser import parse
 from swarmlet.cli.render import Renderer
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.errors import SwarmletError
 from swarmlet.model.requests import MOST_SECRET, SecretRequest
 from swarmlet.model.uploads import SecretView
 
 
-class Coordinator(Transport):
+class Coordinator(Api):
     """Keeps what it is given."""
 
     def __init__(self) -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from swarmlet.cli.output.listing import show_updates
 from swarmlet.cli.render import Renderer
 from swarmlet.client import transport
-from swarmlet.client.polling import show_updates
 
 
 class EndError(Exception):

@@ -8,7 +8,7 @@ import pytest
 
 from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.render import Renderer
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.errors import SwarmletError
 
 
@@ -20,9 +20,7 @@ class Person(io.StringIO):
 @pytest.mark.parametrize(("context", "where"), [("home", " in the context home"), ("", "")])
 def test_a_question_names_a_cluster_that_is_elsewhere(monkeypatch, capsys, context, where) -> None:
     monkeypatch.setattr("sys.stdin", Person("y\n"))
-    agree(
-        "it is gone", "destroy it", "keep it", Transport("/nowhere", context=context), Renderer(color=False)
-    )
+    agree("it is gone", "destroy it", "keep it", Api("/nowhere", context=context), Renderer(color=False))
     assert capsys.readouterr().err == f"destroy it{where} ? [y/N] "
 
 
@@ -32,6 +30,6 @@ def test_a_question_names_a_cluster_that_is_elsewhere(monkeypatch, capsys, conte
 )
 def test_who_says_no_or_cannot_be_asked_keeps_everything(monkeypatch, stdin, said) -> None:
     monkeypatch.setattr("sys.stdin", stdin)
-    admin = Transport("/nowhere", context="home")
+    admin = Api("/nowhere", context="home")
     with pytest.raises(SwarmletError, match=said):
         agree("it is gone", "destroy it", "keep it", admin, Renderer(color=False))

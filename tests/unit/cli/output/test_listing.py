@@ -14,7 +14,7 @@ from swarmlet.cli.cluster import build
 from swarmlet.cli.output import listing
 from swarmlet.cli.parser import parse
 from swarmlet.cli.render import Renderer
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.errors import Exit, error
 from tests.unit.coordinator.api.test_api import WORK, api
 from tests.unit.coordinator.control.test_lists import crowded
@@ -22,7 +22,7 @@ from tests.unit.coordinator.control.test_lists import crowded
 COUNT = listing.FIRST + 150
 
 
-class Counted(Transport):
+class Counted(Api):
     """Remembers how many items each answer had."""
 
     def __init__(self, path: str) -> None:
@@ -44,7 +44,7 @@ class Older(Counted):
         return super().get(kind, path, **query)
 
 
-async def call(admin: Transport, *words: str) -> int:
+async def call(admin: Api, *words: str) -> int:
     args, rest = parse(build(), words)
     args.rest = rest
     return int(await asyncio.to_thread(args.run, args, admin, Renderer(color=False)))

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
 from swarmlet.cli.output import replicas
-from swarmlet.client.transport import Transport
 from swarmlet.errors import error
+from tests.fakes.api import FakeApi
 
 
-class Known:
+class Known(FakeApi):
     """A coordinator that knows these workloads."""
 
     def __init__(self, *names: str) -> None:
@@ -36,5 +36,5 @@ class Known:
 def test_a_name_with_a_number_is_a_replica_unless_a_workload_has_it(
     text: str, replica: int | None, meant: tuple[str, int | None]
 ) -> None:
-    known = cast("Transport", Known("web", "v1.5", "v1"))
+    known = Known("web", "v1.5", "v1")
     assert replicas.meant(known, text, replica) == meant

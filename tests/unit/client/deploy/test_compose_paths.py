@@ -5,17 +5,16 @@ from __future__ import annotations
 import os
 import socket
 from pathlib import Path
-from typing import cast
 
 import pytest
 
 from swarmlet.client.deploy.compose_paths import KnownPaths
-from swarmlet.client.transport import Transport
 from swarmlet.manifests.compose.mounts import LentPath, PathKind
 from swarmlet.model.folder_list import FolderList, FolderView
+from tests.fakes.api import FakeApi
 
 
-class Cluster:
+class Cluster(FakeApi):
     """A coordinator that knows of lent folders."""
 
     def get(self, _kind: type, path: str) -> FolderList:
@@ -29,7 +28,7 @@ class Cluster:
 def paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> KnownPaths:
     monkeypatch.setenv("HOME", "/home/ana")
     (tmp_path / "conf").mkdir()
-    return KnownPaths(str(tmp_path), cast("Transport", Cluster()))
+    return KnownPaths(str(tmp_path), Cluster())
 
 
 def test_a_path_is_a_file_a_folder_or_nothing(paths: KnownPaths, tmp_path: Path) -> None:

@@ -12,6 +12,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.client.deploy.reader import read_request
 from swarmlet.errors import SwarmletError
 from swarmlet.model.workload_requests import SubmitRequest
+from tests.fakes.api import FakeApi
 
 
 @pytest.fixture
@@ -30,7 +31,7 @@ def write(folder: Path, **texts: str) -> None:
         (folder / name.replace("__", ".")).write_text(text)
 
 
-class NothingLent:
+class NothingLent(FakeApi):
     """A cluster without nodes."""
 
     def get(self, kind: type, path: str, **_: str) -> object:

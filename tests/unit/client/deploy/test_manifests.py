@@ -14,6 +14,7 @@ from swarmlet.client.deploy.compose_project import read_bytes
 from swarmlet.client.deploy.manifests import Manifests
 from swarmlet.client.deploy.reader import read_manifests
 from swarmlet.errors import SwarmletError
+from tests.fakes.api import FakeApi
 
 POD = """apiVersion: v1
 kind: Pod
@@ -32,7 +33,7 @@ AS_JSON = {
 }
 
 
-class EmptyCluster:
+class EmptyCluster(FakeApi):
     def get(self, kind: type, path: str, **_query: str) -> object:
         assert path in {"/v1/workloads", "/v1/secrets"} or path.endswith("/objects")
         return kind(items=())

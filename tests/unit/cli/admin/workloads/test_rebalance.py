@@ -10,13 +10,13 @@ import pytest
 from swarmlet.cli.cluster import build
 from swarmlet.cli.parser import parse
 from swarmlet.cli.render import Renderer
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.model.views import AssignmentView, WorkloadList, WorkloadView
 from swarmlet.model.workload import AssignmentState, RestartPolicy
 from tests.unit.cli.admin.workloads.test_run import HERE, RUNNING
 
 
-class Cluster(Transport):
+class Cluster(Api):
     """Two services and a task; one replica is better off on another node."""
 
     def __init__(self) -> None:

@@ -13,7 +13,7 @@ from swarmlet.cli.admin.workloads.run_request import build_request
 from swarmlet.cli.cluster import build
 from swarmlet.cli.parser import parse
 from swarmlet.cli.render import Renderer
-from swarmlet.client.transport import Transport
+from swarmlet.client.api import Api
 from swarmlet.client.wait import not_started, places
 from swarmlet.errors import Exit, SwarmletError, error
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadState, WorkloadView
@@ -30,7 +30,7 @@ RUNNING = msgspec.convert(
 HERE = AssignmentView("ab12.0.1", 0, 1, "pi", "n1", AssignmentState.RUNNING, 0, "", None, 0, stop=False)
 
 
-class Coordinator(Transport):
+class Coordinator(Api):
     """Says the same of a workload whatever it is asked."""
 
     def __init__(self, item: WorkloadView) -> None:

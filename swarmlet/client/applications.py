@@ -1,28 +1,20 @@
-"""The option ``--app``, which stands for all workloads of an application."""
+"""Finds the workloads of applications, and removes their objects of Kubernetes."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from typing import Final
 
-from swarmlet.cli.parser import Parser
-from swarmlet.client.transport import Transport, part
+from swarmlet.client.api import Api
 from swarmlet.errors import Code, SwarmletError, usage_error
 from swarmlet.model.names import few, to_node_name
-from swarmlet.model.views import View, WorkloadList, WorkloadView
+from swarmlet.model.views import WorkloadView
 
 #: The answers of a coordinator that is too old to store objects, and to a user of a part of the cluster.
 NO_OBJECTS: Final = frozenset({Code.REQUEST_REFUSED, Code.OUTSIDE_THE_SCOPE})
 
 
-def add_app(parser: Parser, does: str) -> None:
-    """Add ``--app``; ``does`` begins its help."""
-    parser.add_argument(
-        "--app", action="append", default=[], metavar="APP", help=f"{does} an application (repeat for more)"
-    )
-
-
-def members(apps: Iterable[str], admin: Transport, *, ended: bool = False) -> list[WorkloadView]:
+def members(apps: Iterable[str], api: Api, *, ended: bool = False) -> list[WorkloadView]:
     """Return the workloads of applications; those that have ``ended`` only if asked for.
 
     Raises:
@@ -30,7 +22,7 @@ def members(apps: Iterable[str], admin: Transport, *, ended: bool = False) -> li
     """
     found: dict[str, WorkloadView] = {}
     for app in apps:
-        items = admin.get(WorkloadList, "/v1/workloads", **({"all": "true"} if ended else {})).items
+        items = api.workloads.list(ended=ended).items
         names = {app, to_node_name(app)}  # a folder has names such as node_exporter
         own = {item.workload_id: item for item in items if item.spec.app and item.spec.app in names}
         if not own:
@@ -41,16 +33,11 @@ def members(apps: Iterable[str], admin: Transport, *, ended: bool = False) -> li
     return list(found.values())
 
 
-def objects_path(app: str) -> str:
-    """Return the route of the objects of Kubernetes that an application was deployed from."""
-    return f"/v1/namespaces/{part(app)}/objects"
-
-
-def remove_objects(apps: Iterable[str], admin: Transport) -> None:
+def remove_objects(apps: Iterable[str], api: Api) -> None:
     """Remove the objects of stopped applications, if they have any, so that none starts a workload again."""
     for app in apps:
         try:
-            admin.change(View, "DELETE", objects_path(app))
+            api.objects.remove(app)
         except SwarmletError as refusal:
             if refusal.code not in NO_OBJECTS:
                 raise

@@ -1,0 +1,57 @@
+"""The routes of the cluster as a whole: its overview, events and audit log."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+from swarmlet.client.transport import Routes, query_of
+from swarmlet.model.uploads import KeyView
+from swarmlet.model.views import AuditList, ClusterView, EventList
+
+if TYPE_CHECKING:
+    from swarmlet.model.requests import EventRequest, PairingRequest
+
+
+class ClusterRoutes(Routes):
+    """One method for each route; all raise as :meth:`~swarmlet.client.transport.Transport.change`."""
+
+    def get(self) -> ClusterView:
+        """Return the overview of the cluster."""
+        return self._transport.get(ClusterView, "/v1/cluster")
+
+    def metrics(self) -> Iterator[bytes]:
+        """Yield the cluster's metrics in the text format of Prometheus."""
+        return self._transport.stream("/v1/metrics")
+
+    def targets(self) -> list[dict[str, Any]]:
+        """Return the nodes as targets for the service discovery of Prometheus."""
+        return self._transport.get(list[dict[str, Any]], "/v1/targets")
+
+    def authority(self) -> Iterator[bytes]:
+        """Yield the certificate that verifies the port for other machines; nothing for a public one."""
+        return self._transport.stream("/v1/ca")
+
+    def description(self) -> dict[str, Any]:
+        """Return the OpenAPI document of all routes."""
+        return self._transport.get(dict[str, Any], "/v1/openapi.json")
+
+    def set_pairing(self, request: PairingRequest) -> ClusterView:
+        """Let devices without a token ask to join, or end that."""
+        return self._transport.change(ClusterView, "POST", "/v1/cluster/pairing", request)
+
+    def rotate_key(self) -> KeyView:
+        """Seal all secrets with a new key."""
+        return self._transport.change(KeyView, "POST", "/v1/cluster/key")
+
+    def events(self, *, limit: int | None = None, after: int | None = None) -> EventList:
+        """Return the newest events, or the first ones after a number."""
+        return self._transport.get(EventList, "/v1/events", **query_of(limit=limit, after=after))
+
+    def send_event(self, request: EventRequest) -> EventList:
+        """Send a message to all nodes."""
+        return self._transport.change(EventList, "POST", "/v1/events", request)
+
+    def audit(self, **query: str) -> AuditList:
+        """Return a page of the audit log, by ``limit``, ``after``, ``before``, ``all`` and ``verify``."""
+        return self._transport.get(AuditList, "/v1/audit", **query)

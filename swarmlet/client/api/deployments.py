@@ -1,0 +1,51 @@
+"""The routes of deployments, and what a client asks and uploads before one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from swarmlet.client.transport import Routes, part, query_of
+from swarmlet.model.deployment_view import DeploymentView
+from swarmlet.model.folder_list import FolderList
+from swarmlet.model.uploads import ContentView, InterpreterList
+
+if TYPE_CHECKING:
+    from swarmlet.model.requests import DeployRequest
+    from swarmlet.model.workload_requests import SubmitRequest
+
+
+class DeploymentsRoutes(Routes):
+    """One method for each route; all raise as :meth:`~swarmlet.client.transport.Transport.change`."""
+
+    def apply(self, request: DeployRequest) -> DeploymentView:
+        """Apply an application's workloads, or show what that would change."""
+        return self._transport.change(DeploymentView, "POST", "/v1/deployments", request)
+
+    def dry_run(self, request: SubmitRequest) -> DeploymentView:
+        """Return where a single workload would run."""
+        return self._transport.change(DeploymentView, "POST", "/v1/workloads/dry-run", request)
+
+    def fetch_images(self, request: DeployRequest) -> Iterator[bytes]:
+        """Let nodes fetch a deployment's images; yield their progress, one JSON object to a line."""
+        return self._transport.stream("/v1/deployments/images", request)
+
+    def interpreters(self, request: SubmitRequest) -> InterpreterList:
+        """Return the Python interpreters of the nodes that may run a workload."""
+        return self._transport.change(InterpreterList, "POST", "/v1/interpreters", request)
+
+    def folders(self) -> FolderList:
+        """Return the folders that owners lend."""
+        return self._transport.get(FolderList, "/v1/folders")
+
+    def content(self, digest: str) -> ContentView:
+        """Return how much the cluster has of a file."""
+        return self._transport.get(ContentView, f"/v1/content/{part(digest)}")
+
+    def upload(
+        self, digest: str, data: Iterator[bytes], length: int, *, offset: int, size: int
+    ) -> ContentView:
+        """Upload ``length`` bytes of a file of ``size`` bytes, from ``offset`` on."""
+        return self._transport.send(
+            ContentView, f"/v1/content/{part(digest)}", data, length, **query_of(offset=offset, size=size)
+        )

@@ -1,0 +1,83 @@
+"""The routes of workloads; ``ref`` is a name, an id or its beginning."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, TypeVar
+
+from swarmlet.client.transport import Joined, Routes, part, query_of
+from swarmlet.model.views import WorkloadList, WorkloadView
+
+if TYPE_CHECKING:
+    from swarmlet.model.requests import ExecRequest, FilesRequest, MigrateRequest, ScaleRequest, SteerRequest
+    from swarmlet.model.workload_requests import SubmitRequest
+
+T = TypeVar("T")
+
+
+class WorkloadsRoutes(Routes):
+    """One method for each route; all raise as :meth:`~swarmlet.client.transport.Transport.change`."""
+
+    def list(self, *, ended: bool = False) -> WorkloadList:
+        """Return the workloads, newest first; those that have ``ended`` only if asked for."""
+        return self._transport.get(WorkloadList, "/v1/workloads", **query_of(all=ended))
+
+    def page(self, kind: type[T], **query: str) -> T:
+        """Return some workloads as ``kind``, by ``limit``, ``after``, ``view`` and ``all``."""
+        return self._transport.get(kind, "/v1/workloads", **query)
+
+    def get(self, ref: str) -> WorkloadView:
+        """Return a workload with its replicas."""
+        return self._transport.get(WorkloadView, f"/v1/workloads/{part(ref)}")
+
+    def submit(self, request: SubmitRequest) -> WorkloadView:
+        """Start a workload."""
+        return self._transport.change(WorkloadView, "POST", "/v1/workloads", request)
+
+    def scale(self, ref: str, request: ScaleRequest) -> WorkloadView:
+        """Change the number of replicas."""
+        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/scale", request)
+
+    def restart(self, ref: str) -> WorkloadView:
+        """Replace every replica by a new one."""
+        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/restart")
+
+    def steer_update(self, ref: str, request: SteerRequest) -> WorkloadView:
+        """Pause, resume or revert an update."""
+        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/update", request)
+
+    def migrate(self, ref: str, request: MigrateRequest) -> WorkloadView:
+        """Move a replica to another node, without its volumes."""
+        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/migrate", request)
+
+    def trigger(self, ref: str) -> WorkloadView:
+        """Run a scheduled workload now, or an ended batch again."""
+        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/trigger")
+
+    def stop(self, ref: str) -> WorkloadView:
+        """Stop a workload."""
+        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/stop")
+
+    def rebalance(self, ref: str) -> WorkloadView:
+        """Move replicas from crowded nodes to idle ones."""
+        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/rebalance")
+
+    def logs(self, ref: str, **query: str) -> Iterator[bytes]:
+        """Yield the output of one replica as it is, by ``follow``, ``tail``, ``replica`` and ``previous``."""
+        return self._transport.stream(f"/v1/workloads/{part(ref)}/logs", **query)
+
+    def lines(self, ref: str, **query: str) -> Iterator[bytes]:
+        """Yield lines (``model/lines.py``), by ``follow``, ``tail``, ``replica``, ``since`` and ``parts``."""
+        return self._transport.stream(f"/v1/workloads/{part(ref)}/lines", **query)
+
+    def port(self, ref: str, **query: str) -> Joined:
+        """Connect to a port of a replica, by ``port`` and ``replica``."""
+        return self._transport.join(f"/v1/workloads/{part(ref)}/port", **query)
+
+    def exec(self, ref: str, request: ExecRequest) -> Joined:
+        """Start a command in a replica, and connect to it (``model/parts.py``)."""
+        return self._transport.join(f"/v1/workloads/{part(ref)}/exec", request)
+
+    def files(self, ref: str, request: FilesRequest) -> Joined:
+        """Start a copy into a replica or out of it, and connect to it (``model/parts.py``)."""
+        return self._transport.join(f"/v1/workloads/{part(ref)}/files", request)
