@@ -33,10 +33,10 @@ class Shop(FakeApi):
         (root / "to-shop").symlink_to("shop")
         (root / "to-media").symlink_to("media")
         #: The volumes that the application has.
-        self.volumes: tuple[Volume, ...] = ()
+        self.stored: tuple[Volume, ...] = ()
 
     def get(self, _kind: type, path: str, **_: str) -> SimpleNamespace:
-        spec = SimpleNamespace(app="shop", name="web", volumes=self.volumes, ports=())
+        spec = SimpleNamespace(app="shop", name="web", volumes=self.stored, ports=())
         items = {
             "/v1/folders": [
                 FolderView(name="media", path=f"{self.root}/media", read_only=False, nodes=("a",))
@@ -92,7 +92,7 @@ def test_every_spelling_of_a_folder_has_its_data(shop: Shop, path: str) -> None:
 @pytest.mark.parametrize("path", [*SPELLINGS, "./data"])
 def test_a_volume_stays_in_use_when_its_path_is_spelled_anew(shop: Shop, path: str) -> None:
     for name in ("data", name_of(str(shop.folder / "data"))):
-        shop.volumes = (Volume(name, "/data"),)
+        shop.stored = (Volume(name, "/data"),)
         assert shop.deploy([f"{path}:/data"])[0].volumes[0].name == name
 
 
@@ -104,7 +104,7 @@ def test_a_volume_that_is_bound_to_a_folder_is_that_folder(shop: Shop) -> None:
     assert shop.deploy(["kept:/data"], volumes=bound("${PWD}/data"))[0].volumes[0].initial
     assert shop.deploy(["kept:/data"], volumes=bound("ROOT/media/"))[0].folders[0].name == "media"
     assert "SWARM_FOLDERS=photos=ROOT/photos " in shop.refusal(["kept:/data"], volumes=bound("ROOT/photos"))
-    shop.volumes = (Volume("kept", "/data"),)
+    shop.stored = (Volume("kept", "/data"),)
     assert shop.deploy(["kept:/data"], volumes=bound("ROOT/photos"))[0].volumes[0].name == "kept"
 
 
@@ -117,8 +117,8 @@ def test_a_folder_elsewhere_is_lent_or_refused(shop: Shop) -> None:
     assert shop.deploy(["ROOT/to-media/:/media"])[0].folders[0].name == "media"
     for path in ("media/films", "media/on-another-device", "photos"):
         assert f"=ROOT/{path}  on the device that has it" in shop.refusal([f"ROOT/{path}:/data"])
-    shop.volumes = (Volume(name_of(f"{shop.root}/photos"), "/data"),)
-    assert shop.deploy(["ROOT/photos:/data"])[0].volumes == shop.volumes
+    shop.stored = (Volume(name_of(f"{shop.root}/photos"), "/data"),)
+    assert shop.deploy(["ROOT/photos:/data"])[0].volumes == shop.stored
 
 
 @pytest.mark.parametrize(
@@ -147,7 +147,7 @@ def test_a_file_that_may_be_written_is_one_volume_with_its_mode(shop: Shop) -> N
     [written], [read] = (workload.volumes for workload in shop.deploy(["./users.db:/users.db"], [long]))
     assert (written.file.mode, written.initial.size) == (0o600, len("data"))
     assert (read.name, read.of, read.read_only, read.file) == (written.name, "s0", True, written.file)
-    shop.volumes = (Volume("state", "/state", file=written.file),)
+    shop.stored = (Volume("state", "/state", file=written.file),)
     assert "was a file at the last deployment" in shop.refusal(["./state:/state"])
 
 
