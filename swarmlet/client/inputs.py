@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
 import re
-import termios
 from collections.abc import Callable
 from typing import BinaryIO
 
@@ -44,6 +42,11 @@ def open_input(path: str) -> BinaryIO:
 
 def has_waiting_data(descriptor: int = 0) -> bool:
     """Return whether a pipe or a file has data that nobody has read; neither wait nor read."""
+    try:
+        import fcntl  # noqa: PLC0415 - Windows has neither
+        import termios  # noqa: PLC0415 - likewise
+    except ImportError:
+        return False
     try:
         return not os.isatty(descriptor) and any(fcntl.ioctl(descriptor, termios.FIONREAD, bytes(4)))
     except OSError:  # it is closed, or a device such as /dev/null

@@ -94,9 +94,21 @@ class Uploads:
 
     def content(self, data: bytes, target: str) -> File:
         """Return the request for a file with these bytes."""
-        local = from_bytes(data, target)
-        self._files[f"text {local.request.digest}"] = local
+        return self.add(from_bytes(data, target))
+
+    def add(self, local: Local) -> File:
+        """Keep a file for :meth:`bring`, and return its request."""
+        self._files[f"digest {local.request.digest}"] = local
         return local.request
+
+    def temporary_folder(self) -> Path:
+        """Return a new folder for files to upload, which is removed when these uploads are dropped."""
+        import shutil  # noqa: PLC0415 - for packages alone
+        import tempfile  # noqa: PLC0415 - likewise
+
+        folder = tempfile.mkdtemp(prefix="stratoswarm-")
+        weakref.finalize(self, shutil.rmtree, folder, ignore_errors=True)
+        return Path(folder)
 
     def bring(self, api: Api) -> None:
         """Upload all files that the deploy file names.

@@ -158,3 +158,8 @@ def words(interpreter: Interpreter | None) -> str:
 def explained(place: str) -> str:
     """Return the message that ``place`` keeps workloads from a node's Python, with the advice."""
     return f"Python is closed to workloads, since {printable(place, 200)} is not open to every user: {OPENED}"
+
+
+def is_requirements_file(requirement: str) -> bool:
+    """Return whether a requirement is the name of a requirements file."""
+    return requirement.endswith((".txt", ".in")) and "==" not in requirement and "@" not in requirement

@@ -17,8 +17,8 @@ import docker
 import docker.errors
 import pytest
 
-from swarmlet.cli.admin.images import _Engine
 from swarmlet.client.docker.image_export import Archive
+from swarmlet.client.docker.image_upload import _Engine
 from swarmlet.client.uploads import Brought
 from swarmlet.model.spec import Pushed
 from swarmlet.model.workload import Kind, WorkloadSpec

@@ -18,7 +18,6 @@ from typing import Any
 import pytest
 
 from swarmlet.client import copy_in
-from swarmlet.client.deploy import reader
 from swarmlet.config import text_decoding
 from swarmlet.coordinator.api import live, server
 from swarmlet.coordinator.control import watches
@@ -36,6 +35,7 @@ from swarmlet.model.workload_requests import MOST_WORKLOADS
 from swarmlet.workloads import archives
 from swarmlet.workloads.processes import wheels
 from tests.fakes.api import FakeApi
+from tests.fakes.deploy_line import requests_of
 from tests.fakes.large_inputs import LARGE, config_map
 from tests.unit.coordinator.kube.writes.test_handlers import kube_api, of_container, workload
 
@@ -88,16 +88,11 @@ def test_the_manual_has_each_limit_as_the_code_has_it() -> None:
 
 
 class NoCluster(FakeApi):
-    """A cluster that has nothing, and a terminal that shows nothing."""
+    """A cluster that has nothing."""
 
     def get(self, kind: Any, _path: str, *_rest: object, **_more: object) -> Any:
         """Return an empty list."""
         return argparse.Namespace(items=())
-
-    def warn(self, _text: str) -> None:
-        """Show nothing."""
-
-    say = warn
 
 
 @pytest.mark.parametrize("name", LARGE)
@@ -105,12 +100,8 @@ def test_files_that_would_grow_large_are_refused_with_their_limit(tmp_path: Path
     files, limit = LARGE[name]
     for path, text in files().items():
         (tmp_path / path).write_text(text)
-    options = dict.fromkeys(("namespace", "together", "spread", "adopt", "prune", "dry_run"))
-    args, nobody = argparse.Namespace(file=[str(tmp_path)], without="", **options), NoCluster()
     with pytest.raises(SwarmletError) as refusal:
-        _ = reader.read_manifests(args, nobody, nobody, reader.read_file) or (
-            reader.read_request(args, nobody, nobody, nobody)
-        )
+        requests_of(NoCluster(), [str(tmp_path)])
     assert (refusal.value.code, refusal.value.fields["count"]) == ("SWL-405", "1")
     assert limit in refusal.value.what
 

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.client.api import Api
 from swarmlet.client.deploy.compose_paths import KnownPaths
-from swarmlet.client.docker.builds import find_builder
+from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.inputs import descriptor_of, open_input
 from swarmlet.config.text_decoding import MOST_BYTES, UnclearError, text_of
 from swarmlet.errors import usage_error
@@ -59,7 +59,7 @@ class Chosen(NamedTuple):
     is_whole: bool = False
 
 
-def choose(names: Sequence[str]) -> Chosen:
+def choose(names: Sequence[str], environment: Mapping[str, str]) -> Chosen:
     """Return the files that a command line means.
 
     A folder, or nothing, means what ``docker compose`` finds there: ``COMPOSE_FILE``, or a usual name.
@@ -72,7 +72,7 @@ def choose(names: Sequence[str]) -> Chosen:
     if names and not (names[0] != "-" and Path(names[0]).expanduser().is_dir()):
         return Chosen(names)
     folder = Path(names[0]).expanduser() if names else Path()
-    settings = _settings(folder) | ({} if names else dict(os.environ))
+    settings = _settings(folder, environment) | ({} if names else dict(environment))
     if files := settings.get("COMPOSE_FILE"):
         separator = settings.get("COMPOSE_PATH_SEPARATOR") or os.pathsep
         return Chosen([str(folder / name) for name in files.split(separator)], is_found=True, is_whole=True)
@@ -84,9 +84,11 @@ def choose(names: Sequence[str]) -> Chosen:
     raise usage_error(f"{where} no compose.yaml, and no file was named", "stratoswarm deploy FILE")
 
 
-def has_project(folder: Path) -> bool:
+def has_project(folder: Path, environment: Mapping[str, str]) -> bool:
     """Return whether :func:`choose` finds a Compose file in a folder that was named."""
-    return bool(_settings(folder).get("COMPOSE_FILE")) or any((folder / name).is_file() for name in _NAMES)
+    return bool(_settings(folder, environment).get("COMPOSE_FILE")) or any(
+        (folder / name).is_file() for name in _NAMES
+    )
 
 
 def _env_files(environment: Mapping[str, str]) -> list[str] | None:
@@ -96,12 +98,12 @@ def _env_files(environment: Mapping[str, str]) -> list[str] | None:
     return [] if environment.get("COMPOSE_DISABLE_ENV_FILE", "").lower() in {"1", "t", "true"} else None
 
 
-def _settings(folder: Path) -> dict[str, str]:
+def _settings(folder: Path, environment: Mapping[str, str]) -> dict[str, str]:
     """Return what the ``.env`` of a folder sets, or the files in its place, as far as they can be read."""
-    env_files, settings = _env_files(os.environ), dict[str, str]()
+    env_files, settings = _env_files(environment), dict[str, str]()
     for path in [".env"] if env_files is None else env_files:
         with contextlib.suppress(ValueError, TooLargeError):
-            settings |= _variables(folder / path, os.environ, Budget())
+            settings |= _variables(folder / path, environment, Budget())
     return settings
 
 
@@ -130,6 +132,17 @@ def _variables(
         raise ValueError(f"the file {path} {fault}") from None
     except OSError as fault:
         raise ValueError(f"the file {path} cannot be read: {(fault.strerror or '').lower()}") from None
+
+
+def _can_build() -> bool:
+    from swarmlet.client.docker.builds import find_builder  # noqa: PLC0415 - few files need it
+
+    return find_builder() is not None
+
+
+def environment_of(options: DeployOptions) -> Mapping[str, str]:
+    """Return the variables that a deployment begins with."""
+    return os.environ if options.environment is None else options.environment
 
 
 def folder_of(path: str) -> str:
@@ -166,8 +179,7 @@ class Project:
         first: tuple[Value, list[Fault]],
         budget: Budget,
         api: Api,
-        *,
-        adopts: bool = False,
+        options: DeployOptions,
     ) -> None:
         """Begin with the first file, which was read already; the rest is for :class:`KnownPaths`."""
         self._first, self.budget = first, budget
@@ -175,12 +187,13 @@ class Project:
         #: The files that the project's own files name, and that were read.
         self.named: list[Path] = []
         self._typed = folder_of(chosen.paths[0])
-        self._api, self._places = api, KnownPaths(self._typed, api, adopts=adopts)
+        self._api, self._places = api, KnownPaths(self._typed, api, adopts=options.adopt)
         self._folder = Path(os.path.abspath(self._typed))  # noqa: PTH100 - a link to a folder keeps its name
         self.paths = [*chosen.paths]
         if not chosen.is_whole and chosen.paths[0] != "-":
             self.paths += self._override(Path(chosen.paths[0]))
-        self._environment = dict(os.environ)
+        self._given = dict(environment_of(options))
+        self._environment = dict(self._given)
         env_files = _env_files(self._environment)
         self._advice = self._advise() if env_files is None else ""
         self._lost, self._faults = list[Fault](), list[Fault]()
@@ -201,7 +214,7 @@ class Project:
         for path in paths:
             unset = set[str]()
             try:
-                self._environment |= self.variables(path, self._environment, unset) | dict(os.environ)
+                self._environment |= self.variables(path, self._environment, unset) | self._given
             except ValueError as fault:
                 self._faults.append(Fault(1, "", str(fault)))
             if unset:
@@ -285,7 +298,7 @@ class Project:
             paths=self._places,
             taken=self._taken,
         )
-        if converted.builds and find_builder() is None:
+        if converted.builds and not _can_build():
             faults += (build.where.fault(_NOT_BUILT) for build in converted.builds.values())
         missing.report()
         self.asks = [

@@ -1,8 +1,7 @@
-"""The part of ``deploy`` that lets nodes fetch images first, and its options ``--pull`` and ``--every``."""
+"""Lets nodes fetch the images of a deployment first, and reads its options about pulls."""
 
 from __future__ import annotations
 
-import argparse
 import os
 import time
 from collections.abc import Iterable, Iterator
@@ -13,9 +12,9 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.cli.parser import Parser
-from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
+from swarmlet.client.deploy.options import DeployOptions
+from swarmlet.client.reporter import Reporter
 from swarmlet.client.transport import riding
 from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model import cron
@@ -28,39 +27,25 @@ _TIMES: Final = {**cron.WORDS, "off": ""}
 _LINE_S: Final = 5.0
 
 
-def add_options(parser: Parser) -> None:
-    """Add the options of ``deploy`` that concern images."""
-    parser.add_argument(
-        "--pull", action="store_true", help="fetch what the tags of images mean now, and update what changed"
-    )
-    parser.add_argument(
-        "--every",
-        metavar="TIME",
-        help="let the cluster pull by itself from now on: night, hour, day, week, a schedule such as "
-        "'30 2 * * sat', or off",
-    )
-    parser.add_argument("--timezone", metavar="ZONE", help="whose clock --every means (this machine's)")
-
-
-def with_options(request: DeployRequest, args: argparse.Namespace) -> DeployRequest:
+def with_options(request: DeployRequest, options: DeployOptions) -> DeployRequest:
     """Return a request with what the options say about pulls.
 
     Raises:
         SwarmletError: ``SWL-400``: ``--every`` names no times.
     """
-    if args.every is None:
-        if args.timezone:
+    if options.every is None:
+        if options.timezone:
             raise usage_error("--timezone is for --every", "stratoswarm deploy --pull --every night")
-        return replace(request, pull=args.pull or UNSET)
-    times = _TIMES.get(args.every.lower(), args.every)
-    if args.every.lower() not in _TIMES:
+        return replace(request, pull=options.pull or UNSET)
+    times = _TIMES.get(options.every.lower(), options.every)
+    if options.every.lower() not in _TIMES:
         try:
             cron.read(times)
         except ValueError as fault:
             detail = f"--every is none of {', '.join(_TIMES)}, and as a schedule it {fault}"
             raise usage_error(detail, "stratoswarm deploy --pull --every night") from None
-    pull = args.pull or bool(times)
-    return replace(request, pull=pull or UNSET, every=times, timezone=args.timezone or _own_zone())
+    pull = options.pull or bool(times)
+    return replace(request, pull=pull or UNSET, every=times, timezone=options.timezone or _own_zone())
 
 
 def _own_zone() -> str:
@@ -80,7 +65,7 @@ def fetches_first(request: DeployRequest, *, detach: bool) -> bool:
 
 
 def fetch(
-    api: Api, request: DeployRequest, render: Renderer, limit_s: float | None
+    api: Api, request: DeployRequest, reporter: Reporter, limit_s: float | None
 ) -> tuple[Finding, ...] | None:
     """Wait until nodes have the images of a request, and return what tags mean; nothing changes meanwhile.
 
@@ -92,9 +77,9 @@ def fetch(
     """
     began = time.monotonic()
     try:
-        return riding(lambda: _follow(api, request, render, began, limit_s), render.say)()
+        return riding(lambda: _follow(api, request, reporter, began, limit_s), reporter.say)()
     except KeyboardInterrupt:
-        render.say("nothing was deployed")
+        reporter.say("nothing was deployed")
         raise
     except SwarmletError as failure:
         if "there is no POST /v1/deployments/images" in failure.what and not request.pull:  # 83b5fb21
@@ -103,13 +88,13 @@ def fetch(
 
 
 def _follow(
-    api: Api, request: DeployRequest, render: Renderer, began: float, limit_s: float | None
+    api: Api, request: DeployRequest, reporter: Reporter, began: float, limit_s: float | None
 ) -> tuple[Finding, ...]:
-    """Print the progress of the nodes up to the last line, and return what that has."""
+    """Report the progress of the nodes up to the last line, and return what that has."""
     next_line: dict[tuple[str, str], float] = {}
     for line in _lines(api.deployments.fetch_images(request)):
         for warning in line.warnings:
-            render.warn(warning)
+            reporter.warn(warning)
         if line.found is not None:
             return line.found
         now = time.monotonic()
@@ -118,7 +103,7 @@ def _follow(
         for image in line.arriving:
             if now >= next_line.get((image.image, image.node), now):
                 next_line[image.image, image.node] = now + _LINE_S
-                render.say(_progress(image))
+                reporter.say(_progress(image))
     raise error(Code.COORDINATOR_NOT_RUNNING, path=api.way.shown, detail="it hung up", first="")
 
 

@@ -6,7 +6,7 @@ import contextlib
 import json
 import re
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -29,7 +29,10 @@ _VERSION: Final = re.compile(rb"""(?m)^apiVersion *:|^[\s{]{0,9}"apiVersion"\s{0
 
 
 def chosen(
-    names: Sequence[str], read: Callable[[str], bytes], warn: Callable[[str], None]
+    names: Sequence[str],
+    environment: Mapping[str, str],
+    read: Callable[[str], bytes],
+    warn: Callable[[str], None],
 ) -> dict[str, bytes]:
     """Return the contents of manifests by the names of their files; nothing if ``names`` mean other files.
 
@@ -45,7 +48,7 @@ def chosen(
         if name == "-" or not path.is_dir():
             files["stdin" if name == "-" else name] = read(name)
             _refuse_source(path)
-        elif names[1:] or not has_project(path):
+        elif names[1:] or not has_project(path, environment):
             found = _in_folder(path, read, warn)
             files |= found
             empty += [] if found else [name]

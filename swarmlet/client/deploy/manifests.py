@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import argparse
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from swarmlet.cli.render import Renderer
 from swarmlet.client import wait
 from swarmlet.client.api import Api
 from swarmlet.client.deploy.manifest_store import ObjectStore
+from swarmlet.client.deploy.options import DeployOptions
+from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Uploads
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.manifests.document import Fault
@@ -38,19 +38,19 @@ class Manifests:
         notices: The warnings, each sentence once.
     """
 
-    def __init__(self, files: Mapping[str, bytes], args: argparse.Namespace, api: Api) -> None:
+    def __init__(self, files: Mapping[str, bytes], options: DeployOptions, api: Api) -> None:
         """Convert files by name, for the options of ``deploy``.
 
         Raises:
             SwarmletError: ``SWL-400`` when the namespace is no name, or the files have nothing to deploy.
         """
-        if args.namespace is not None and not is_node_name(args.namespace):
+        if options.namespace is not None and not is_node_name(options.namespace):
             raise usage_error("--namespace may have a-z, digits and inner hyphens", "--namespace shop")
-        self._objects = objects = Objects(files, args.namespace)
-        self._args = args
+        self._objects = objects = Objects(files, options.namespace)
+        self._options = options
         self._running: list[WorkloadView] = []
-        self._store = ObjectStore(api, {key.namespace for key in objects.manifests}, prune=args.prune)
-        self._results = results = self._converted(args, api) if objects.is_whole else {}
+        self._store = ObjectStore(api, {key.namespace for key in objects.manifests}, prune=options.prune)
+        self._results = results = self._converted(options, api) if objects.is_whole else {}
         refusals = [(key, remark) for key, result in results.items() for remark in result.refusals]
         self.faults = [*objects.faults, *(objects.fault(*pair) for pair in refusals), *self._conflicts()]
         with_data = {remark.without for _, remark in refusals if remark.has_data}
@@ -68,7 +68,7 @@ class Manifests:
         for content in (content for result in results.values() for content in result.contents.values()):
             self.around.content(content, "a file of a ConfigMap")
         self.requests = [
-            replace(request, prune=args.prune, dry_run=args.dry_run) for request in self._requests()
+            replace(request, prune=options.prune, dry_run=options.dry_run) for request in self._requests()
         ]
         if not (self.faults or self.requests or self.around.secrets):
             raise usage_error(
@@ -77,26 +77,28 @@ class Manifests:
                 "deploy them with the manifests of those:  stratoswarm deploy FOLDER",
             )
 
-    def _converted(self, args: argparse.Namespace, api: Api) -> dict[Key, Converted]:
+    def _converted(self, options: DeployOptions, api: Api) -> dict[Key, Converted]:
         manifests = self._objects.manifests
         workloads = api.workloads.list().items
         self._running = [item for item in workloads if not wait.is_over(item)]
         named = {(key.namespace, workload_name(key.name)) for key in manifests}
         others = (item.spec for item in self._running if (item.spec.app, pod_of(item.spec)[0]) not in named)
-        options = Options(
-            together=args.together or (False if args.spread else None),
+        conversion = Options(
+            together=options.together or (False if options.spread else None),
             # A workload with further names has a Service, which these files do not show.
             running_together={
-                spec.app for spec in others if spec.together and spec.together.names[1:] and not args.prune
+                spec.app for spec in others if spec.together and spec.together.names[1:] and not options.prune
             },
-            without=args.without.split(","),
+            without=options.without,
         )
         among = {**self._store.manifests, **manifests}
-        results = convert_all(among, options, manifests)
+        results = convert_all(among, conversion, manifests)
         if any(
             key.kind == "Secret" and key not in manifests for item in results.values() for key in item.uses
         ):
-            return convert_all(among, options._replace(stored_secrets=self._stored_secrets(api)), manifests)
+            return convert_all(
+                among, conversion._replace(stored_secrets=self._stored_secrets(api)), manifests
+            )
         return results
 
     def _stored_secrets(self, api: Api) -> set[str]:
@@ -136,21 +138,23 @@ class Manifests:
                 namespace, (item for key, item in results if key.namespace == namespace and not item.is_idle)
             )
 
-    def send(self, requests: Sequence[DeployRequest], render: Renderer) -> list[DeploymentView]:
+    def send(
+        self, requests: Sequence[DeployRequest], reporter: Reporter, *, dry_run: bool
+    ) -> list[DeploymentView]:
         """Deploy the prepared :attr:`requests` and store the objects; return the changes of each request."""
         used = {key for result in self._results.values() for key in result.uses} - self._results.keys()
         if others := sorted(map(str, used & self._store.manifests.keys())):
-            render.say(f"uses {few(others, 5)} of the cluster; --prune removes what earlier files had")
+            reporter.say(f"uses {few(others, 5)} of the cluster; --prune removes what earlier files had")
         for namespace in sorted({key.namespace for key in self._results} - {item.app for item in requests}):
-            if not self._args.dry_run:
-                self._store.deploy(self._whole(DeployRequest(app=namespace, workloads=())), render.warn)
-        return [self._send(self._whole(request), render) for request in requests]
+            if not dry_run:
+                self._store.deploy(self._whole(DeployRequest(app=namespace, workloads=())), reporter.warn)
+        return [self._send(self._whole(request), reporter) for request in requests]
 
-    def _send(self, request: ObjectsRequest, render: Renderer) -> DeploymentView:
+    def _send(self, request: ObjectsRequest, reporter: Reporter) -> DeploymentView:
         """Deploy a namespace; its workloads that come from other files are only named."""
-        view = self._store.deploy(request, render.warn)
+        view = self._store.deploy(request, reporter.warn)
         for key in (key for key, item in self._results.items() if key.namespace == view.app and item.is_idle):
-            render.say(f"{key} has no replicas or is suspended: nothing of it runs")
+            reporter.say(f"{key} has no replicas or is suspended: nothing of it runs")
         items, others = [], []
         for item in view.items:
             if item.change is not Change.GONE:
@@ -160,7 +164,7 @@ class Manifests:
             else:
                 others.append(item.name)
         if others:
-            render.say(f"{view.app} also has {few(others, 5)}; --prune stops what is not in these files")
+            reporter.say(f"{view.app} also has {few(others, 5)}; --prune stops what is not in these files")
         return replace(view, items=tuple(items))
 
     def _whole(self, request: DeployRequest) -> ObjectsRequest:
@@ -177,9 +181,9 @@ class Manifests:
                 if item.spec.app == request.app and pod_of(item.spec)[0] in pods
                 if item.spec.own_name not in staying
             ),
-            together=self._args.together,
-            spread=self._args.spread,
-            without=tuple(filter(None, self._args.without.split(","))),
+            together=self._options.together,
+            spread=self._options.spread,
+            without=tuple(self._options.without),
         )
 
 

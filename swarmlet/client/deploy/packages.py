@@ -1,12 +1,10 @@
-"""Uploads the Python packages of a workload, for each interpreter of the nodes that may run it."""
+"""Chooses the Python packages of a workload, for each interpreter of the nodes that may run it."""
 
 from __future__ import annotations
 
-import tempfile
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -14,9 +12,9 @@ from msgspec.structs import replace
 from swarmlet.client.api import Api
 from swarmlet.client.deploy import pip
 from swarmlet.client.folder_archive import refuse_special
-from swarmlet.client.uploads import bring, look
+from swarmlet.client.uploads import Uploads, look
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.interpreter import Interpreter
+from swarmlet.model.interpreter import Interpreter, is_requirements_file
 from swarmlet.model.interpreter import words as in_words
 from swarmlet.model.spec import File
 from swarmlet.model.uploads import InterpreterView
@@ -36,14 +34,8 @@ class Chosen(NamedTuple):
     why: str = ""
 
 
-def packages(  # noqa: PLR0913 - one value for each thing that it depends on
-    api: Api,
-    request: SubmitRequest,
-    asked: Sequence[str],
-    folder: Path,
-    say: Callable[[str], None],
-    *,
-    send: bool = True,
+def packages(
+    api: Api, request: SubmitRequest, asked: Sequence[str], uploads: Uploads, say: Callable[[str], None]
 ) -> SubmitRequest:
     """Return a request with the packages that it needs.
 
@@ -51,16 +43,16 @@ def packages(  # noqa: PLR0913 - one value for each thing that it depends on
         api: The cluster.
         request: The workload.
         asked: Requirements such as ``smbus2==0.5.0``, and names of requirements files.
-        folder: The folder that contains those files.
-        say: Prints the current step.
-        send: Whether to upload the packages.
+        uploads: Gets the packages; its folder contains those files.
+        say: Takes the current step.
 
     Raises:
         SwarmletError: ``SWL-406`` with the packages that some nodes cannot get, or the coordinator's refusal.
     """
     if not asked:
         return request
-    for path in (folder / name for name in asked if pip.is_file(name)):
+    folder = uploads.folder
+    for path in (folder / name for name in asked if is_requirements_file(name)):
         if path.exists():  # pip says which are missing
             refuse_special(path)
     program = pip.find()
@@ -78,16 +70,13 @@ def packages(  # noqa: PLR0913 - one value for each thing that it depends on
     say(f"choosing packages for {names}")
 
     def choose(interpreter: InterpreterView) -> Chosen:
-        with tempfile.TemporaryDirectory(prefix="stratoswarm-") as directory:
-            target = Path(directory)
-            fault = pip.download(
-                program, Interpreter(interpreter.abi, interpreter.platform), asked, folder, target
-            )
-            files = (
-                ()
-                if fault
-                else tuple(_look(file, api if send else None) for file in sorted(target.iterdir()))
-            )
+        target = uploads.temporary_folder()
+        fault = pip.download(
+            program, Interpreter(interpreter.abi, interpreter.platform), asked, folder, target
+        )
+        files = (
+            () if fault else tuple(uploads.add(look(file, file.name)) for file in sorted(target.iterdir()))
+        )
         return Chosen(interpreter, files, fault)
 
     with ThreadPoolExecutor(_AT_ONCE) as threads:
@@ -96,14 +85,6 @@ def packages(  # noqa: PLR0913 - one value for each thing that it depends on
     if refusal is not None:
         raise refusal
     return replace(request, packages=combined(choices))
-
-
-def _look(wheel: Path, api: Api | None) -> File:
-    """Return the request for a wheel, and upload the wheel if ``api`` is given."""
-    local = look(wheel, wheel.name)
-    if api is not None:
-        bring(api, local)
-    return local.request
 
 
 def refused(choices: Iterable[Chosen]) -> SwarmletError | None:

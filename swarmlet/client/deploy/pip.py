@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from swarmlet.errors import Code, error
-from swarmlet.model.interpreter import Interpreter, machine, platforms, version
+from swarmlet.model.interpreter import Interpreter, is_requirements_file, machine, platforms, version
 
 #: Runs pip with the node's machine and version, on which the markers of requirements depend: pip asks its own
 #: interpreter for them.
@@ -104,17 +104,13 @@ def _download(
 def words(interpreter: Interpreter, requirements: Sequence[str], into: Path, *options: str) -> list[str]:
     """Return the arguments of pip, ``options`` among them. Pure."""
     kinds = [word for name in platforms(interpreter) for word in ("--platform", name)]
-    files = [word for name in requirements if is_file(name) for word in ("--requirement", name)]
+    files = [word for name in requirements if is_requirements_file(name) for word in ("--requirement", name)]
+    packages = [name for name in requirements if not is_requirements_file(name)]
     return [
         "download", "--only-binary=:all:", "--disable-pip-version-check", "--no-input", "--progress-bar=off",
         "--implementation=cp", f"--python-version={version(interpreter)}", f"--abi={interpreter.abi}", *kinds,
-        f"--dest={into}", *options, *files, "--", *(name for name in requirements if not is_file(name)),
+        f"--dest={into}", *options, *files, "--", *packages,
     ]  # fmt: skip
-
-
-def is_file(requirement: str) -> bool:
-    """Return whether a requirement is the name of a requirements file. Pure."""
-    return requirement.endswith((".txt", ".in")) and "==" not in requirement and "@" not in requirement
 
 
 def has_own_index(platform: str) -> bool:

@@ -12,9 +12,9 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
-from swarmlet.errors import Code, Exit, SwarmletError, error
+from swarmlet.client.reporter import Reporter
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.address import parse_address
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.requests import DeployRequest
@@ -44,29 +44,22 @@ def leads(ports: Iterable[Port]) -> str:
     return ", ".join(texts)
 
 
-def check_open(api: Api, item: WorkloadView, render: Renderer, *, is_new: bool) -> Exit:
-    """Report the published ports of a workload that did not open; of a new one also the addresses."""
+def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) -> SwarmletError | None:
+    """Return the error for published ports that did not open; say the addresses of a new workload."""
     if not any(port.publish for port in item.spec.ports):
-        return Exit.DONE
+        return None
     item = _opened(api, item.workload_id)  # the answer to a request is from before the ports were tried
     if item.agent_moved_to:
-        render.say(
+        reporter.say(
             f"the agent on the coordinator's machine gave its port up to {item.name};"
             f" its local API moved to 127.0.0.1:{item.agent_moved_to}"
         )
     # A coordinator of 83b5fb21 does not name the addresses.
     if is_new and (addresses := item.reached or reached_at(item.spec.ports, item.unserved, _hosts(api))):
-        render.say(f"{item.name} can be reached at {addresses}{'' if item.running else ' once it runs'}")
+        reporter.say(f"{item.name} can be reached at {addresses}{'' if item.running else ' once it runs'}")
     if item.unserved:
-        return render.fail(error(Code.PORT_NOT_OPEN, workload=item.name, ports=closed_ports(item.unserved)))
-    return Exit.DONE
-
-
-def check_accepted(api: Api, changes: Iterable[ChangeView], render: Renderer) -> Exit:
-    """Report the published ports that did not open, for a deployment that is not followed."""
-    kept = (change for change in changes if change.change not in {Change.GONE, Change.REMOVE})
-    items = (api.workloads.get(change.workload_id) for change in kept)
-    return max((check_open(api, item, render, is_new=False) for item in items), default=Exit.DONE)
+        return error(Code.PORT_NOT_OPEN, workload=item.name, ports=closed_ports(item.unserved))
+    return None
 
 
 def _opened(api: Api, workload_id: str) -> WorkloadView:
@@ -79,12 +72,6 @@ def _opened(api: Api, workload_id: str) -> WorkloadView:
         time.sleep(_PAUSE_S)
 
 
-def print_reached(item: WorkloadView, render: Renderer) -> None:
-    """Print the addresses of a workload that runs, if it has published ports."""
-    if item.reached and item.running:
-        render.out(f"it can be reached at {item.reached}")
-
-
 def _hosts(api: Api) -> list[str]:
     return [parse_address(text).host for text in api.cluster.get().endpoints]
 
@@ -92,21 +79,23 @@ def _hosts(api: Api) -> list[str]:
 # ---- before a deployment
 
 
-def warn_taken(changes: Iterable[ChangeView], render: Renderer) -> None:
+def warn_taken(changes: Iterable[ChangeView], reporter: Reporter) -> None:
     """Warn of the published ports that a dry run could not open."""
     for change in changes:
         if change.unserved:
             reasons = closed_ports(change.unserved)
-            render.warn(f"{change.name} will not be reached as asked: {reasons}; free it, or publish another")
+            reporter.warn(
+                f"{change.name} will not be reached as asked: {reasons}; free it, or publish another"
+            )
 
 
-def check_free(api: Api, request: DeployRequest, render: Renderer) -> None:
+def check_free(api: Api, request: DeployRequest, reporter: Reporter) -> None:
     """Warn of the published ports of a request that will not open; leave refusals to the deployment."""
     if any(port.publish for workload in request.workloads for port in workload.ports):
         trial = replace(request, dry_run=True, pull=UNSET)
         with contextlib.suppress(SwarmletError):
             changes = api.deployments.apply(trial).items
-            warn_taken((change for change in changes if change.change is not Change.UNCHANGED), render)
+            warn_taken((change for change in changes if change.change is not Change.UNCHANGED), reporter)
 
 
 # ---- after a deployment
@@ -120,7 +109,7 @@ class _Target(NamedTuple):
     port: int | None
 
 
-def check_listening(api: Api, items: Iterable[WorkloadView], render: Renderer) -> None:
+def check_listening(api: Api, items: Iterable[WorkloadView], reporter: Reporter) -> None:
     """Warn of published TCP ports behind which nothing accepts connections within a few seconds."""
     targets = (
         _Target(item.workload_id, item.name, port.port if item.spec.kind.has_own_network else None)
@@ -139,9 +128,9 @@ def check_listening(api: Api, items: Iterable[WorkloadView], render: Renderer) -
     for (name, why), numbers in grouped.items():
         ports = f"port{'s' * (len(numbers) > 1)} {', '.join(numbers)}" if any(numbers) else "the port"
         if why == _REFUSED:
-            render.warn(f"nothing listens on {ports} of {name} yet; its output:  stratoswarm logs {name}")
+            reporter.warn(f"nothing listens on {ports} of {name} yet; its output:  stratoswarm logs {name}")
         else:
-            render.warn(f"{ports} of {name} cannot be reached: {why}")
+            reporter.warn(f"{ports} of {name} cannot be reached: {why}")
 
 
 def _closed(api: Api, targets: Sequence[_Target]) -> dict[_Target, str]:

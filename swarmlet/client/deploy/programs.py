@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 import shlex
 from collections.abc import Callable, Sequence
@@ -12,7 +11,7 @@ from msgspec.structs import replace
 
 from swarmlet.client.api import Api
 from swarmlet.client.inputs import descriptor_of, open_input
-from swarmlet.client.uploads import Local, bring, brought, from_bytes, look
+from swarmlet.client.uploads import Local, Uploads, bring, brought, from_bytes, look
 from swarmlet.errors import usage_error
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -21,21 +20,16 @@ _MOST_PIPED = 64 * 1024 * 1024
 
 
 def with_files(
-    api: Api, request: SubmitRequest, args: argparse.Namespace, say: Callable[[str], None]
+    api: Api, request: SubmitRequest, source: str | None, files: Sequence[str], *, send: bool = True
 ) -> SubmitRequest:
-    """Upload the program and the files that the options name, and return the request with them.
-
-    A dry run reads them, and uploads nothing.
+    """Return a request with a program and files, as :func:`brought` does; with ``send``, upload them.
 
     Raises:
         SwarmletError: A file cannot be uploaded.
     """
-    if args.file or args.source:
-        request, uploads = brought(request, args.source, args.file)
-        for upload in () if args.dry_run else uploads:
-            bring(api, upload)
-    if args.python is not None:
-        request = with_script(api, request, args.python, args.requirements, say, send=not args.dry_run)
+    request, uploads = brought(request, source, files)
+    for upload in uploads if send else ():
+        bring(api, upload)
     return request
 
 
@@ -76,8 +70,10 @@ def with_script(  # noqa: PLR0913 - as packages()
     local = _script_at(script) if descriptor_of(script) is None else _piped_script(script)
     program = local.request.path
     request = replace(request, command=(program, *request.command), files=(*request.files, local.request))
-    request = packages(api, request, requirements, Path(), say, send=send)
+    wheels = Uploads(".")
+    request = packages(api, request, requirements, wheels, say)
     if send:
+        wheels.bring(api)
         bring(api, local)
     return request
 

@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import gc
 import shlex
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
-from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import UNSET
 
-from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.client.deploy import compose_project, manifest_files, outside_files
 from swarmlet.client.deploy.compose_project import Project
+from swarmlet.client.deploy.given_files import Given
+from swarmlet.client.deploy.options import DeployOptions
+from swarmlet.client.reporter import Reporter
 from swarmlet.client.shells import unreplaced
 from swarmlet.client.uploads import Uploads
 from swarmlet.errors import Code, SwarmletError, error, usage_error
@@ -39,93 +39,81 @@ _MOST_PROBLEMS = 50
 _FOR_MANIFESTS = ("namespace", "together", "spread")
 
 
-class Choose(Protocol):
-    """Chooses packages."""
-
-    def __call__(self, workload: SubmitRequest, requirements: Sequence[str], folder: Path) -> SubmitRequest:
-        """Return a workload with the requested packages; files that name them are relative to ``folder``."""
-        ...
-
-
-def read_manifests(
-    args: argparse.Namespace, api: Api, render: Renderer, read: Callable[[str], bytes]
-) -> Manifests | None:
-    """Return the requests of the manifests of Kubernetes that ``args`` names; ``None`` for other files.
+def read_manifests(given: Given, options: DeployOptions, api: Api, reporter: Reporter) -> Manifests | None:
+    """Return the requests of the manifests of Kubernetes that are given; ``None`` for other files.
 
     Raises:
         SwarmletError: ``SWL-400`` when one cannot be opened, ``SWL-405`` with the faults of all.
     """
-    files = manifest_files.chosen(args.file, read, render.warn)
+    files = manifest_files.chosen(
+        given.names, compose_project.environment_of(options), given.read, reporter.warn
+    )
     if not files:
-        if option := next((name for name in _FOR_MANIFESTS if getattr(args, name)), None):
+        if option := next((name for name in _FOR_MANIFESTS if getattr(options, name)), None):
             raise usage_error(f"--{option} is for manifests of Kubernetes, and none is named", "leave it out")
         return None
     from swarmlet.client.deploy.manifests import Manifests  # noqa: PLC0415 - for manifests alone
 
-    if args.adopt:
+    if options.adopt:
         raise usage_error("--adopt is for Compose files, and these are manifests", "leave it out")
-    name = " and ".join("stdin" if path == "-" else path for path in args.file)
+    name = " and ".join(map(given.shown, given.names))
     with _within_limits(name):
-        manifests = Manifests(files, args, api)
+        manifests = Manifests(files, options, api)
     if manifests.faults:
         hint = "change that and deploy again; docs/kubectl.md lists every kind and field"
         if manifests.optional:
             first = "" if manifests.is_all_optional else "correct the rest, then  "
-            hint = f"{first}{_without(args, manifests.optional)}  leaves out what is refused"
+            hint = f"{first}{_without(given, options, manifests.optional)}  leaves out what is refused"
         raise _refused(name, manifests.faults, hint)
     for notice in manifests.notices:
-        render.warn(f"{_place(notice, name)}: {notice.text}")
+        reporter.warn(f"{_place(notice, name)}: {notice.text}")
     return manifests
 
 
 def read_request(
-    args: argparse.Namespace,
-    api: Api,
-    render: Renderer,
-    choose: Choose,
-    read: Callable[[str], bytes] | None = None,
+    given: Given, options: DeployOptions, api: Api, reporter: Reporter
 ) -> tuple[DeployRequest, Uploads]:
-    """Return the request of the files that ``args`` names, and the files to upload before it.
+    """Return the request of the files that are given, and the files to upload before it.
 
-    Warn of keys of a Compose file that have no effect here; ``choose`` adds packages to workloads.
+    Warn of keys of a Compose file that have no effect here.
 
     Raises:
         SwarmletError: ``SWL-400`` when it cannot be opened, ``SWL-405`` with all its faults.
     """
-    chosen = compose_project.choose(args.file)
-    name = "stdin" if chosen.paths[0] == "-" else chosen.paths[0]
+    chosen = compose_project.choose(given.names, compose_project.environment_of(options))
+    name = given.shown(chosen.paths[0])
     with _within_limits(name):
-        root, faults, around, project, volumes = _read_files(chosen, args, api, render, read or read_file)
+        root, faults, around, project, volumes = _read_files(chosen, given, options, api, reporter)
         root, needed, unfit = scripts.prepared(root, around.has)
         root, unread = sources.resolved(root, around)
         deployment, invalid = deploy_workloads.parse_workloads(root)
     faults = [*faults, *unfit, *unread, *invalid]
-    add_packages = partial(choose, folder=around.folder)
+    add_packages = partial(_with_packages, api, around, reporter)
     workloads = tuple(
         _complete(workload, needed.get(workload.name), add_packages, faults)
         for workload in deployment.workloads
     )
     if faults:
-        raise _refused(name, faults, _way_on(args, project, faults) if project else "")
-    if args.prune and not deployment.app:
+        raise _refused(name, faults, _way_on(given, options, project, faults) if project else "")
+    if options.prune and not deployment.app:
         detail = f"--prune ends what belongs to the same app, and {name} names none"
         raise usage_error(detail, "write  app: NAME  at the top of the file")
     sent = [*around.paths, *(project.named if project else ())]
     sent += outside_files.read_by(around.folder, around.builds.values())
     sent += (around.folder / name for item in needed.values() for name in item.asked)
     for sentence in outside_files.outside(around.folder, sent):
-        render.warn(sentence)
+        reporter.warn(sentence)
     for wanted in workloads:
         entrypoint = wanted.container.entrypoint if wanted.container else ()
         if literal := unreplaced((*entrypoint, *wanted.command), wanted.env):
-            render.warn(f"{wanted.name}: {literal}")
+            reporter.warn(f"{wanted.name}: {literal}")
     return DeployRequest(
         workloads=workloads,
         app=deployment.app,
-        prune=args.prune,
-        dry_run=args.dry_run,
+        prune=options.prune,
+        dry_run=options.dry_run,
         app_volumes=volumes or UNSET,
-        compose=UNSET if project is None else _placing(project, adopts=args.adopt),
+        compose=UNSET if project is None else _placing(project, adopts=options.adopt),
     ), around
 
 
@@ -138,7 +126,8 @@ def _placing(project: Project, *, adopts: bool) -> Placing:
 @contextlib.contextmanager
 def _within_limits(name: str) -> Iterator[None]:
     """Refuse files that pass a limit, with that as their only fault."""
-    gc.disable()  # values form no cycles, and the search for some takes a third of the time
+    if was_collecting := gc.isenabled():
+        gc.disable()  # values form no cycles, and the search for some takes a third of the time
     try:
         yield
     except TooLargeError as excess:
@@ -147,7 +136,8 @@ def _within_limits(name: str) -> Iterator[None]:
             name, [fault], "change that and deploy again; docs/limits.md lists every limit"
         ) from None
     finally:
-        gc.enable()
+        if was_collecting:
+            gc.enable()
 
 
 class _Files(NamedTuple):
@@ -161,27 +151,23 @@ class _Files(NamedTuple):
 
 
 def _read_files(
-    chosen: compose_project.Chosen,
-    args: argparse.Namespace,
-    api: Api,
-    render: Renderer,
-    read: Callable[[str], bytes],
+    chosen: compose_project.Chosen, given: Given, options: DeployOptions, api: Api, reporter: Reporter
 ) -> _Files:
-    """Read the files that ``args`` names; warn of what has no effect in Compose files.
+    """Read the files that are given; warn of what has no effect in Compose files.
 
     Raises:
         SwarmletError: ``SWL-400`` when one cannot be opened, ``SWL-405`` when the first one cannot be read.
     """
     path, budget = chosen.paths[0], Budget()
-    name = "stdin" if path == "-" else path
-    around = Uploads(compose_project.folder_of(path), in_use=args.adopt)
-    data = read(path)
+    name = given.shown(path)
+    around = Uploads(compose_project.folder_of(path), in_use=options.adopt)
+    data = given.read(path)
     try:
         root, faults = compose_project.read_first(data, "" if path == "-" else path, budget)
     except FaultyError as fault:
         raise _refused(name, [fault.fault]) from None
     if not convert.is_compose(root):
-        if args.adopt:
+        if options.adopt:
             raise usage_error(
                 f"--adopt is for Compose files, and {name} is none", f"stratoswarm deploy {path}"
             )
@@ -191,15 +177,13 @@ def _read_files(
         workloads = parts_of(parts_of(root).get("workloads")).values()
         deploy_workloads.count_workloads(workloads, Budget(), ("files", "volumes"))
         return _Files(root, faults, around)
-    project = compose_project.Project(chosen, (root, faults), budget, api, adopts=args.adopt)
-    root, notices, faults, secrets, builds, _, volumes, _ = _converted(
-        project, around, args.without.split(",")
-    )
+    project = compose_project.Project(chosen, (root, faults), budget, api, options)
+    root, notices, faults, secrets, builds, _, volumes, _ = _converted(project, around, options.without)
     around.secrets, around.builds = project.values_of(secrets, faults), builds
-    if len(project.paths) > len(args.file):
-        render.say(f"reads {' and '.join(project.paths)}")
+    if len(project.paths) > len(given.names):
+        reporter.say(f"reads {' and '.join(project.paths)}")
     for notice in convert.grouped(notices):
-        render.warn(f"{_place(notice, name)} {notice.text}")
+        reporter.warn(f"{_place(notice, name)} {notice.text}")
     return _Files(root, faults, around, project, volumes)
 
 
@@ -212,6 +196,14 @@ def _converted(project: Project, around: Uploads, without: Collection[str]) -> C
         faults = [*converted.faults, *unread, *invalid]
         if not (project.leave_out([*faults, *project.unlent], without) or project.leave_out_lenient(faults)):
             return converted
+
+
+def _with_packages(
+    api: Api, uploads: Uploads, reporter: Reporter, workload: SubmitRequest, asked: Sequence[str]
+) -> SubmitRequest:
+    from swarmlet.client.deploy.packages import packages  # noqa: PLC0415 - loads what runs pip
+
+    return packages(api, workload, asked, uploads, reporter.say)
 
 
 def _complete(
@@ -233,54 +225,66 @@ def _complete(
         return workload
 
 
-def read_file(path: str) -> bytes:
-    """Return the beginning of a file.
-
-    Raises:
-        SwarmletError: ``SWL-400`` when it cannot be read.
-    """
-    try:
-        return compose_project.read_bytes(path)
-    except (OSError, ValueError) as fault:
-        cause = (getattr(fault, "strerror", None) or str(fault)).lower()
-        detail = f"the file {path} cannot be read: {cause}"
-        raise usage_error(detail, "stratoswarm deploy FILE") from None
-
-
 def _place(fault: Fault, name: str) -> str:
     """Return the file, line and path of a fault; the file is ``name`` unless the line has another."""
     return f"{getattr(fault.line, 'file', name)}:{fault.line} {fault.path}".rstrip()
 
 
-def _way_on(args: argparse.Namespace, project: Project, faults: Sequence[Fault]) -> str:
+def _way_on(given: Given, options: DeployOptions, project: Project, faults: Sequence[Fault]) -> str:
     """Return the command that deploys a Compose file without what is refused; empty when there is none."""
     keys, is_all = project.refused_keys(faults)
     if not keys:
         return ""
     forbidden, _ = project.refused_keys([fault for fault in faults if fault not in project.asks])
-    all_out = _without(args, keys)
+    all_out = _without(given, options, keys)
     way = f"{all_out}  leaves out what is refused"
     if not forbidden:
         way = f"deploy again once an owner has allowed it. Without it:  {all_out}"
     elif forbidden != keys:
-        way = f"{_without(args, forbidden)}  once an owner has allowed the rest. Without all:  {all_out}"
+        some_out = _without(given, options, forbidden)
+        way = f"{some_out}  once an owner has allowed the rest. Without all:  {all_out}"
     return way if is_all else f"correct the rest, then  {way}"
 
 
-def _without(args: argparse.Namespace, keys: Iterable[str]) -> str:
+def _without(given: Given, options: DeployOptions, keys: Iterable[str]) -> str:
     """Return the command that deploys the same files without some keys."""
-    every = sorted({*filter(None, args.without.split(",")), *keys})
-    options = [
+    every = sorted({*options.without, *keys})
+    if given.is_content:
+        return f"without={every}"
+    flags = [
         f"--{name.replace('_', '-')}"
         for name in ("dry_run", "prune", "detach", "pull", "adopt", "replace", "together", "spread")
-        if getattr(args, name)
+        if getattr(options, name)
     ]
-    options += [
-        f"--{name}={getattr(args, name)}"
+    flags += [
+        f"--{name}={getattr(options, name)}"
         for name in ("every", "timezone", "namespace")
-        if getattr(args, name)
+        if getattr(options, name)
     ]
-    return shlex.join(["stratoswarm", "deploy", *args.file, *options, "--without", ",".join(every)])
+    return shlex.join(["stratoswarm", "deploy", *given.names, *flags, "--without", ",".join(every)])
+
+
+def read_workload(
+    api: Api, data: bytes, reporter: Reporter
+) -> tuple[SubmitRequest | None, Uploads, list[Fault]]:
+    """Return the only workload of a deploy file unless that has faults, and the files to upload."""
+    uploads = Uploads(".")
+    try:
+        root, faults = compose_project.read_first(data, "workload.json")
+        deploy_workloads.count_workloads(
+            parts_of(parts_of(root)["workloads"]).values(), Budget(), ("files", "volumes")
+        )
+        root, needed, unfit = scripts.prepared(root, uploads.has)
+        root, unread = sources.resolved(root, uploads)
+        deployment, invalid = deploy_workloads.parse_workloads(root)
+    except (FaultyError, TooLargeError) as fault:
+        return None, uploads, [Fault(1, "", str(fault))]
+    if faults := [*faults, *unfit, *unread, *invalid]:
+        return None, uploads, faults
+    (request,) = deployment.workloads
+    if wanted := needed.get(request.name):
+        request = _with_packages(api, uploads, reporter, request, wanted.asked)
+    return request, uploads, []
 
 
 def _refused(name: str, faults: Iterable[Fault], hint: str = "") -> Exception:

@@ -1,4 +1,4 @@
-"""``stratoswarm deploy --adopt``: takes an application over from Docker Compose, with its data.
+"""Takes an application over from Docker Compose, with its data.
 
 The data goes ahead while the project runs. The project is then stopped, and the rest follows. Nothing of the
 project is changed or removed, so it can always be started again.
@@ -12,12 +12,12 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from swarmlet.cli.render import Renderer
 from swarmlet.client import applications, transfers, wait
 from swarmlet.client.api import Api
 from swarmlet.client.docker.compose_engine import ComposeEngine
 from swarmlet.client.docker.local_engine import engine_socket
 from swarmlet.client.polling import wait_until
+from swarmlet.client.reporter import Reporter
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.manifests.compose.containers import PROJECT, Container, adopted, containers_of
 from swarmlet.model.backups import RestoreRequest
@@ -38,7 +38,7 @@ class Adoption:
     def __init__(
         self,
         api: Api,
-        render: Renderer,
+        reporter: Reporter,
         request: DeployRequest,
         *,
         replaces: bool,
@@ -51,7 +51,7 @@ class Adoption:
         Raises:
             SwarmletError: There is no such project, the cluster would refuse it, or run another image.
         """
-        self._api, self._render, self._app = api, render, request.app
+        self._api, self._reporter, self._app = api, reporter, request.app
         self._engine = ComposeEngine(engine_socket())
         every = self._engine.containers()
         self._containers = containers_of(request.app, every)
@@ -68,9 +68,9 @@ class Adoption:
         for volume in self._volumes:
             _, workload, _, name = volume.tree.split("/")
             where = f"{volume.path} of {volume.container.service}"
-            render.say(f"{where} becomes the volume {workload}/{name} on {self._plan.nodes[volume.tree]}")
+            reporter.say(f"{where} becomes the volume {workload}/{name} on {self._plan.nodes[volume.tree]}")
         if others := sorted({one.service for one in self._running} - {spec.name for spec in specs}):
-            render.warn(
+            reporter.warn(
                 f"{few(others, 5)} of the project will be stopped too, and is not in what is deployed"
             )
 
@@ -78,36 +78,39 @@ class Adoption:
     def _running(self) -> list[Container]:
         return [container for container in self._containers if container.is_up]
 
-    def run(self, request: DeployRequest, follow: Callable[[Iterable[ChangeView]], Exit]) -> Exit:
-        """Deploy ``request`` with the project's data; go back to Compose unless ``follow`` ends well."""
+    def run(
+        self, request: DeployRequest, follow: Callable[[Iterable[ChangeView]], Exit]
+    ) -> Sequence[ChangeView]:
+        """Deploy with the project's data, and return the changes; go back unless ``follow`` ends well."""
         restore = replace(self._request, deployment=replace(request, found=self._found))
         with contextlib.ExitStack() as copying:
             readers = copying.enter_context(self._engine.readers(self._app, self._volumes))
             if self._running:
-                self._render.say(f"the data of {self._app} is copied while Compose runs it")
+                self._reporter.say(f"the data of {self._app} is copied while Compose runs it")
                 self._send(readers, ahead=True)
             try:
-                self._render.say(f"Compose's {self._app} is stopped; what changed follows")
+                self._reporter.say(f"Compose's {self._app} is stopped; what changed follows")
                 for container in reversed(self._running):
                     self._engine.stop(container)
                 self._send(readers, ahead=False)
                 copying.close()
-                code = follow(transfers.finish_restore(self._api, self._render, restore, self._plan).changes)
+                changes = transfers.finish_restore(self._api, self._reporter, restore, self._plan).changes
+                code = follow(changes)
             except (SwarmletError, KeyboardInterrupt):
                 self._go_back()
                 raise
         if code is not Exit.DONE:
             self._go_back()
-            return code
+            return changes
         if waking := [one.service for one in self._containers if not self._engine.keep_stopped(one)]:
-            self._render.warn(
+            self._reporter.warn(
                 f"the engine may start Compose's {few(waking, 5)} at the next boot: remove them"
             )
-        self._render.say(
+        self._reporter.say(
             f"{self._app} runs in the cluster now. Compose's containers stay stopped, with their data;"
             "  docker compose down  removes them"
         )
-        return code
+        return changes
 
     def _images(self, specs: Iterable[WorkloadSpec]) -> Iterator[Finding]:
         """Yield the images that wrote the data: their tags may mean newer ones by now."""
@@ -122,11 +125,11 @@ class Adoption:
                 unsure += [image] if ran.may_be_built else []
                 yield Finding(spec.name, image, ran.digest, is_new=True)
             elif not ran.is_meant and short_name(ran.name) != short_name(image):
-                self._render.warn(f"Compose ran {spec.name} with {ran.name}; its data goes to {image}")
+                self._reporter.warn(f"Compose ran {spec.name} with {ran.name}; its data goes to {image}")
             elif not ran.is_meant and "@" not in image:
                 raise error(Code.COMPOSE_IMAGE_MOVED, name=spec.name, image=image)
         if unsure:
-            self._render.say(
+            self._reporter.say(
                 f"the images that ran are pinned by their digests: {few(sorted(set(unsure)), 3)}."
                 " Later builds of one that you made yourself need  stratoswarm image push IMAGE  and a deploy"
             )
@@ -137,18 +140,18 @@ class Adoption:
             for volume, read in zip(self._volumes, readers, strict=True)
         ]
         with self._engine.reading():
-            transfers.send_volumes(self._api, self._render, self._plan, sources, ahead=ahead)
+            transfers.send_volumes(self._api, self._reporter, self._plan, sources, ahead=ahead)
 
     def _go_back(self) -> None:
         """Stop what the cluster runs of the application, which has its ports, and start the project again."""
         try:
             self._stop_ours()
         except SwarmletError as failure:
-            self._render.warn(f"{failure.what}; next: stratoswarm stop --app {self._app}")
+            self._reporter.warn(f"{failure.what}; next: stratoswarm stop --app {self._app}")
         for container in self._running:
             self._engine.start(container)
-        self._render.say(f"Compose runs {self._app} again, with its data as it was")
-        self._render.say(
+        self._reporter.say(f"Compose runs {self._app} again, with its data as it was")
+        self._reporter.say(
             "to try again, deploy with  --adopt --replace : a plain deploy would miss what Compose writes"
         )
 

@@ -9,14 +9,14 @@ import subprocess
 import tempfile
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol, runtime_checkable
 
 from msgspec.structs import replace
 
-from swarmlet.cli.admin.images import upload
-from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
+from swarmlet.client.docker.image_upload import upload
 from swarmlet.client.docker.local_engine import started_socket
+from swarmlet.client.reporter import Reporter
 from swarmlet.errors import Code, error
 from swarmlet.hardware.engine import find_engine
 from swarmlet.manifests.compose.build import Build
@@ -35,6 +35,13 @@ _LINES: Final = 20
 #: What a kernel says to a program for another processor.
 _FOREIGN: Final = "exec format error"
 _EMULATE: Final = "apt install qemu-user-static binfmt-support  lets this machine build for other processors"
+
+
+@runtime_checkable
+class _Terminal(Protocol):
+    """A reporter that also takes the output of another program."""
+
+    def pass_on(self, text: str) -> None: ...
 
 
 class Builder(NamedTuple):
@@ -89,13 +96,13 @@ def find_builder() -> Builder | None:
 
 
 def with_images(
-    api: Api, render: Renderer, request: DeployRequest, builds: Mapping[str, Build], folder: Path
+    api: Api, reporter: Reporter, request: DeployRequest, builds: Mapping[str, Build], folder: Path
 ) -> DeployRequest:
     """Return a request with the names of built images; a dry run builds none and counts with earlier ones.
 
     Args:
         api: The cluster.
-        render: Shows the progress.
+        reporter: Shows the progress.
         request: The request.
         builds: How images are built, by workload.
         folder: Where relative paths begin.
@@ -111,17 +118,17 @@ def with_images(
             earlier = {image.name: image for image in pushed if image.name.startswith(f"{name}:")}
             if request.dry_run:
                 note = "  (not built now: a changed image makes it an update)" if earlier else ""
-                render.say(f"{workload.name} would be built from {build.context}{note}")
+                reporter.say(f"{workload.name} would be built from {build.context}{note}")
                 newest = max(earlier.values(), key=lambda image: image.pushed_ms, default=None)
                 image = newest.name if newest else f"{name}:new"
             else:
-                render.say(f"builds {name} from {build.context}")
-                builder, ids = _build_for_all(render, name, build, folder, _platforms(api))
+                reporter.say(f"builds {name} from {build.context}")
+                builder, ids = _build_for_all(reporter, name, build, folder, _platforms(api))
                 image = f"{name}:{_tag(ids)}"
                 if image in earlier:
-                    render.say(f"{image} is in the cluster already")
+                    reporter.say(f"{image} is in the cluster already")
                 else:
-                    upload(api, render, builder.socket, ids, image)
+                    upload(api, reporter, builder.socket, ids, image)
                 _remove(api, (other for other in earlier.values() if other.name != image))
             workload = replace(workload, image=image)  # noqa: PLW2901 - the same with its image
         workloads.append(workload)
@@ -141,7 +148,7 @@ def _tag(ids: Sequence[str]) -> str:
 
 
 def _build_for_all(
-    render: Renderer, name: str, build: Build, folder: Path, platforms: Sequence[str]
+    reporter: Reporter, name: str, build: Build, folder: Path, platforms: Sequence[str]
 ) -> tuple[Builder, list[str]]:
     """Build an image for all platforms that this engine can build for; return the ids of the images."""
     builder = find_builder()
@@ -164,14 +171,23 @@ def _build_for_all(
         (images if image else failed)[platform_name] = image or output
     if not images:
         output = next(iter(failed.values()))
-        render.pass_on("\n".join(output.splitlines()[-_LINES:]))
+        _pass_on(output.splitlines()[-_LINES:], reporter)
         hint = _EMULATE if _FOREIGN in output else "correct that and deploy again"
         detail = f"{Path(builder.program).name} build  ended with the lines above"
         raise error(Code.BUILD_FAILED, name=name, detail=detail, hint=hint)
     for platform_name, output in failed.items():
         reason = _EMULATE if _FOREIGN in output else (output.splitlines() or ["it does not say why"])[-1]
-        render.warn(f"{name} was not built for {platform_name}: {reason}")
+        reporter.warn(f"{name} was not built for {platform_name}: {reason}")
     return builder, list(dict.fromkeys(images.values()))
+
+
+def _pass_on(lines: Sequence[str], reporter: Reporter) -> None:
+    """Show lines of a failed build as they are, or as warnings where the reporter takes nothing else."""
+    if isinstance(reporter, _Terminal):
+        reporter.pass_on("\n".join(lines))
+    else:
+        for line in lines:
+            reporter.warn(line)
 
 
 def _platforms(api: Api) -> Sequence[str]:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import socket
 
-from swarmlet.cli.render import Renderer
 from swarmlet.client import wait
 from swarmlet.client.api import Api
 from swarmlet.client.docker.compose_engine import ComposeEngine
 from swarmlet.client.docker.local_engine import engine_socket
+from swarmlet.client.reporter import Reporter
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests.compose.containers import containers_of
 from swarmlet.model.requests import DeployRequest
@@ -17,11 +18,13 @@ from swarmlet.model.requests import DeployRequest
 _PATIENCE_S = 2.0
 
 
-def warn(api: Api, request: DeployRequest, render: Renderer) -> None:
+def warn(api: Api, request: DeployRequest, reporter: Reporter) -> None:
     """Warn if an application does not run yet, and Compose has newer data of it than the cluster."""
+    if not hasattr(socket, "AF_UNIX"):  # Windows, whose engine listens on a named pipe
+        return
     with contextlib.suppress(SwarmletError):
         if notice := _notice(api, request, ComposeEngine(engine_socket(), _PATIENCE_S)):
-            render.warn(notice)
+            reporter.warn(notice)
 
 
 def _notice(api: Api, request: DeployRequest, engine: ComposeEngine) -> str:

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
-from swarmlet.client.deploy.pip import is_file
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.model.interpreter import is_requirements_file
 
 #: The program in a folder.
 MAIN: Final = "__main__.py"
@@ -67,7 +67,7 @@ def _required(requirements: Value, has: Callable[[str], bool], faults: list[Faul
             faults.append(
                 requirement.fault("it has to be a package such as smbus2==0.5.0, or a requirements.txt")
             )
-        elif is_file(requirement.content) and not has(requirement.content):
+        elif is_requirements_file(requirement.content) and not has(requirement.content):
             faults.append(requirement.fault(f"there is no file {requirement.content}"))
         else:
             yield requirement.content

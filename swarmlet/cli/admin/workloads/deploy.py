@@ -3,35 +3,21 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Iterable, Sequence
-from functools import cache
-from pathlib import Path
-from typing import TYPE_CHECKING
-
-from msgspec import UNSET
-from msgspec.structs import replace
+from collections.abc import Iterable
 
 from swarmlet.cli import habits
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
-from swarmlet.client.deploy import image_fetch, kept_secrets, lent_devices, ports
+from swarmlet.client.deploy import ports
+from swarmlet.client.deploy.options import DeployOptions
+from swarmlet.client.deploy.plan import apply, plan
 from swarmlet.client.rollout import follow
-from swarmlet.client.uploads import Uploads
-from swarmlet.errors import Code, Exit, SwarmletError, usage_error
+from swarmlet.errors import Code, Exit, SwarmletError
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
-from swarmlet.model.file_volumes import why_not_kept, with_plain_files, written_files
-from swarmlet.model.names import few
-from swarmlet.model.requests import DeployRequest
-from swarmlet.model.views import FINISHED
+from swarmlet.model.views import FINISHED, WorkloadView
 from swarmlet.model.workload import ends_by_itself
-from swarmlet.model.workload_requests import SubmitRequest
-from swarmlet.system.pip_commands import missing_package
 from swarmlet.tokens.durations import length_of_time
-
-if TYPE_CHECKING:
-    from swarmlet.client.deploy.manifests import Manifests
-    from swarmlet.client.docker.adoption import Adoption
 
 #: Failures that say that the coordinator does not answer.
 _AWAY = frozenset({Code.COORDINATOR_NOT_RUNNING, Code.COORDINATOR_AWAY})
@@ -87,106 +73,38 @@ def add_deploy(parser: Parser) -> None:
     parser.add_argument(
         "--replace", action="store_true", help="with --adopt: destroy the data that it has here"
     )
-    image_fetch.add_options(parser)
+    parser.add_argument(
+        "--pull", action="store_true", help="fetch what the tags of images mean now, and update what changed"
+    )
+    parser.add_argument(
+        "--every",
+        metavar="TIME",
+        help="let the cluster pull by itself from now on: night, hour, day, week, a schedule such as "
+        "'30 2 * * sat', or off",
+    )
+    parser.add_argument("--timezone", metavar="ZONE", help="whose clock --every means (this machine's)")
     parser.add_argument("--timeout", metavar="TIME", help="stop waiting after this time and exit with 7")
     add_output(parser, ("table", "json", "name"))
     parser.set_defaults(run=deploy)
 
 
+def options_of(args: argparse.Namespace) -> DeployOptions:
+    """Return the options of a command line."""
+    same = {name: value for name, value in vars(args).items() if name in DeployOptions._fields}
+    limit_s = None if args.timeout is None else float(length_of_time(args.timeout))
+    return DeployOptions(**same | {"without": args.without.split(",")}, timeout_s=limit_s)
+
+
 def deploy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Deploy a file and follow its workloads until each got through or failed."""
-    limit_s = None if args.timeout is None else float(length_of_time(args.timeout))
+    options, codes = options_of(args), list[Exit]()
 
-    def choose(workload: SubmitRequest, requirements: Sequence[str], folder: Path) -> SubmitRequest:
-        from swarmlet.client.deploy.packages import packages  # noqa: PLC0415 - loads what runs pip
+    def follow_adopted(changes: Iterable[ChangeView]) -> Exit:
+        codes.append(follow_changes(changes, api, render, options.timeout_s))
+        return codes[0]
 
-        return packages(api, workload, requirements, folder, render.say, send=not args.dry_run)
-
-    _refuse_contradictions(args)
-    try:
-        from swarmlet.client.deploy.reader import read_file, read_manifests, read_request  # noqa: PLC0415 - loads yaml
-    except ImportError:
-        raise missing_package("deploy", "yaml") from None
-    read = cache(read_file)  # standard input and pipes can be read once
-    if manifests := read_manifests(args, api, render, read):
-        return _deploy_manifests(manifests, args, api, render, limit_s)
-    request, around = read_request(args, api, render, choose, read)
-    request = _for_coordinator(api, request, render)
-    adoption = _adoption(args, api, render, request, around) if args.adopt else None
-    if request.app_volumes and not args.adopt:
-        from swarmlet.client.docker import compose_data_check  # noqa: PLC0415 - for Compose files alone
-
-        compose_data_check.warn(api, request, render)
-    request = _prepared(request, around, args, api, render, limit_s)
-    kept_secrets.keep(api, {} if request.dry_run else around.secrets)
-    if adoption is not None and not request.dry_run:
-        return adoption.run(request, lambda changes: follow_changes(changes, api, render, limit_s))
-    return _report(_send(api, request), args, api, render, limit_s)
-
-
-def _send(api: Api, request: DeployRequest) -> DeploymentView:
-    return api.deployments.apply(request)
-
-
-def _for_coordinator(api: Api, request: DeployRequest, render: Renderer) -> DeployRequest:
-    """Return a request without ``compose`` and single files if the coordinator is of ``32b09f17``."""
-    if request.compose:
-        try:
-            _send(api, DeployRequest(workloads=(), dry_run=True, compose=request.compose))
-        except SwarmletError as refusal:
-            if refusal.code != Code.REQUEST_REFUSED:
-                raise
-            for workload in filter(written_files, request.workloads):
-                render.warn(why_not_kept(workload.name or "", written_files(workload)))
-            stored = api.workloads.list(ended=True).items
-            files = {
-                item.spec.own_name: item.spec.files for item in stored[::-1] if item.spec.app == request.app
-            }
-            plain = (with_plain_files(item, files.get(item.name or "", ())) for item in request.workloads)
-            return replace(request, compose=UNSET, workloads=tuple(plain))
-    return request
-
-
-def _prepared(  # noqa: PLR0913, PLR0917 - the request, and all that the command has
-    request: DeployRequest,
-    around: Uploads,
-    args: argparse.Namespace,
-    api: Api,
-    render: Renderer,
-    limit_s: float | None,
-) -> DeployRequest:
-    """Return a request whose files and images are in the cluster; no workload or secret has changed yet."""
-    request = _bring(
-        api, image_fetch.with_options(lent_devices.with_kinds(api, request), args), around, render
-    )
-    if not (request.dry_run or args.adopt):  # Compose has the ports of a project until it is stopped
-        new_secrets = kept_secrets.changed(api, around.secrets) if around.secrets else request.new_secrets
-        ports.check_free(api, replace(request, new_secrets=new_secrets), render)
-    if image_fetch.fetches_first(request, detach=args.detach):
-        request = _fetched(api, request, around, render, limit_s)
-    return request
-
-
-def _deploy_manifests(
-    manifests: Manifests, args: argparse.Namespace, api: Api, render: Renderer, limit_s: float | None
-) -> Exit:
-    """Deploy each namespace, after the coordinator has accepted all of them in a dry run."""
-    around = manifests.around
-    trial = kept_secrets.changed(api, around.secrets)
-    for request in () if args.dry_run else manifests.requests:
-        _send(api, replace(lent_devices.with_kinds(api, request), dry_run=True, new_secrets=trial or UNSET))
-    requests = [_prepared(request, around, args, api, render, limit_s) for request in manifests.requests]
-    kept_secrets.keep(api, {} if args.dry_run else around.secrets)
-    if trial:
-        render.say(f"{'would set' if args.dry_run else 'has set'} the secrets {few(trial, 5)}")
-    views = manifests.send(requests, render)
-    view = DeploymentView(
-        app=views[0].app if len(views) == 1 else "",
-        items=tuple(item for view in views for item in view.items),
-        dry_run=args.dry_run,
-        warnings=tuple(warning for view in views for warning in view.warnings),
-    )
-    return _report(view, args, api, render, limit_s)
+    view = apply(plan(api, args.file, options, render), follow_adopted)
+    return codes[0] if codes else _report(view, args, api, render, options.timeout_s)
 
 
 def _report(
@@ -197,7 +115,7 @@ def _report(
         return report_dry_run(view, args.output, render, tries_ports=not args.adopt)
     _show(view, args.output, render)
     if args.detach:
-        return ports.check_accepted(api, view.items, render)
+        return _check_accepted(api, view.items, render)
     try:
         return follow_changes(view.items, api, render, limit_s)
     except KeyboardInterrupt:
@@ -215,55 +133,6 @@ def report_dry_run(view: DeploymentView, output: str, render: Renderer, *, tries
     ports.warn_taken(view.items if tries_ports else (), render)
     homeless = [item for item in view.items if item.reason and not item.nodes]
     return Exit.NO_NODE_FITS if homeless else Exit.DONE
-
-
-def _refuse_contradictions(args: argparse.Namespace) -> None:
-    if args.together and args.spread:
-        raise usage_error("--together and --spread say the opposite", "leave one of them out")
-    if args.replace and not args.adopt:
-        raise usage_error("--replace is for --adopt", "leave it out: a deployment replaces what has changed")
-    if args.adopt and (args.detach or args.pull):
-        detail = "--adopt keeps the images that run, and waits to see whether they get well"
-        raise usage_error(detail, f"leave {'--detach' if args.detach else '--pull'} out")
-
-
-def _adoption(
-    args: argparse.Namespace, api: Api, render: Renderer, request: DeployRequest, around: Uploads
-) -> Adoption:
-    from swarmlet.client.docker.adoption import Adoption  # noqa: PLC0415 - once for each application
-
-    trial = replace(request, new_secrets=kept_secrets.changed(api, around.secrets))
-    return Adoption(api, render, trial, replaces=args.replace, built=around.builds)
-
-
-def _bring(api: Api, request: DeployRequest, around: Uploads, render: Renderer) -> DeployRequest:
-    """Send the files of the workloads, and return the request with the images that were built.
-
-    For a dry run nothing is sent, and the request names the secrets that would change.
-    """
-    if around.builds:
-        from swarmlet.client.docker.builds import with_images  # noqa: PLC0415 - few files need it
-
-        request = with_images(api, render, request, around.builds, around.folder)
-    if not request.dry_run:
-        around.bring(api)
-    elif around.secrets:
-        return replace(request, new_secrets=kept_secrets.changed(api, around.secrets))
-    return request
-
-
-def _fetched(
-    api: Api, request: DeployRequest, around: Uploads, render: Renderer, limit_s: float | None
-) -> DeployRequest:
-    """Let nodes fetch the images of a request, before its secrets are set; return it with what tags mean."""
-    # What a dry run would build has no registry.
-    workloads = tuple(
-        replace(workload, pull="never") if request.dry_run and workload.name in around.builds else workload
-        for workload in request.workloads
-    )
-    trial = replace(request, workloads=workloads, new_secrets=kept_secrets.changed(api, around.secrets))
-    found = image_fetch.fetch(api, trial, render, limit_s)
-    return request if found is None else replace(request, found=found)
 
 
 # ---- what is shown
@@ -315,7 +184,19 @@ def follow_changes(items: Iterable[ChangeView], api: Api, render: Renderer, limi
             render.say(f"to run it again:  stratoswarm trigger {result.item.name}")
         if result.failure is None:
             is_new = result.told.change is Change.CREATE and bool(result.item.running)
-            code = max(code, ports.check_open(api, result.item, render, is_new=is_new))
+            code = max(code, _check_open(api, result.item, render, is_new=is_new))
     if code is Exit.DONE:
         ports.check_listening(api, changed, render)
     return code
+
+
+def _check_accepted(api: Api, changes: Iterable[ChangeView], render: Renderer) -> Exit:
+    """Report the published ports that did not open, for a deployment that is not followed."""
+    kept = (change for change in changes if change.change not in {Change.GONE, Change.REMOVE})
+    items = (api.workloads.get(change.workload_id) for change in kept)
+    return max((_check_open(api, item, render, is_new=False) for item in items), default=Exit.DONE)
+
+
+def _check_open(api: Api, item: WorkloadView, render: Renderer, *, is_new: bool) -> Exit:
+    failure = ports.not_open(api, item, render, is_new=is_new)
+    return Exit.DONE if failure is None else render.fail(failure)

@@ -62,7 +62,7 @@ def add_run(parser: Parser) -> None:
 def run(args: argparse.Namespace, api: Api, render: Renderer) -> Exit | int:
     """Submit a workload and follow its placement."""
     _refuse_contradictions(args)
-    request = programs.with_files(api, build_request(args, args.rest, render.warn), args, render.say)
+    request = _with_files(args, api, build_request(args, args.rest, render.warn), render)
     if literal := unreplaced(request.command, request.env):
         render.warn(literal)
     if args.attach and inputs.has_waiting_data():
@@ -74,13 +74,25 @@ def run(args: argparse.Namespace, api: Api, render: Renderer) -> Exit | int:
     return _submit(args, api, request, render, limit)
 
 
+def _with_files(
+    args: argparse.Namespace, api: Api, request: SubmitRequest, render: Renderer
+) -> SubmitRequest:
+    """Return a request with the program and the files that the options name; upload them, unless dry."""
+    send = not args.dry_run
+    if args.file or args.source:
+        request = programs.with_files(api, request, args.source, args.file, send=send)
+    if args.python is not None:
+        request = programs.with_script(api, request, args.python, args.requirements, render.say, send=send)
+    return request
+
+
 def _submit(
     args: argparse.Namespace, api: Api, request: SubmitRequest, render: Renderer, limit: float | None
 ) -> Exit | int:
     """Submit a workload, wait as long as the options ask, and return the exit code."""
     item = api.workloads.submit(request)
     if args.attach or args.wait:  # these end with the exit code of the workload
-        ports.check_open(api, item, render, is_new=False)
+        _check_open(api, item, render, is_new=False)
     if args.attach:
         item = _attached(api, item, render, limit)
     else:
@@ -101,7 +113,12 @@ def _submit(
         then = f"; next: {wait.why_failed(item)}" if item.state is WorkloadState.FAILED else ""
         render.say(_outcome(item) + then)
         return _own_code(item) if args.wait else Exit.FAILED
-    return ports.check_open(api, item, render, is_new=True)
+    return _check_open(api, item, render, is_new=True)
+
+
+def _check_open(api: Api, item: WorkloadView, render: Renderer, *, is_new: bool) -> Exit:
+    failure = ports.not_open(api, item, render, is_new=is_new)
+    return Exit.DONE if failure is None else render.fail(failure)
 
 
 def _dry_run(api: Api, request: SubmitRequest, output: str, render: Renderer) -> Exit:

@@ -12,7 +12,6 @@ from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
 from swarmlet.client.api import Api
-from swarmlet.client.deploy import ports
 from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.errors import Exit, SwarmletError
 from swarmlet.model.engines import untested
@@ -32,11 +31,16 @@ def add_why(parser: Parser) -> None:
     parser.set_defaults(run=why)
 
 
+def _show_state(item: WorkloadView, render: Renderer) -> None:
+    render.out(f"{item.name} is {item.state}" + (f": {item.reason}" if item.reason else ""))
+    if item.reached and item.running:
+        render.out(f"it can be reached at {item.reached}")
+
+
 def why(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Print why each replica is on its node, and why the others wait."""
     item = api.workloads.get(args.workload)
-    render.out(f"{item.name} is {item.state}" + (f": {item.reason}" if item.reason else ""))
-    ports.print_reached(item, render)
+    _show_state(item, render)
     if item.update is not None and item.update.failed is not None:
         render.out(why_taken_back(item.name, item.update))
     if item.update is not None and item.update.opens_ms:

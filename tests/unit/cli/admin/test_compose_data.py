@@ -8,10 +8,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from swarmlet.cli.admin.workloads.deploy import add_deploy
-from swarmlet.cli.parser import Parser
-from swarmlet.cli.render import Renderer
-from swarmlet.client.deploy.reader import read_request
 from swarmlet.errors import SwarmletError
 from swarmlet.model.folder_list import FolderView
 from swarmlet.model.spec import Volume
@@ -19,6 +15,7 @@ from swarmlet.model.views import WorkloadState
 from swarmlet.model.volume_paths import name_of
 from swarmlet.model.workload_requests import SubmitRequest
 from tests.fakes.api import FakeApi
+from tests.fakes.deploy_line import requests_of
 
 
 class Shop(FakeApi):
@@ -53,9 +50,7 @@ class Shop(FakeApi):
         services = {f"s{index}": {"image": "web", "volumes": one, **own} for index, one in enumerate(mounts)}
         text = json.dumps({"services": services, **more}).replace("ROOT", str(self.root))
         (self.folder / "compose.yaml").write_text(text)
-        parser = Parser(prog="stratoswarm deploy")
-        add_deploy(parser)
-        request, _ = read_request(parser.parse_args(words), self, Renderer(color=False), lambda one, *_: one)
+        (request,) = requests_of(self, words)
         return list(request.workloads)
 
     def refusal(self, *mounts: list[object], **more: object) -> str:

@@ -6,13 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.cli.admin.workloads.deploy import add_deploy
-from swarmlet.cli.parser import Parser
-from swarmlet.cli.render import Renderer
-from swarmlet.client.deploy.reader import read_request
 from swarmlet.errors import SwarmletError
 from swarmlet.model.workload_requests import SubmitRequest
 from tests.fakes.api import FakeApi
+from tests.fakes.deploy_line import requests_of
 
 
 @pytest.fixture
@@ -41,11 +38,7 @@ class NothingLent(FakeApi):
 
 def asked(*words: str) -> dict[str, SubmitRequest]:
     """Return the workloads that a command line asks for, by name."""
-    parser = Parser(prog="stratoswarm deploy")
-    add_deploy(parser)
-    request, _ = read_request(
-        parser.parse_args(words), NothingLent(), Renderer(color=False), lambda workload, *_, **__: workload
-    )
+    (request,) = requests_of(NothingLent(), words)
     return {workload.name: workload for workload in request.workloads}
 
 

@@ -7,14 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.cli.admin.workloads.deploy import add_deploy
-from swarmlet.cli.parser import Parser
-from swarmlet.cli.render import Renderer
-from swarmlet.client.deploy.compose_project import read_bytes
-from swarmlet.client.deploy.manifests import Manifests
-from swarmlet.client.deploy.reader import read_manifests
 from swarmlet.errors import SwarmletError
+from swarmlet.model.requests import DeployRequest
 from tests.fakes.api import FakeApi
+from tests.fakes.deploy_line import requests_of
 
 POD = """apiVersion: v1
 kind: Pod
@@ -44,21 +40,15 @@ def _in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def read(files: dict[str, str | bytes], *words: str) -> Manifests | None:
+def read(files: dict[str, str | bytes], *words: str) -> list[DeployRequest]:
     for name, text in files.items():
         Path(name).parent.mkdir(exist_ok=True)
         Path(name).write_bytes(text.encode() if isinstance(text, str) else text)
-    parser = Parser(prog="stratoswarm deploy")
-    add_deploy(parser)
-    return read_manifests(
-        parser.parse_args(words or [*files]), EmptyCluster(), Renderer(color=False), read_bytes
-    )
+    return list(requests_of(EmptyCluster(), words or [*files]))
 
 
 def names(files: dict[str, str | bytes], *words: str) -> list[str]:
-    return [
-        f"{item.app}/{workload.name}" for item in read(files, *words).requests for workload in item.workloads
-    ]
+    return [f"{item.app}/{workload.name}" for item in read(files, *words) for workload in item.workloads]
 
 
 def refused(files: dict[str, str | bytes], *words: str) -> str:
@@ -81,8 +71,10 @@ def test_a_folder_means_its_documents_lists_and_json() -> None:
 
 
 def test_other_files_are_read_as_before() -> None:
-    assert read({"a.yaml": "workloads: {a: {image: a, env: {apiVersion: v1}}}"}) is None
-    assert read({"shop/compose.yaml": "services: {}", "shop/pod.yaml": WEB}, "shop") is None
+    assert names({"a.yaml": "workloads: {a: {image: a, env: {apiVersion: v1}}}"}) == ["/a"]
+    assert names({"shop/compose.yaml": "services: {b: {image: b}}", "shop/pod.yaml": WEB}, "shop") == [
+        "shop/b"
+    ]
     assert "--namespace is for manifests" in refused({}, "a.yaml", "-n", "shop")
 
 

@@ -1,0 +1,61 @@
+"""The options of a deployment."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from swarmlet.errors import usage_error
+
+
+class DeployOptions(NamedTuple):
+    """How files are deployed; each field but the last is an option of ``stratoswarm deploy``.
+
+    Attributes:
+        prune: Stop workloads of the application that are no longer in the files.
+        dry_run: Change nothing.
+        without: Keys of Compose, or fields and kinds of manifests, whose refused values are left out.
+        namespace: The application of manifests that name none.
+        together: Run the pods of manifests on one node.
+        spread: Spread them over nodes.
+        adopt: Take the project over from Docker Compose on this machine, with its data.
+        replace: With ``adopt``, destroy the data that it has in the cluster.
+        pull: Fetch what the tags of images mean now.
+        every: When the cluster pulls by itself: a word such as ``night``, a schedule, or ``off``.
+        timezone: Whose clock ``every`` means; else this machine's.
+        detach: Do not wait for nodes to fetch images, unless a pull is asked for.
+        timeout_s: Seconds to wait for images, and for an adopted project.
+        environment: The variables of a Compose project; ``None`` for those of this process.
+    """
+
+    prune: bool = False
+    dry_run: bool = False
+    without: Sequence[str] = ()
+    namespace: str | None = None
+    together: bool = False
+    spread: bool = False
+    adopt: bool = False
+    replace: bool = False
+    pull: bool = False
+    every: str | None = None
+    timezone: str | None = None
+    detach: bool = False
+    timeout_s: float | None = None
+    environment: Mapping[str, str] | None = None
+
+
+def checked(options: DeployOptions) -> DeployOptions:
+    """Return options whose ``without`` has one key in each entry, also if it was a text with commas.
+
+    Raises:
+        SwarmletError: ``SWL-400``: they contradict each other.
+    """
+    if options.together and options.spread:
+        raise usage_error("--together and --spread say the opposite", "leave one of them out")
+    if options.replace and not options.adopt:
+        raise usage_error("--replace is for --adopt", "leave it out: a deployment replaces what has changed")
+    if options.adopt and (options.detach or options.pull):
+        detail = "--adopt keeps the images that run, and waits to see whether they get well"
+        raise usage_error(detail, f"leave {'--detach' if options.detach else '--pull'} out")
+    keys = options.without if isinstance(options.without, str) else ",".join(options.without)
+    return options._replace(without=tuple(filter(None, keys.split(","))))

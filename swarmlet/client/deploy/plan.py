@@ -1,0 +1,211 @@
+"""Plans a deployment from files, and applies it: uploads, builds, images, secrets, then the workloads."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.client import rollout
+from swarmlet.client.api import Api
+from swarmlet.client.deploy import image_fetch, kept_secrets, lent_devices, ports
+from swarmlet.client.deploy.options import DeployOptions, checked
+from swarmlet.client.reporter import Reporter
+from swarmlet.client.uploads import Uploads
+from swarmlet.errors import Code, Exit, SwarmletError
+from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.file_volumes import why_not_kept, with_plain_files, written_files
+from swarmlet.model.names import few
+from swarmlet.model.requests import DeployRequest
+from swarmlet.system.pip_commands import missing_package
+
+if TYPE_CHECKING:
+    from swarmlet.client.deploy.manifests import Manifests
+    from swarmlet.client.docker.adoption import Adoption
+
+#: Follows the changes of an adopted project, and returns whether they ended well.
+Follow = Callable[[Iterable[ChangeView]], Exit]
+
+
+@dataclass(frozen=True)
+class Plan:
+    """What files ask of a cluster, read and checked.
+
+    Attributes:
+        requests: One for each application.
+        options: How they are deployed.
+    """
+
+    requests: tuple[DeployRequest, ...]
+    options: DeployOptions = field(repr=False)
+    api: Api = field(repr=False)
+    reporter: Reporter = field(repr=False)
+    uploads: Uploads = field(repr=False)
+    manifests: Manifests | None = field(default=None, repr=False)
+    adoption: Adoption | None = field(default=None, repr=False)
+
+    def preview(self) -> DeploymentView:
+        """Return what would change, and on which nodes; change nothing.
+
+        Raises:
+            SwarmletError: The coordinator's refusal.
+        """
+        return _deploy(self, None, dry_run=True)
+
+
+def plan(
+    api: Api, files: Sequence[str] | Mapping[str, Any], options: DeployOptions, reporter: Reporter
+) -> Plan:
+    """Read and check files; change nothing in the cluster.
+
+    Args:
+        api: The cluster.
+        files: Paths of files or folders, none for the Compose file of the current folder; or the content of
+            one file, whose relative paths begin in the current folder.
+        options: How to deploy them.
+        reporter: Takes progress and warnings, also those of :func:`apply`.
+
+    Raises:
+        SwarmletError: ``SWL-400`` for a file that cannot be opened and for options that contradict each
+            other, ``SWL-405`` with the faults of all files.
+    """
+    options = checked(options)
+    try:
+        from swarmlet.client.deploy import given_files, reader  # noqa: PLC0415 - loads yaml
+    except ImportError:
+        raise missing_package("deploy", "yaml") from None
+    given = given_files.Given(files)
+    image_fetch.with_options(DeployRequest(workloads=()), options)  # refuses times that are none
+    if manifests := reader.read_manifests(given, options, api, reporter):
+        return Plan(tuple(manifests.requests), options, api, reporter, manifests.around, manifests)
+    request, uploads = reader.read_request(given, options, api, reporter)
+    request, adoption = _for_coordinator(api, request, reporter), None
+    if options.adopt:
+        from swarmlet.client.docker.adoption import Adoption  # noqa: PLC0415 - once for each application
+
+        trial = replace(request, new_secrets=kept_secrets.changed(api, uploads.secrets))
+        adoption = Adoption(api, reporter, trial, replaces=options.replace, built=uploads.builds)
+    elif request.app_volumes:
+        from swarmlet.client.docker import compose_data_check  # noqa: PLC0415 - for Compose files alone
+
+        compose_data_check.warn(api, request, reporter)
+    return Plan((request,), options, api, reporter, uploads, adoption=adoption)
+
+
+def apply(plan: Plan, follow: Follow | None = None) -> DeploymentView:
+    """Deploy a plan, and return its changes when the cluster has accepted them; a dry run is previewed.
+
+    An adopted project is followed to the end, and goes back to Compose unless that is good. ``follow`` does
+    that in place of a wait that raises the first failure.
+
+    Raises:
+        SwarmletError: A file cannot be uploaded, an image cannot be built or fetched, or a refusal.
+    """
+    return _deploy(plan, follow, dry_run=plan.options.dry_run)
+
+
+def _deploy(plan: Plan, follow: Follow | None, *, dry_run: bool) -> DeploymentView:
+    if plan.manifests is not None:
+        return _deploy_manifests(plan, plan.manifests, dry_run=dry_run)
+    request = _prepared(plan, replace(plan.requests[0], dry_run=dry_run))
+    kept_secrets.keep(plan.api, {} if dry_run else plan.uploads.secrets)
+    if plan.adoption is None or dry_run:
+        return plan.api.deployments.apply(request)
+    changes = plan.adoption.run(request, follow or partial(_until_well, plan))
+    return DeploymentView(app=request.app, items=tuple(changes), dry_run=False)
+
+
+def _until_well(plan: Plan, changes: Iterable[ChangeView]) -> Exit:
+    kept = [change for change in changes if change.change is not Change.GONE]
+    for result in rollout.follow(plan.api, kept, plan.reporter, plan.options.timeout_s):
+        if failure := result.failure or ports.not_open(plan.api, result.item, plan.reporter, is_new=False):
+            raise failure
+    return Exit.DONE
+
+
+def _deploy_manifests(plan: Plan, manifests: Manifests, *, dry_run: bool) -> DeploymentView:
+    """Deploy each namespace, after the coordinator has accepted all of them in a dry run."""
+    api, secrets = plan.api, plan.uploads.secrets
+    trial = kept_secrets.changed(api, secrets)
+    for request in () if dry_run else plan.requests:
+        api.deployments.apply(
+            replace(lent_devices.with_kinds(api, request), dry_run=True, new_secrets=trial or UNSET)
+        )
+    requests = [_prepared(plan, replace(request, dry_run=dry_run)) for request in plan.requests]
+    kept_secrets.keep(api, {} if dry_run else secrets)
+    if trial:
+        plan.reporter.say(f"{'would set' if dry_run else 'has set'} the secrets {few(trial, 5)}")
+    views = manifests.send(requests, plan.reporter, dry_run=dry_run)
+    return DeploymentView(
+        app=views[0].app if len(views) == 1 else "",
+        items=tuple(item for view in views for item in view.items),
+        dry_run=dry_run,
+        warnings=tuple(warning for view in views for warning in view.warnings),
+    )
+
+
+def _prepared(plan: Plan, request: DeployRequest) -> DeployRequest:
+    """Return a request whose files and images are in the cluster; no workload or secret has changed yet."""
+    api, uploads, options, reporter = plan.api, plan.uploads, plan.options, plan.reporter
+    request = _bring(
+        api, image_fetch.with_options(lent_devices.with_kinds(api, request), options), uploads, reporter
+    )
+    if not (request.dry_run or options.adopt):  # Compose has the ports of a project until it is stopped
+        new_secrets = kept_secrets.changed(api, uploads.secrets) if uploads.secrets else request.new_secrets
+        ports.check_free(api, replace(request, new_secrets=new_secrets), reporter)
+    if image_fetch.fetches_first(request, detach=options.detach):
+        request = _fetched(api, request, uploads, reporter, options.timeout_s)
+    return request
+
+
+def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> DeployRequest:
+    """Return a request without ``compose`` and single files if the coordinator is of ``32b09f17``."""
+    if request.compose:
+        try:
+            api.deployments.apply(DeployRequest(workloads=(), dry_run=True, compose=request.compose))
+        except SwarmletError as refusal:
+            if refusal.code != Code.REQUEST_REFUSED:
+                raise
+            for workload in filter(written_files, request.workloads):
+                reporter.warn(why_not_kept(workload.name or "", written_files(workload)))
+            stored = api.workloads.list(ended=True).items
+            files = {
+                item.spec.own_name: item.spec.files for item in stored[::-1] if item.spec.app == request.app
+            }
+            plain = (with_plain_files(item, files.get(item.name or "", ())) for item in request.workloads)
+            return replace(request, compose=UNSET, workloads=tuple(plain))
+    return request
+
+
+def _bring(api: Api, request: DeployRequest, uploads: Uploads, reporter: Reporter) -> DeployRequest:
+    """Send the files of the workloads, and return the request with the images that were built.
+
+    For a dry run nothing is sent, and the request names the secrets that would change.
+    """
+    if uploads.builds:
+        from swarmlet.client.docker.builds import with_images  # noqa: PLC0415 - few files need it
+
+        request = with_images(api, reporter, request, uploads.builds, uploads.folder)
+    if not request.dry_run:
+        uploads.bring(api)
+    elif uploads.secrets:
+        return replace(request, new_secrets=kept_secrets.changed(api, uploads.secrets))
+    return request
+
+
+def _fetched(
+    api: Api, request: DeployRequest, uploads: Uploads, reporter: Reporter, limit_s: float | None
+) -> DeployRequest:
+    """Let nodes fetch the images of a request, before its secrets are set; return it with what tags mean."""
+    # What a dry run would build has no registry.
+    workloads = tuple(
+        replace(workload, pull="never") if request.dry_run and workload.name in uploads.builds else workload
+        for workload in request.workloads
+    )
+    trial = replace(request, workloads=workloads, new_secrets=kept_secrets.changed(api, uploads.secrets))
+    found = image_fetch.fetch(api, trial, reporter, limit_s)
+    return request if found is None else replace(request, found=found)
