@@ -11,7 +11,7 @@ import manifest_tables
 from swarmlet.cli.output import recipes
 from swarmlet.config.document import operations
 from swarmlet.coordinator.api.routes import ROUTES, Route
-from swarmlet.coordinator.control.call import Nothing
+from swarmlet.coordinator.http.call import Nothing
 from swarmlet.errors import CATALOGUE
 from swarmlet.manifests import body
 

@@ -36,10 +36,7 @@ OWNERS = {
     "psutil": {"hardware/readings.py"},
     "prometheus_client": {"report/metrics.py", "coordinator/views/metrics.py"},
     "h11": {"report/http.py"},
-    "aiohttp": {
-        *(f"coordinator/{folder}" for folder in ("api", "dashboard", "http", "kube", "peers")),
-        "coordinator/control/node_streams.py",
-    },
+    "aiohttp": {f"coordinator/{folder}" for folder in ("api", "dashboard", "http", "kube", "peers")},
     "cffi": {"hardware/nvml.py"},
     "yaml": {"cli/render.py", "manifests/document.py", "manifests/sizes.py"},
     "segno": {"cli/admin/tokens.py"},

@@ -121,7 +121,7 @@ async def _run_member(config: CoordinatorConfig, clock: Clock, stop: asyncio.Eve
         outside.known_by = papers_of(options, authority, hosts, clock)
         group.places.bound = options.address
         group.places.reached = lambda: outside.known_by.reach.endpoints
-        outside.on_node = group.ballots.accept
+        outside.on_node, outside.group = group.ballots.accept, group
         group.outranking.share(config.rank)
         means = Means(
             config._replace(api=options._replace(outside=outside)), group.watchdog.clock, keys, store, group

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from msgspec import UNSET
 
 from swarmlet._native import ServerTls
+from swarmlet.coordinator import pending_objects
 from swarmlet.coordinator.api import https_setup
 from swarmlet.coordinator.api.https_setup import ApiWish
 from swarmlet.coordinator.api.server import served
@@ -26,7 +27,7 @@ from swarmlet.coordinator.authority.ca import Authority
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.leaf import Leaf
 from swarmlet.coordinator.content import Content
-from swarmlet.coordinator.control.call import Services
+from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.control.images.pull_loop import PullLoop
 from swarmlet.coordinator.discovery.announcer import Announcing
 from swarmlet.coordinator.downloads.agent_files import signing_keys
@@ -40,7 +41,6 @@ from swarmlet.coordinator.joining.enrollment import Enrollment
 from swarmlet.coordinator.joining.minter import Minter
 from swarmlet.coordinator.joining.pairing import PairingService
 from swarmlet.coordinator.joining.pairings import Pairings
-from swarmlet.coordinator.kube import pending_objects
 from swarmlet.coordinator.log_collector import LogCollector
 from swarmlet.coordinator.log_store import LogStore
 from swarmlet.coordinator.mesh.hub import Hub, Peers
@@ -415,6 +415,7 @@ class Coordinator:
             store=self._store,
             cluster=self._cluster,
             state_writer=self._state_writer,
+            on_changed=self._state_writer.on_changed,
             planning=self._planning,
             members=self._members,
             mint=self._mint,

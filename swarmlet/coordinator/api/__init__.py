@@ -1,1 +1,1 @@
-"""The admin API: the table of routes, their handlers, and the two ports that serve them."""
+"""The admin API: the table of routes and their roles, their handlers, and the ports that serve them."""

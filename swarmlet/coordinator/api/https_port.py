@@ -21,8 +21,7 @@ from aiohttp import web
 
 from swarmlet.coordinator.api.routes import BEFORE
 from swarmlet.coordinator.api.server import SHUTDOWN_S, application
-from swarmlet.coordinator.control.call import Services
-from swarmlet.coordinator.control.node_streams import wait_closed
+from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.dashboard.files import HEADERS, add_files
 from swarmlet.coordinator.host.limiter import source_of
 from swarmlet.coordinator.host.listeners import Flood
@@ -30,6 +29,7 @@ from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.http.auth import Authenticator, Visitor
 from swarmlet.coordinator.http.certificates import ServerCertificate
 from swarmlet.coordinator.http.sockets import Connection, attended
+from swarmlet.coordinator.http.upgrades import wait_closed
 from swarmlet.coordinator.http.visitors import Accepted
 from swarmlet.errors import Code, error
 from swarmlet.link.dialer import notice_silence
@@ -72,6 +72,8 @@ class HttpsServer:
         self.known_by = papers
         #: Handles the connections of nodes, with the bytes that were read from them.
         self.on_node: Callable[[socket.socket, bytes], None] | None = None
+        #: The coordinators, if there are several: they reach each other at this port.
+        self.group: Group | None = None
         self._runner: web.AppRunner | None = None
         self._flood = flood
         self._unproven: Counter[str] = Counter()
@@ -231,9 +233,9 @@ async def served_outside(
 ) -> AsyncIterator[None]:
     """Serve all routes to other machines for the length of an ``async with`` block."""
     app = application(services, gate, BEFORE, [gate.watch])
-    if services.group is not None:
-        services.group.add(app)
-        app.on_response_prepare.append(partial(_add_addresses, services.group))
+    if outside.group is not None:
+        outside.group.add(app)
+        app.on_response_prepare.append(partial(_add_addresses, outside.group))
     add_files(app)
     app.router.add_post("/session", partial(_start_session, gate))
     app.on_response_prepare.append(_add_headers)

@@ -15,7 +15,7 @@ from swarmlet.clock import Clock
 from swarmlet.coordinator.api.https_port import HttpsServer, bind, served_outside
 from swarmlet.coordinator.authority import api_authority
 from swarmlet.coordinator.authority.api_authority import ApiAuthority
-from swarmlet.coordinator.control.call import Services
+from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.host.listeners import Flood
 from swarmlet.coordinator.http.auth import Authenticator
 from swarmlet.coordinator.http.certificates import Own, ServerCertificate
@@ -88,7 +88,7 @@ async def open_outside(
         if result.people:
             gate.changed()
 
-    services.state_writer.on_changed(changed)
+    services.on_changed(changed)
     if options is LOCAL:
         try:
             listener = bind(options.address)

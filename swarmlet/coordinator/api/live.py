@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from dataclasses import replace
 from typing import Final, NamedTuple
 
 import msgspec
@@ -22,10 +21,11 @@ from aiohttp import WSMsgType, web
 from swarmlet.coordinator.api.topics import TOPICS
 from swarmlet.coordinator.api.watch_cache import Board
 from swarmlet.coordinator.control.access.roles import Access
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.logs import workload_lines
 from swarmlet.coordinator.host.tasks import cancel_all, wait_for_first
 from swarmlet.coordinator.http import answers
+from swarmlet.coordinator.http.call import Call, Query
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.lines import Reader
 
@@ -68,20 +68,20 @@ class _Proof(msgspec.Struct, forbid_unknown_fields=True):
 class Live(NamedTuple):
     """An answer that continues as a WebSocket, or as server-sent events about the ``watched`` topics."""
 
-    call: Call
+    context: Context
     watched: list[Asked] | None = None
 
 
-async def stream(call: Call) -> Live:
+async def stream(call: Call[None]) -> Live:
     """``GET /v1/stream``.
 
     Raises:
         SwarmletError: ``SWL-608`` for a malformed ``watch``.
     """
     if "watch" not in call.query:
-        return Live(call)
+        return Live(call.context)
     try:
-        return Live(call, msgspec.json.decode(call.query["watch"], type=list[Asked]))
+        return Live(call.context, msgspec.json.decode(call.query["watch"], type=list[Asked]))
     except (msgspec.MsgspecError, UnicodeError) as fault:
         raise invalid_request(str(fault), 'watch=[{"id": 1, "topic": "nodes"}]') from None
 
@@ -92,13 +92,12 @@ class Boards:
     def __init__(self) -> None:
         self._boards: dict[_Key, Board] = {}
 
-    def of(self, call: Call, request: Asked) -> tuple[_Key, Board]:
+    def of(self, context: Context, request: Asked) -> tuple[_Key, Board]:
         """Return the board of a topic and its key."""
         topic = TOPICS[request.topic]
-        key = request.topic, request.ref if topic.is_one else "", call.role, call.access.scope
+        key = request.topic, request.ref if topic.is_one else "", context.role, context.access.scope
         if key not in self._boards:
-            topic_call = replace(call, params={"ref": request.ref})
-            self._boards[key] = Board(call.services.clock, lambda: topic.look(topic_call))
+            self._boards[key] = Board(context.services.clock, lambda: topic.look(context, request.ref))
         return key, self._boards[key]
 
     def drop(self, key: _Key) -> None:
@@ -134,10 +133,10 @@ async def introduced(page: web.WebSocketResponse, admit: Callable[[str], Access]
         return None
 
 
-async def converse(page: web.WebSocketResponse, call: Call, boards: Boards) -> web.StreamResponse:
+async def converse(page: web.WebSocketResponse, context: Context, boards: Boards) -> web.StreamResponse:
     """Serve a page until it disconnects or the coordinator stops."""
-    stopping = call.services.stopping
-    talk = _Talk(page.send_str, call, boards)
+    stopping = context.services.stopping
+    talk = _Talk(page.send_str, context, boards)
     try:
         await wait_for_first(talk.listen(page), stopping.wait())
     finally:
@@ -149,14 +148,14 @@ async def converse(page: web.WebSocketResponse, call: Call, boards: Boards) -> w
 async def answer(request: web.Request, live: Live, boards: Boards) -> web.StreamResponse:
     """Serve a page in the way that it asked for, until it disconnects or the coordinator stops."""
     if live.watched is None:
-        return await converse(await opened(request), live.call, boards)
+        return await converse(await opened(request), live.context, boards)
     events = web.StreamResponse(headers=_EVENTS)
     await events.prepare(request)
-    talk = _Talk(lambda message: events.write(f"data: {message}\n\n".encode()), live.call, boards)
+    talk = _Talk(lambda message: events.write(f"data: {message}\n\n".encode()), live.context, boards)
     try:
         for asked in live.watched:
             await talk.take(asked)
-        await wait_for_first(_beat(events), live.call.services.stopping.wait())
+        await wait_for_first(_beat(events), live.context.services.stopping.wait())
     finally:
         await talk.end()
     return events
@@ -187,9 +186,9 @@ def _request_in(text: str) -> Asked | None:
 class _Talk:
     """One page and the topics that it watches."""
 
-    def __init__(self, tell: Callable[[str], Awaitable[None]], call: Call, boards: Boards) -> None:
+    def __init__(self, tell: Callable[[str], Awaitable[None]], context: Context, boards: Boards) -> None:
         self._tell = tell
-        self._call = call
+        self._context = context
         self._boards = boards
         self._tasks: dict[int, asyncio.Task[None]] = {}
 
@@ -218,7 +217,7 @@ class _Talk:
 
     async def _begin(self, request: Asked) -> None:
         topic = TOPICS.get(request.topic)
-        refusal = None if topic is None else self._call.access.refusal(topic.role, part=topic.part)
+        refusal = None if topic is None else self._context.access.refusal(topic.role, part=topic.part)
         if topic is None and request.topic != "logs":
             known = ", ".join((*TOPICS, "logs"))
             failure = invalid_request(f"there is no topic {request.topic[:40]!r}", f"known: {known}")
@@ -237,7 +236,7 @@ class _Talk:
         try:
             async with contextlib.aclosing(showing):
                 async for part in showing:
-                    head = f'{{"id":{number},"at":{self._call.services.clock.wall_ms()},'
+                    head = f'{{"id":{number},"at":{self._context.services.clock.wall_ms()},'
                     await self._tell(head + part.decode() + "}")
             await self._tell(f'{{"id":{number},"end":true}}')
         except SwarmletError as failure:
@@ -251,7 +250,7 @@ class _Talk:
             await self._tell(_encoder.encode(answer).decode())
 
     async def _show_board(self, request: Asked) -> AsyncGenerator[bytes, None]:
-        key, board = self._boards.of(self._call, request)
+        key, board = self._boards.of(self._context, request)
         watcher = board.join()
         word = "snapshot"
         try:
@@ -276,11 +275,11 @@ class _Talk:
     async def _show_lines(self, request: Asked) -> AsyncGenerator[bytes, None]:
         """Yield the output of a workload's replicas as it arrives."""
         begin = ("tail", request.tail) if request.since is None else ("since", request.since)
-        query = {"follow": "true", begin[0]: str(begin[1])}
+        query = Query({"follow": "true", begin[0]: str(begin[1])})
         if request.replica is not None:
             query["replica"] = str(request.replica)
-        reader = Reader()
-        text = await workload_lines.lines(replace(self._call, params={"ref": request.ref}, query=query))
+        reader, replica = Reader(), query.replica(self._context, request.ref)
+        text = await workload_lines.lines(self._context, request.ref, replica, query.output_range())
         async with contextlib.aclosing(text):
             async for data in text:
                 rows = [

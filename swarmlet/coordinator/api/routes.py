@@ -1,57 +1,114 @@
 """Lists every route of the admin API as data: deny by default (P1). A path without a row does not exist.
 
 A test drives every row with every role and refuses a row without a role. The very same table serves other
-machines, where roles come from tokens instead of the kernel.
+machines, where roles come from tokens instead of the kernel. ``openapi.py`` describes the table.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Any, NamedTuple
 
-from swarmlet.coordinator.api import (
-    coordinator_updates,
+from swarmlet.coordinator.api import live
+from swarmlet.coordinator.api.handlers import (
+    cluster,
     coordinators,
-    live,
-    login,
+    deployments,
     namespaces,
-    node_metrics,
+    nodes,
     prometheus,
-)
-from swarmlet.coordinator.control import (
-    changes,
-    contents,
-    exec_stream,
-    folders,
-    interpreters,
-    lists,
-    node_replacement,
-    node_streams,
-    node_updates,
-    people,
-    reads,
-    scaling,
     secrets,
-    transfers,
-    usages,
+    tokens,
+    uploads,
+    users,
     volumes,
+    workloads,
 )
 from swarmlet.coordinator.control.access.roles import Role
-from swarmlet.coordinator.control.call import Answer, Call, Nothing
-from swarmlet.coordinator.control.deployments import deploy
-from swarmlet.coordinator.control.images import pushed
 from swarmlet.coordinator.control.listing import Listing
-from swarmlet.coordinator.control.logs import node_lines, replica_text, workload_lines
-from swarmlet.coordinator.control.paging import PAGES, VIEWS
-from swarmlet.model import backups, requests
-from swarmlet.model import people as accounts
-from swarmlet.model.coordinator_updates import ProgramRequest
-from swarmlet.model.coordinators import EnterRequest, LeadRequest, VoteRequest
-from swarmlet.model.node_updates import NodeUpdateRequest
-from swarmlet.model.objects import ObjectsRequest
+from swarmlet.coordinator.control.workloads.streams import Upgrade
+from swarmlet.coordinator.http.call import Call, Nothing
+from swarmlet.model.backups import (
+    BackedUpRequest,
+    BackupPlan,
+    BackupRequest,
+    ExportRequest,
+    FetchRequest,
+    MoveRequest,
+    RestorePlan,
+    RestoreRequest,
+    TransferList,
+)
+from swarmlet.model.brief import NodeRow, Page, TokenRow, WorkloadRow
+from swarmlet.model.coordinator_updates import PreparedView, ProgramList, ProgramRequest
+from swarmlet.model.coordinators import CoordinatorList, EnteredView, EnterRequest, LeadRequest, VoteRequest
+from swarmlet.model.deployment_view import DeploymentView
+from swarmlet.model.folder_list import FolderList
+from swarmlet.model.node_updates import NodeUpdateRequest, NodeUpdateView
+from swarmlet.model.objects import ObjectList, ObjectsRequest
+from swarmlet.model.people import (
+    CredentialRequest,
+    CredentialView,
+    GrantRequest,
+    LoginRequest,
+    LoginView,
+    MeView,
+    UserList,
+    UserRequest,
+    UserView,
+)
+from swarmlet.model.requests import (
+    ApproveRequest,
+    AvailabilityRequest,
+    DeployRequest,
+    EventRequest,
+    ExecRequest,
+    FilesRequest,
+    ImageRequest,
+    LabelsRequest,
+    MigrateRequest,
+    MintRequest,
+    PairingRequest,
+    ReadmitRequest,
+    RenameRequest,
+    RevokeRequest,
+    ScaleRequest,
+    SecretRequest,
+    SteerRequest,
+)
+from swarmlet.model.uploads import (
+    ContentView,
+    ImageList,
+    ImageView,
+    InterpreterList,
+    KeyView,
+    SecretList,
+    SecretView,
+)
+from swarmlet.model.usage import HistoryView, UsageList
+from swarmlet.model.views import (
+    AuditList,
+    ClusterView,
+    EventList,
+    MintedView,
+    NodeList,
+    NodeView,
+    PairingList,
+    PairingView,
+    RenamedView,
+    RoundTripView,
+    TokenList,
+    TokenView,
+    View,
+    WorkloadList,
+    WorkloadView,
+)
+from swarmlet.model.volume_list import VolumeList
 from swarmlet.model.workload_requests import SubmitRequest
 
-Handler = Callable[[Call], Awaitable[Answer | Listing[Any] | node_streams.Upgrade | live.Live]]
+Handler = Callable[
+    [Call[Any]], Awaitable[View | AsyncGenerator[bytes, None] | Listing[Any] | Upgrade | live.Live]
+]
 
 #: Methods that change nothing; every other one needs an Idempotency-Key (P3).
 SAFE = frozenset({"GET"})
@@ -60,145 +117,238 @@ SAFE = frozenset({"GET"})
 class Route(NamedTuple):
     """One row of the table.
 
-    ``query`` names the accepted parameters; any other one is refused, as unknown fields are. ``exec`` marks a
-    route into replicas, which needs a right of its own. ``part`` marks a route that is also for people who
-    may use a part of the cluster: its handler has nothing but that part (``access/scopes.py``).
+    Attributes:
+        method: The method of HTTP.
+        path: The path, with its parameters in braces.
+        role: The least role of a sender.
+        handler: Reads the request, and calls an operation.
+        summary: What the route does; the packed programs have no docstrings to take it from.
+        response: The type of the answer in JSON; ``bytes`` for text, or ``Upgrade`` or ``Live``.
+        body: The type of the request in JSON; ``bytes`` for an upload.
+        query: The accepted parameters; any other one is refused, as unknown fields are.
+        exec: Whether the route leads into replicas, which needs a right of its own.
+        part: Whether the route is also for people who may use a part of the cluster: its operation has
+            nothing but that part (``access/scopes.py``).
     """
 
     method: str
     path: str
     role: Role
     handler: Handler
+    summary: str
+    response: Any
     body: type[Any] | None = None
-    query: frozenset[str] = frozenset()
+    query: tuple[str, ...] = ()
     exec: bool = False
     part: bool = False
 
 
-def _read(path: str, handler: Handler, *query: str, part: bool = False) -> Route:
-    return Route("GET", path, Role.VIEWER, handler, query=frozenset(query), part=part)
-
-
-def _enter(method: str, path: str, handler: Handler, body: type[Any] | None = None, *query: str) -> Route:
-    return Route(method, path, Role.OPERATOR, handler, body, frozenset(query), exec=True, part=True)
-
-
-_REMOVAL = frozenset({"block", "leave-volumes"})
-_BEGUN = frozenset({"offset", "size"})
-_ADMIN, _OPERATOR = Role.ADMIN, Role.OPERATOR
+_ADMIN, _OPERATOR, _VIEWER, _SCRAPER = Role.ADMIN, Role.OPERATOR, Role.VIEWER, Role.SCRAPER
 
 ROUTES: tuple[Route, ...] = (
-    _read("/v1/cluster", reads.cluster, part=True),
-    Route("GET", "/v1/metrics", Role.SCRAPER, prometheus.metrics),
-    Route("GET", "/v1/targets", Role.SCRAPER, prometheus.targets),
-    Route("POST", "/v1/cluster/pairing", _ADMIN, changes.set_pairing, requests.PairingRequest),
-    Route("POST", "/v1/cluster/key", _ADMIN, secrets.turn_key, Nothing),
-    _read("/v1/pairings", lists.pairings, *PAGES),
-    Route("POST", "/v1/pairings/{ref}/approve", _ADMIN, changes.approve, requests.ApproveRequest),
-    Route("POST", "/v1/pairings/{ref}/deny", _ADMIN, changes.deny, Nothing),
-    _read("/v1/tokens", lists.tokens, *VIEWS),
-    _read("/v1/tokens/{jti}", reads.token),
-    Route("POST", "/v1/tokens", _ADMIN, node_replacement.mint, requests.MintRequest),
-    Route("POST", "/v1/tokens/{jti}/revoke", _ADMIN, changes.revoke_token, requests.RevokeRequest),
-    _read("/v1/nodes", lists.nodes, *VIEWS, "all", "where", part=True),
-    _read("/v1/nodes/{ref}", reads.node, part=True),
-    Route("DELETE", "/v1/nodes/{ref}", _ADMIN, changes.remove_node, Nothing, _REMOVAL),
-    Route("POST", "/v1/nodes/{ref}/allow", _ADMIN, changes.allow_node, Nothing),
-    Route("POST", "/v1/nodes/{ref}/readmit", _ADMIN, changes.readmit_node, requests.ReadmitRequest),
-    Route("POST", "/v1/nodes/{ref}/rename", _ADMIN, node_replacement.rename_node, requests.RenameRequest),
-    Route("PATCH", "/v1/nodes/{ref}/labels", _OPERATOR, changes.label_node, requests.LabelsRequest),
-    Route(
-        "POST",
-        "/v1/nodes/{ref}/availability",
-        _OPERATOR,
-        changes.set_availability,
-        requests.AvailabilityRequest,
-    ),
-    _read("/v1/nodes/{ref}/rtt/{other}", reads.round_trip),
-    _read("/v1/nodes/{ref}/history", node_metrics.history, "span", part=True),
-    _read("/v1/nodes/{ref}/lines", node_lines.lines, "follow", "tail", "since"),
-    Route("GET", "/v1/nodes/{ref}/metrics", Role.SCRAPER, node_metrics.metrics),
-    _read("/v1/agents/update", node_updates.status),
-    Route("POST", "/v1/agents/update", _ADMIN, node_updates.start, NodeUpdateRequest),
-    Route("POST", "/v1/agents/update/stop", _ADMIN, node_updates.stop, Nothing),
-    Route("POST", "/v1/agents/update/retry", _ADMIN, node_updates.retry, Nothing),
-    _read("/v1/coordinators", coordinators.coordinators),
-    _read("/v1/coordinators/programs", coordinator_updates.programs),
-    Route("POST", "/v1/coordinators/{name}/update", _ADMIN, coordinator_updates.update, ProgramRequest),
-    Route("GET", "/v1/coordinators/copy", _ADMIN, coordinators.copy),
-    Route("POST", "/v1/coordinators/group", _ADMIN, coordinators.prepare, Nothing),
-    Route("POST", "/v1/coordinators/lead", _ADMIN, coordinators.lead, LeadRequest),
-    Route("POST", "/v1/coordinators/votes", _ADMIN, coordinators.let_vote, VoteRequest),
-    Route("POST", "/v1/coordinators", _ADMIN, coordinators.enter, EnterRequest),
-    Route("DELETE", "/v1/coordinators/{name}", _ADMIN, coordinators.remove, Nothing, frozenset({"by"})),
-    _read("/v1/events", lists.events, *PAGES),
-    Route("POST", "/v1/events", _OPERATOR, changes.post_event, requests.EventRequest),
-    _read("/v1/workloads", lists.workloads, *VIEWS, "all", part=True),
-    _read("/v1/workloads/{ref}", reads.workload, part=True),
-    _read("/v1/workloads/{ref}/logs", replica_text.logs, "follow", "tail", "replica", "previous", part=True),
-    _read(
-        "/v1/workloads/{ref}/lines",
-        workload_lines.lines, "follow", "tail", "replica", "since", "parts", part=True,
-    ),
-    _enter("GET", "/v1/workloads/{ref}/port", node_streams.port, None, "port", "replica"),
-    _read("/v1/stream", live.stream, "watch", part=True),
-    _read("/v1/usage", usages.usage, part=True),
-    _read("/v1/workloads/{ref}/usage", usages.usage, part=True),
-    _enter("POST", "/v1/workloads/{ref}/exec", exec_stream.execute, requests.ExecRequest),
-    _enter("POST", "/v1/workloads/{ref}/files", exec_stream.files, requests.FilesRequest),
-    Route("POST", "/v1/workloads", _OPERATOR, changes.submit, SubmitRequest, part=True),
-    Route("POST", "/v1/workloads/dry-run", _OPERATOR, deploy.try_workload, SubmitRequest, part=True),
-    Route("POST", "/v1/deployments", _OPERATOR, deploy.deploy, requests.DeployRequest, part=True),
-    Route("POST", "/v1/deployments/images", _OPERATOR, deploy.fetch, requests.DeployRequest, part=True),
-    Route("GET", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.stored, None, frozenset({"prune"})),
-    Route("POST", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.deploy, ObjectsRequest),
-    Route("DELETE", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.prune, Nothing),
-    Route("POST", "/v1/workloads/{ref}/scale", _OPERATOR, scaling.scale, requests.ScaleRequest, part=True),
-    Route("POST", "/v1/workloads/{ref}/restart", _OPERATOR, scaling.restart, Nothing, part=True),
-    Route("POST", "/v1/workloads/{ref}/update", _OPERATOR, scaling.steer, requests.SteerRequest, part=True),
-    Route(
-        "POST", "/v1/workloads/{ref}/migrate", _OPERATOR, scaling.migrate, requests.MigrateRequest, part=True
-    ),
-    Route("POST", "/v1/workloads/{ref}/trigger", _OPERATOR, scaling.trigger, Nothing, part=True),
-    Route("POST", "/v1/workloads/{ref}/stop", _OPERATOR, changes.stop, Nothing, part=True),
-    Route("POST", "/v1/workloads/{ref}/rebalance", _OPERATOR, scaling.rebalance, Nothing),
-    Route("POST", "/v1/interpreters", _OPERATOR, interpreters.interpreters, SubmitRequest, part=True),
-    _read("/v1/content/{digest}", contents.content, part=True),
-    Route("PUT", "/v1/content/{digest}", _OPERATOR, contents.add, bytes, _BEGUN, part=True),
-    _read("/v1/images", pushed.images),
-    Route("POST", "/v1/images", _OPERATOR, pushed.push, requests.ImageRequest),
-    Route("DELETE", "/v1/images/{name}", _OPERATOR, pushed.remove, Nothing),
-    _read("/v1/volumes", volumes.volumes),
-    _read("/v1/folders", folders.folders, part=True),
-    Route(
-        "DELETE", "/v1/nodes/{ref}/volumes/{workload}/{replica}/{name}", _OPERATOR, volumes.remove, Nothing
-    ),
-    _read("/v1/transfers", transfers.transfers),
-    Route("POST", "/v1/moves", _OPERATOR, transfers.move, backups.MoveRequest),
-    Route("GET", "/v1/backups/{ref}", _ADMIN, transfers.backup_plan),
-    Route("POST", "/v1/backups/{ref}", _ADMIN, transfers.back_up, backups.BackupRequest),
-    Route("POST", "/v1/backups/{ref}/export", _ADMIN, transfers.export, backups.ExportRequest),
-    Route("POST", "/v1/backups/{ref}/done", _ADMIN, transfers.backed_up, backups.BackedUpRequest),
-    Route("POST", "/v1/backups/{ref}/fetch", _ADMIN, transfers.fetch, backups.FetchRequest),
-    Route("POST", "/v1/restores", _ADMIN, transfers.restore, backups.RestoreRequest),
-    Route("POST", "/v1/nodes/{ref}/transfers/{name}", _ADMIN, transfers.receive, Nothing),
-    Route("GET", "/v1/secrets", _ADMIN, secrets.secrets),
-    Route("PUT", "/v1/secrets/{name}", _ADMIN, secrets.put, requests.SecretRequest),
-    Route("DELETE", "/v1/secrets/{name}", _ADMIN, secrets.remove, Nothing),
-    Route("GET", "/v1/me", Role.SCRAPER, people.me, part=True),
-    Route("GET", "/v1/users", _ADMIN, people.users),
-    Route("POST", "/v1/users", _ADMIN, people.add, accounts.UserRequest),
-    Route("DELETE", "/v1/users/{name}", _ADMIN, people.remove, Nothing),
-    Route("POST", "/v1/users/{name}/grant", _ADMIN, people.grant, accounts.GrantRequest),
-    Route("POST", "/v1/users/{name}/credentials", _ADMIN, people.add_credential, accounts.CredentialRequest),
-    Route("DELETE", "/v1/credentials/{id}", _ADMIN, people.revoke, Nothing),
-    _read("/v1/audit", lists.audit, *PAGES, "before", "all", "verify"),
+    Route("GET", "/v1/cluster", _VIEWER, cluster.status,
+          "Show the cluster", ClusterView, part=True),
+    Route("GET", "/v1/metrics", _SCRAPER, prometheus.metrics,
+          "Read the cluster's metrics for Prometheus", bytes),
+    Route("GET", "/v1/targets", _SCRAPER, prometheus.targets,
+          "List the nodes as targets for Prometheus", list[prometheus.Target]),
+    Route("POST", "/v1/cluster/pairing", _ADMIN, cluster.set_pairing,
+          "Let devices without a token ask to join, or not", ClusterView, PairingRequest),
+    Route("POST", "/v1/cluster/key", _ADMIN, cluster.rotate_key,
+          "Seal with a new key from now on", KeyView, Nothing),
+    Route("GET", "/v1/pairings", _VIEWER, tokens.waiting,
+          "List the devices that wait for approval", PairingList, query=("after", "limit")),
+    Route("POST", "/v1/pairings/{ref}/approve", _ADMIN, tokens.approve,
+          "Let a device join that waits", PairingView, ApproveRequest),
+    Route("POST", "/v1/pairings/{ref}/deny", _ADMIN, tokens.deny,
+          "Refuse a device that waits", PairingView, Nothing),
+    Route("GET", "/v1/tokens", _VIEWER, tokens.listing,
+          "List the join tokens", TokenList | Page[TokenRow], query=("after", "limit", "view")),
+    Route("GET", "/v1/tokens/{jti}", _VIEWER, tokens.get,
+          "Show a join token", TokenView),
+    Route("POST", "/v1/tokens", _ADMIN, tokens.mint,
+          "Sign a join token", MintedView, MintRequest),
+    Route("POST", "/v1/tokens/{jti}/revoke", _ADMIN, tokens.revoke,
+          "Revoke a join token", TokenView, RevokeRequest),
+    Route("GET", "/v1/nodes", _VIEWER, nodes.listing,
+          "List the nodes", NodeList | Page[NodeRow],
+          query=("after", "limit", "view", "all", "where"), part=True),
+    Route("GET", "/v1/nodes/{ref}", _VIEWER, nodes.get,
+          "Show a node", NodeView, part=True),
+    Route("DELETE", "/v1/nodes/{ref}", _ADMIN, nodes.remove,
+          "Remove a node", NodeView, Nothing, query=("block", "leave-volumes")),
+    Route("POST", "/v1/nodes/{ref}/allow", _ADMIN, nodes.allow,
+          "Let the hardware of a removed node join again", NodeView, Nothing),
+    Route("POST", "/v1/nodes/{ref}/readmit", _ADMIN, nodes.readmit,
+          "Let a node renew its expired certificate", NodeView, ReadmitRequest),
+    Route("POST", "/v1/nodes/{ref}/rename", _ADMIN, nodes.rename,
+          "Rename a node", RenamedView, RenameRequest),
+    Route("PATCH", "/v1/nodes/{ref}/labels", _OPERATOR, nodes.label,
+          "Set and remove labels of a node", NodeView, LabelsRequest),
+    Route("POST", "/v1/nodes/{ref}/availability", _OPERATOR, nodes.set_availability,
+          "Cordon, drain or activate a node", NodeView, AvailabilityRequest),
+    Route("GET", "/v1/nodes/{ref}/rtt/{other}", _VIEWER, nodes.round_trip,
+          "Measure the round-trip time between two nodes", RoundTripView),
+    Route("GET", "/v1/nodes/{ref}/history", _VIEWER, nodes.history,
+          "Read a node's past measurements", HistoryView, query=("span",), part=True),
+    Route("GET", "/v1/nodes/{ref}/lines", _VIEWER, nodes.lines,
+          "Read the log of a node's agent", bytes, query=("follow", "tail", "since")),
+    Route("GET", "/v1/nodes/{ref}/metrics", _SCRAPER, nodes.metrics,
+          "Read a node's metrics for Prometheus", bytes),
+    Route("GET", "/v1/agents/update", _VIEWER, nodes.update_status,
+          "Show the update of agents", NodeUpdateView),
+    Route("POST", "/v1/agents/update", _ADMIN, nodes.start_update,
+          "Begin an update of agents", NodeUpdateView, NodeUpdateRequest),
+    Route("POST", "/v1/agents/update/stop", _ADMIN, nodes.stop_update,
+          "Stop the update of agents", NodeUpdateView, Nothing),
+    Route("POST", "/v1/agents/update/retry", _ADMIN, nodes.retry_update,
+          "Retry the update of agents", NodeUpdateView, Nothing),
+    Route("GET", "/v1/coordinators", _VIEWER, coordinators.listing,
+          "List the coordinators", CoordinatorList),
+    Route("GET", "/v1/coordinators/programs", _VIEWER, coordinators.programs,
+          "List the versions of the coordinators", ProgramList),
+    Route("POST", "/v1/coordinators/{name}/update", _ADMIN, coordinators.update,
+          "Give a coordinator another version", PreparedView, ProgramRequest),
+    Route("GET", "/v1/coordinators/copy", _ADMIN, coordinators.copy,
+          "Fetch a backup for a new coordinator", bytes),
+    Route("POST", "/v1/coordinators/group", _ADMIN, coordinators.prepare,
+          "Prepare this coordinator for others", CoordinatorList, Nothing),
+    Route("POST", "/v1/coordinators/lead", _ADMIN, coordinators.lead,
+          "Let another coordinator lead", CoordinatorList, LeadRequest),
+    Route("POST", "/v1/coordinators/votes", _ADMIN, coordinators.let_vote,
+          "Let a node vote", CoordinatorList, VoteRequest),
+    Route("POST", "/v1/coordinators", _ADMIN, coordinators.enter,
+          "Add a coordinator", EnteredView, EnterRequest),
+    Route("DELETE", "/v1/coordinators/{name}", _ADMIN, coordinators.remove,
+          "Remove a coordinator, or a node's vote", CoordinatorList, Nothing, query=("by",)),
+    Route("GET", "/v1/events", _VIEWER, cluster.list_events,
+          "List the events of nodes", EventList, query=("after", "limit")),
+    Route("POST", "/v1/events", _OPERATOR, cluster.broadcast,
+          "Send a text to every node", EventList, EventRequest),
+    Route("GET", "/v1/workloads", _VIEWER, workloads.listing,
+          "List the workloads", WorkloadList | Page[WorkloadRow],
+          query=("after", "limit", "view", "all"), part=True),
+    Route("GET", "/v1/workloads/{ref}", _VIEWER, workloads.get,
+          "Show a workload", WorkloadView, part=True),
+    Route("GET", "/v1/workloads/{ref}/logs", _VIEWER, workloads.logs,
+          "Read the output of one replica", bytes,
+          query=("follow", "tail", "replica", "previous"), part=True),
+    Route("GET", "/v1/workloads/{ref}/lines", _VIEWER, workloads.lines,
+          "Read the output of all replicas, with times", bytes,
+          query=("follow", "tail", "replica", "since", "parts"), part=True),
+    Route("GET", "/v1/workloads/{ref}/port", _OPERATOR, workloads.port,
+          "Connect to a port of a replica", Upgrade, query=("port", "replica"), exec=True, part=True),
+    Route("GET", "/v1/stream", _VIEWER, live.stream,
+          "Watch lists and output for changes", live.Live, query=("watch",), part=True),
+    Route("GET", "/v1/usage", _VIEWER, workloads.all_usage,
+          "Measure the usage of all replicas", UsageList, part=True),
+    Route("GET", "/v1/workloads/{ref}/usage", _VIEWER, workloads.usage,
+          "Measure the usage of a workload's replicas", UsageList, part=True),
+    Route("POST", "/v1/workloads/{ref}/exec", _OPERATOR, workloads.execute,
+          "Run a command in a replica", Upgrade, ExecRequest, exec=True, part=True),
+    Route("POST", "/v1/workloads/{ref}/files", _OPERATOR, workloads.files,
+          "Copy files into a replica or out of it", Upgrade, FilesRequest, exec=True, part=True),
+    Route("POST", "/v1/workloads", _OPERATOR, workloads.submit,
+          "Create a workload", WorkloadView, SubmitRequest, part=True),
+    Route("POST", "/v1/workloads/dry-run", _OPERATOR, deployments.try_workload,
+          "Show where a workload would run", DeploymentView, SubmitRequest, part=True),
+    Route("POST", "/v1/deployments", _OPERATOR, deployments.apply,
+          "Deploy the workloads of an application", DeploymentView, DeployRequest, part=True),
+    Route("POST", "/v1/deployments/images", _OPERATOR, deployments.fetch_images,
+          "Let nodes fetch the images of a deployment", bytes, DeployRequest, part=True),
+    Route("GET", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.stored,
+          "List the Kubernetes objects that pods can use", ObjectList, query=("prune",)),
+    Route("POST", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.deploy,
+          "Store Kubernetes objects, and deploy their workloads", DeploymentView, ObjectsRequest),
+    Route("DELETE", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.prune,
+          "Remove the Kubernetes objects of an application", ObjectList, Nothing),
+    Route("POST", "/v1/workloads/{ref}/scale", _OPERATOR, workloads.scale,
+          "Set the number of replicas", WorkloadView, ScaleRequest, part=True),
+    Route("POST", "/v1/workloads/{ref}/restart", _OPERATOR, workloads.restart,
+          "Exchange every replica for a new one", WorkloadView, Nothing, part=True),
+    Route("POST", "/v1/workloads/{ref}/update", _OPERATOR, workloads.steer,
+          "Pause, resume or revert an update", WorkloadView, SteerRequest, part=True),
+    Route("POST", "/v1/workloads/{ref}/migrate", _OPERATOR, workloads.migrate,
+          "Move a replica to another node", WorkloadView, MigrateRequest, part=True),
+    Route("POST", "/v1/workloads/{ref}/trigger", _OPERATOR, workloads.trigger,
+          "Run a scheduled or ended workload now", WorkloadView, Nothing, part=True),
+    Route("POST", "/v1/workloads/{ref}/stop", _OPERATOR, workloads.stop,
+          "Stop a workload", WorkloadView, Nothing, part=True),
+    Route("POST", "/v1/workloads/{ref}/rebalance", _OPERATOR, workloads.rebalance,
+          "Move one replica if another node suits it better", WorkloadView, Nothing),
+    Route("POST", "/v1/interpreters", _OPERATOR, workloads.list_interpreters,
+          "List the Pythons that a workload may get", InterpreterList, SubmitRequest, part=True),
+    Route("GET", "/v1/content/{digest}", _VIEWER, uploads.progress,
+          "Show how much of a file is uploaded", ContentView, part=True),
+    Route("PUT", "/v1/content/{digest}", _OPERATOR, uploads.add,
+          "Upload a part of a file", ContentView, bytes, query=("offset", "size"), part=True),
+    Route("GET", "/v1/images", _VIEWER, uploads.list_images,
+          "List the pushed images", ImageList),
+    Route("POST", "/v1/images", _OPERATOR, uploads.push_image,
+          "Name an uploaded image", ImageView, ImageRequest),
+    Route("DELETE", "/v1/images/{name}", _OPERATOR, uploads.remove_image,
+          "Remove a pushed image", ImageView, Nothing),
+    Route("GET", "/v1/volumes", _VIEWER, volumes.listing,
+          "List the volumes", VolumeList),
+    Route("GET", "/v1/folders", _VIEWER, volumes.list_folders,
+          "List the folders that nodes lend", FolderList, part=True),
+    Route("DELETE", "/v1/nodes/{ref}/volumes/{workload}/{replica}/{name}", _OPERATOR, volumes.remove,
+          "Remove a volume", VolumeList, Nothing),
+    Route("GET", "/v1/transfers", _VIEWER, volumes.list_transfers,
+          "List backups, restores and moves", TransferList),
+    Route("POST", "/v1/moves", _OPERATOR, volumes.move,
+          "Move work with its volumes", TransferList, MoveRequest),
+    Route("GET", "/v1/backups/{ref}", _ADMIN, volumes.backup_plan,
+          "Show who sends the parts of a backup", BackupPlan),
+    Route("POST", "/v1/backups/{ref}", _ADMIN, volumes.back_up,
+          "Back an application up into a lent folder", TransferList, BackupRequest),
+    Route("POST", "/v1/backups/{ref}/export", _ADMIN, volumes.export,
+          "Receive one part of a backup", Upgrade, ExportRequest),
+    Route("POST", "/v1/backups/{ref}/done", _ADMIN, volumes.backed_up,
+          "Record that a backup is whole", TransferList, BackedUpRequest),
+    Route("POST", "/v1/backups/{ref}/fetch", _ADMIN, volumes.fetch,
+          "Receive a backup from a lent folder", Upgrade, FetchRequest),
+    Route("POST", "/v1/restores", _ADMIN, volumes.restore,
+          "Plan or begin a restore", RestorePlan | TransferList, RestoreRequest),
+    Route("POST", "/v1/nodes/{ref}/transfers/{name}", _ADMIN, volumes.receive,
+          "Send the volumes of a restore to a node", Upgrade, Nothing),
+    Route("GET", "/v1/secrets", _ADMIN, secrets.listing,
+          "List the names of secrets", SecretList),
+    Route("PUT", "/v1/secrets/{name}", _ADMIN, secrets.put,
+          "Set a secret", SecretView, SecretRequest),
+    Route("DELETE", "/v1/secrets/{name}", _ADMIN, secrets.remove,
+          "Remove a secret", SecretView, Nothing),
+    Route("GET", "/v1/me", _SCRAPER, users.me,
+          "Show the sender's rights", MeView, part=True),
+    Route("GET", "/v1/users", _ADMIN, users.listing,
+          "List people and robots", UserList),
+    Route("POST", "/v1/users", _ADMIN, users.add,
+          "Add a person or a robot", UserView, UserRequest),
+    Route("DELETE", "/v1/users/{name}", _ADMIN, users.remove,
+          "Remove a user", UserList, Nothing),
+    Route("POST", "/v1/users/{name}/grant", _ADMIN, users.grant,
+          "Set the rights of a user", UserView, GrantRequest),
+    Route("POST", "/v1/users/{name}/credentials", _ADMIN, users.add_credential,
+          "Add an access token or an invitation", CredentialView, CredentialRequest),
+    Route("DELETE", "/v1/credentials/{id}", _ADMIN, users.revoke,
+          "Revoke an access token", UserList, Nothing),
+    Route("GET", "/v1/audit", _VIEWER, cluster.audit,
+          "List the audit log", AuditList, query=("after", "limit", "before", "all", "verify")),
 )  # fmt: skip
 
 #: The certificate that verifies the port for other machines; the admin socket has this route too.
-AUTHORITY = Route("GET", "/v1/ca", Role.NONE, login.authority, part=True)
+AUTHORITY = Route(
+    "GET",
+    "/v1/ca",
+    Role.NONE,
+    users.authority,
+    "Fetch the certificate that verifies this port",
+    bytes,
+    part=True,
+)
 #: Routes at the port for other machines for people who have no token yet.
 BEFORE: tuple[Route, ...] = (
     AUTHORITY,
-    Route("POST", "/v1/login", Role.NONE, login.login, accounts.LoginRequest, part=True),
-)
+    Route("POST", "/v1/login", Role.NONE, users.login,
+          "Exchange an invitation for an access token", LoginView, LoginRequest, part=True),
+)  # fmt: skip

@@ -22,16 +22,19 @@ from aiohttp.typedefs import Middleware
 from swarmlet.coordinator.api import live
 from swarmlet.coordinator.api.live import Boards, Live
 from swarmlet.coordinator.api.routes import AUTHORITY, ROUTES, SAFE, Route
-from swarmlet.coordinator.control.access import permissions
+from swarmlet.coordinator.control.access import permissions, references
 from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.access.scopes import Sections
-from swarmlet.coordinator.control.body_tap import TAPPED, Tap
-from swarmlet.coordinator.control.call import Call, Incoming, Services
-from swarmlet.coordinator.control.node_streams import Upgrade, upgrade
+from swarmlet.coordinator.control.contents import Incoming
+from swarmlet.coordinator.control.context import Context, Services
+from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.http import answers
 from swarmlet.coordinator.http.auth import Authenticator
+from swarmlet.coordinator.http.body_tap import TAPPED, Tap
+from swarmlet.coordinator.http.call import Call, Query
 from swarmlet.coordinator.http.long_answers import stream
 from swarmlet.coordinator.http.sockets import listening
+from swarmlet.coordinator.http.upgrades import upgrade
 from swarmlet.coordinator.http.visitors import Accepted, local_user
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.manifests import body as bodies
@@ -114,7 +117,7 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Authentica
         if isinstance(answer, Live):
             with whole.watches.held(access.actor):
                 return await live.answer(request, answer, boards)
-        with whole.watches.held(access.actor) if call.flag("follow") else contextlib.nullcontext():
+        with whole.watches.held(access.actor) if call.query.flag("follow") else contextlib.nullcontext():
             return await stream(request, answer, whole.stopping)
 
     async def greeted(request: web.Request, gate: Authenticator) -> web.StreamResponse:
@@ -125,26 +128,26 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Authentica
         if access.refusal(route.role, part=route.part) is not None:
             await page.close(code=4403, message=b"the role is not enough")
             return page
-        return await _converse(page, await _call(route, sections, request, access), boards)
+        return await _converse(page, (await _call(route, sections, request, access)).context, boards)
 
     return endpoint
 
 
-async def _converse(page: web.WebSocketResponse, call: Call, boards: Boards) -> web.StreamResponse:
+async def _converse(page: web.WebSocketResponse, context: Context, boards: Boards) -> web.StreamResponse:
     """Serve a page whose WebSocket is open already; close it if there are too many watches."""
     with contextlib.ExitStack() as stack:
         try:
-            stack.enter_context(call.services.watches.held(call.actor))
+            stack.enter_context(context.services.watches.held(context.actor))
         except SwarmletError:
             await page.close(code=4429, message=b"too many watches")
             return page
-        return await live.converse(page, call, boards)
+        return await live.converse(page, context, boards)
 
 
 # ---- before the handler
 
 
-async def _call(route: Route, sections: Sections, request: web.Request, access: Access) -> Call:
+async def _call(route: Route, sections: Sections, request: web.Request, access: Access) -> Call[Any]:
     """Check everything that does not depend on the meaning of the request.
 
     Raises:
@@ -153,16 +156,16 @@ async def _call(route: Route, sections: Sections, request: web.Request, access: 
     refusal = access.refusal(route.role, exec=route.exec, part=route.part)
     if refusal is not None:
         raise refusal
-    unknown = sorted(set(request.query) - route.query)
+    unknown = sorted(set(request.query).difference(route.query))
     if unknown:
         known = ", ".join(sorted(route.query)) or "none"
         raise invalid_request(f"the parameter {unknown[0][:40]!r} is not known", f"known: {known}")
     key = "" if route.method in SAFE else _key(route, access.actor, request)
     body = await _body(route, request)
     # A user who logs in may be signed in as another one already.
-    services = sections.services(access.scope if route.role > Role.NONE else "")
-    call = Call(services, access, key, dict(request.match_info), dict(request.query), body)
-    await permissions.check_request(call, route.path)
+    context = sections.context(access if route.role > Role.NONE else access._replace(scope=""), key)
+    call = Call(context, dict(request.match_info), Query(request.query), body)
+    await permissions.check_names(context, references.in_request(route.path, call.params, call.query, body))
     return call
 
 

@@ -8,18 +8,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping
-from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from swarmlet.coordinator.control import lists, reads
+from swarmlet.coordinator.control import cluster, events, nodes, pairings
 from swarmlet.coordinator.control.access.roles import Role
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.listing import Listing
+from swarmlet.coordinator.control.paging import RequestedPage
+from swarmlet.coordinator.control.workloads import status
 from swarmlet.model.views import FINISHED, WorkloadState
 
 _encode: Final = msgspec.json.Encoder().encode
+_ALL: Final = RequestedPage()
 _DONE: Final = FINISHED - {WorkloadState.FAILED}
 
 
@@ -27,7 +29,7 @@ class Topic(NamedTuple):
     """One topic; ``look`` yields its rows, each with its key. ``part`` is as for routes."""
 
     role: Role
-    look: Callable[[Call], AsyncIterator[tuple[str, bytes]]]
+    look: Callable[[Context, str], AsyncIterator[tuple[str, bytes]]]
     #: Whether the topic is the single item that ``ref`` names.
     is_one: bool = False
     part: bool = False
@@ -44,44 +46,42 @@ async def _listed(
         await asyncio.sleep(0)
 
 
-def _brief(call: Call, **query: str) -> Call:
-    return replace(call, query={"view": "brief", **query})
-
-
-async def _nodes(call: Call) -> AsyncIterator[tuple[str, bytes]]:
+async def _nodes(context: Context, _ref: str) -> AsyncIterator[tuple[str, bytes]]:
     async for row in _listed(
-        await lists.nodes(_brief(call)), "node_uid", {"heartbeat_age_ms": None, "mesh": None}
+        await nodes.listing(context, _ALL, brief=True), "node_uid", {"heartbeat_age_ms": None, "mesh": None}
     ):
         yield row
 
 
-async def _workloads(call: Call) -> AsyncIterator[tuple[str, bytes]]:
-    async for row in _listed(await lists.workloads(_brief(call), _DONE), "workload_id", {}):
+async def _workloads(context: Context, _ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    async for row in _listed(
+        await status.listing(context, _ALL, brief=True, hidden=_DONE), "workload_id", {}
+    ):
         yield row
 
 
-async def _pairings(call: Call) -> AsyncIterator[tuple[str, bytes]]:
-    async for row in _listed(await lists.pairings(replace(call, query={})), "pairing_id", {"silent_ms": 0}):
+async def _pairings(context: Context, _ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    async for row in _listed(await pairings.listing(context, _ALL), "pairing_id", {"silent_ms": 0}):
         yield row
 
 
-async def _events(call: Call) -> AsyncIterator[tuple[str, bytes]]:
-    async for row in _listed(await lists.events(replace(call, query={"limit": "200"})), "sequence", {}):
+async def _events(context: Context, _ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    async for row in _listed(await events.listing(context, limit=200), "sequence", {}):
         yield row
 
 
-async def _cluster(call: Call) -> AsyncIterator[tuple[str, bytes]]:
-    view = await reads.cluster(call)
+async def _cluster(context: Context, _ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    view = await cluster.status(context)
     yield view.cluster_id, _encode(msgspec.structs.replace(view, now_ms=0, stats={}))
 
 
-async def _node(call: Call) -> AsyncIterator[tuple[str, bytes]]:
-    view = await reads.node(call)
+async def _node(context: Context, ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    view = await nodes.get(context, ref)
     yield view.node_uid, _encode(msgspec.structs.replace(view, heartbeat_age_ms=None, mesh=None))
 
 
-async def _workload(call: Call) -> AsyncIterator[tuple[str, bytes]]:
-    view = await reads.workload(call)
+async def _workload(context: Context, ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    view = await status.get(context, ref)
     yield view.workload_id, _encode(view)
 
 

@@ -1,12 +1,13 @@
-"""Handlers for files that users upload for nodes, in parts of any size and by their digest."""
+"""Stores the files that users upload for nodes, in parts of any size and by their digest."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple, Protocol
 
 from swarmlet.coordinator.content import Content
-from swarmlet.coordinator.control.call import Call, Services
+from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.errors import invalid_request
 from swarmlet.model.names import is_digest
 from swarmlet.model.uploads import ContentView
@@ -18,17 +19,39 @@ MOST_BYTES = 1 << 40
 _NAMED = 5
 
 
-async def content(call: Call) -> ContentView:
-    """``GET /v1/content/{digest}``: how much of a file is stored."""
-    digest = _digest(call)
-    held, whole = await asyncio.to_thread(call.services.content.progress_of, digest)
+class Source(Protocol):
+    """The unread rest of an upload: ``left`` bytes, unless it ``is_cut``."""
+
+    left: int
+    is_cut: bool
+
+    async def ready(self) -> None:
+        """Wait for more data."""
+
+    def pieces(self) -> Iterator[bytes | bytearray | memoryview]:
+        """Yield data that arrives without a pause, on a thread."""
+
+    def close(self) -> None:
+        """Read no more."""
+
+
+class Incoming(NamedTuple):
+    """An upload of ``length`` bytes, if its sender has said that; ``tap`` starts to read it."""
+
+    tap: Callable[[], Source]
+    length: int | None
+
+
+async def progress(context: Context, digest: str) -> ContentView:
+    """Return how much of a file is stored."""
+    _check(digest)
+    held, whole = await asyncio.to_thread(context.services.content.progress_of, digest)
     return ContentView(digest=digest, held=held, whole=whole, takes=MOST_BYTES)
 
 
-async def add(call: Call) -> ContentView:
-    """``PUT /v1/content/{digest}``: add a part while it arrives, if it follows the stored one."""
-    digest, body = _digest(call), call.body
-    offset, size = call.number("offset", 0, MOST_BYTES) or 0, call.number("size", 0, MOST_BYTES)
+async def add(context: Context, digest: str, offset: int, size: int | None, body: Incoming) -> ContentView:
+    """Add a part of a file of ``size`` bytes while it arrives, if it follows the stored one."""
+    _check(digest)
     if size is None or body.length is None or offset + body.length > size:
         raise invalid_request("size is missing, or less than what was sent", "size=1048576")
     tap, held = body.tap(), offset
@@ -37,14 +60,14 @@ async def add(call: Call) -> ContentView:
             await tap.ready()
             sent = body.length - tap.left
             held = await asyncio.to_thread(
-                call.services.content.add, digest, offset + sent, size, tap.pieces()
+                context.services.content.add, digest, offset + sent, size, tap.pieces()
             )
             if not tap.left or tap.is_cut or held != offset + body.length - tap.left:
                 break  # another client uploads the same file, or the file was stored already
     finally:
         tap.close()
-    if held == size and call.services.group is not None:
-        call.services.group.files.offer(digest)
+    if held == size and context.services.group is not None:
+        context.services.group.files.offer(digest)
     return ContentView(digest=digest, held=held, whole=held == size, takes=MOST_BYTES)
 
 
@@ -82,8 +105,6 @@ def _content_faults(content: Content, spec: WorkloadSpec) -> Iterator[str]:
             yield f"{spec.name}: the content of the image {name} is gone"
 
 
-def _digest(call: Call) -> str:
-    digest = call.params["digest"]
+def _check(digest: str) -> None:
     if not is_digest(digest):
         raise invalid_request("the digest is no SHA-256 in hex", "sha256sum FILE")
-    return digest

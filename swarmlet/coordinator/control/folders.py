@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.model.folder_list import FolderList, FolderView
 from swarmlet.model.membership import PAST
 
 
-async def folders(call: Call) -> FolderList:
-    """``GET /v1/folders``: the folders that containers may use, and where."""
-    cluster = call.services.cluster
+async def listing(context: Context) -> FolderList:
+    """List the folders that containers may use, and where."""
+    cluster = context.services.cluster
     nodes: defaultdict[tuple[str, str, bool], list[str]] = defaultdict(list)
     for node in cluster.nodes.values():
         for lent in () if node.state in PAST else cluster.devices(node.node_uid):

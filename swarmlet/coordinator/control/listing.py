@@ -1,4 +1,7 @@
-"""An answer with many rows, encoded in slices so that other requests do not wait for all of it."""
+"""An answer with many rows, encoded in slices so that other requests do not wait for all of it.
+
+A row that changes meanwhile is listed in its old or its new state, never in a mix of both, and never twice.
+"""
 
 from __future__ import annotations
 

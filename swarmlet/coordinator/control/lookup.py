@@ -1,11 +1,11 @@
-"""Finds the record that a path refers to."""
+"""Finds the record that a name or an id refers to."""
 
 from __future__ import annotations
 
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.state.names import meant, shown_name
 from swarmlet.coordinator.store import queries
-from swarmlet.errors import Code, error
+from swarmlet.errors import Code, NotFoundError, error
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, TokenRecord, WorkloadRecord
@@ -15,105 +15,94 @@ from swarmlet.model.refs import Named, matches, resolve
 _SHOWN = 5
 
 
-async def token(call: Call) -> TokenRecord:
-    """Return the token that ``{jti}`` refers to.
+async def token(context: Context, reference: str) -> TokenRecord:
+    """Return the token with an id, or the beginning of one.
 
     Raises:
         SwarmletError: ``SWL-604``, ``SWL-606``.
     """
-    store = call.services.store
-    rows = {row.jti: row for row in await store.read(queries.tokens, with_nodes=False)}
-    jti = resolve(call.params["jti"], [Named(jti, jti) for jti in rows], Code.TOKEN_NOT_FOUND)
-    return await store.read(queries.token, jti) or rows[jti]
+    rows = {row.jti: row for row in await context.reader.read(queries.tokens, with_nodes=False)}
+    jti = resolve(reference, [Named(jti, jti) for jti in rows], Code.TOKEN_NOT_FOUND)
+    return await context.reader.read(queries.token, jti) or rows[jti]
 
 
-async def node(call: Call, name: str = "ref") -> NodeRecord:
-    """Return the node that ``{ref}`` refers to: a member, else the newest past node with that name.
-
-    Args:
-        call: The request.
-        name: The parameter of the path that holds the reference.
+async def node(context: Context, reference: str) -> NodeRecord:
+    """Return the node that a reference means: a member, else the newest past node with that name.
 
     Raises:
         SwarmletError: ``SWL-605``, ``SWL-606``.
     """
-    return await _node(call, call.params[name])
-
-
-async def _node(call: Call, reference: str) -> NodeRecord:
-    members = call.services.cluster.nodes
+    members = context.services.cluster.nodes
     if reference in members:
         return members[reference]
     # Only one member has a name, so past nodes need not be read for it.
     member = next((row for row in members.values() if row.name == reference and row.state not in PAST), None)
     if member is not None:
         return member
-    rows = {row.node_uid: row for row in await call.services.store.read(queries.past_nodes)} | members
+    rows = {row.node_uid: row for row in await context.reader.read(queries.past_nodes)} | members
     return rows[resolve(reference, [_named(row) for row in rows.values()], Code.NODE_NOT_FOUND)]
 
 
-async def named_whole(call: Call, reference: str = "") -> NodeRecord:
-    """Return the node whose full name or beginning of an id is ``{ref}``: for changes that cannot be undone.
+async def named_whole(context: Context, reference: str) -> NodeRecord:
+    """Return the node whose full name or beginning of an id is given: for changes that cannot be undone.
 
-    A ``reference`` from the body stands in for ``{ref}``. After a restore, an unknown name may be the
-    beginning of another one.
+    After a restore, an unknown name may be the beginning of another one.
 
     Raises:
         SwarmletError: As :func:`node`, and ``SWL-606`` for the beginning of a name.
     """
-    reference = reference or call.params["ref"]
-    row = await _node(call, reference)
+    row = await node(context, reference)
     if row.name != reference and not row.node_uid.startswith(reference):
         raise error(Code.AMBIGUOUS, name=reference, matches=row.name)
     return row
 
 
-async def removed(call: Call) -> NodeRecord:
-    """Return the removed node that ``{ref}`` refers to, else a member, as another one may have its name.
+async def removed(context: Context, reference: str) -> NodeRecord:
+    """Return the removed node that a reference means, else a member, as another one may have its name.
 
     Raises:
         SwarmletError: ``SWL-605``, ``SWL-606``.
     """
-    rows = {row.node_uid: row for row in await call.services.store.read(queries.past_nodes)}
+    rows = {row.node_uid: row for row in await context.reader.read(queries.past_nodes)}
     past = [_named(row) for row in rows.values()]
-    if not matches(call.params["ref"], past):
-        return await node(call)
-    return rows[resolve(call.params["ref"], past, Code.NODE_NOT_FOUND)]
+    if not matches(reference, past):
+        return await node(context, reference)
+    return rows[resolve(reference, past, Code.NODE_NOT_FOUND)]
 
 
 def _named(row: NodeRecord) -> Named:
     return Named(row.node_uid, row.name, row.state not in PAST, row.joined_ms)
 
 
-async def member(call: Call, name: str = "ref") -> NodeRecord:
-    """Return the member that ``{ref}`` refers to.
+async def member(context: Context, reference: str) -> NodeRecord:
+    """Return the member that a reference means.
 
     Raises:
         SwarmletError: As :func:`node`, and ``SWL-605`` for a past node.
     """
-    row = await node(call, name)
+    row = await node(context, reference)
     if row.state in PAST:
-        raise error(Code.NODE_NOT_FOUND, name=f"{call.params[name]} any more: it is {row.state}")
+        raise error(Code.NODE_NOT_FOUND, name=f"{reference} any more: it is {row.state}")
     return row
 
 
-def member_named(call: Call, reference: str) -> NodeRecord:
-    """Return the member that the body of a request refers to.
+def member_named(context: Context, reference: str) -> NodeRecord:
+    """Return the member that a reference means, as if there were no past nodes.
 
     Raises:
         SwarmletError: ``SWL-605``, ``SWL-606``.
     """
-    rows = {uid: row for uid, row in call.services.cluster.nodes.items() if row.state not in PAST}
+    rows = {uid: row for uid, row in context.services.cluster.nodes.items() if row.state not in PAST}
     return rows[resolve(reference, [_named(row) for row in rows.values()], Code.NODE_NOT_FOUND)]
 
 
-def workload(call: Call) -> WorkloadRecord:
-    """Return the workload that ``{ref}`` refers to: ``db``, ``blog/db`` or an id; of several, the newest.
+def workload(context: Context, reference: str) -> WorkloadRecord:
+    """Return the workload that a reference means: ``db``, ``blog/db`` or an id; of several, the newest.
 
     Raises:
         SwarmletError: ``SWL-504``, ``SWL-606``.
     """
-    cluster, reference = call.services.cluster, call.params["ref"]
+    cluster = context.services.cluster
     if reference in cluster.workloads:
         return cluster.workloads[reference]
     exact = meant(cluster, reference)
@@ -133,3 +122,12 @@ def workload(call: Call) -> WorkloadRecord:
         for row in cluster.workloads.values()
     ]
     return cluster.workloads[resolve(reference, named, Code.WORKLOAD_NOT_FOUND)]
+
+
+def last_replica(context: Context, reference: str) -> int | None:
+    """Return the highest number that a replica of a workload has or had; ``None`` if it is unknown."""
+    try:
+        row = workload(context, reference)
+    except NotFoundError:
+        return None
+    return max((*row.numbers, *context.services.cluster.latest(row.workload_id)), default=0)

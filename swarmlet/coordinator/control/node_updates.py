@@ -1,11 +1,11 @@
-"""Handlers that begin, show, stop and retry the update which gives nodes the cluster's agent."""
+"""Begins, shows, stops and retries the update which gives nodes the cluster's agent."""
 
 from __future__ import annotations
 
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.host import zones
 from swarmlet.coordinator.store.update_commands import RetryNodeUpdate, StopNodeUpdate
 from swarmlet.errors import invalid_request
@@ -14,31 +14,33 @@ from swarmlet.model.constraints import parse_constraint
 from swarmlet.model.node_updates import NodeUpdateRequest, NodeUpdateView
 
 
-async def status(call: Call) -> NodeUpdateView:
-    """``GET /v1/agents/update``."""
-    return await call.services.node_updates.view()
+async def status(context: Context) -> NodeUpdateView:
+    """Return how far the update has come."""
+    return await context.services.node_updates.view()
 
 
-async def start(call: Call) -> NodeUpdateView:
-    """``POST /v1/agents/update``."""
-    request: NodeUpdateRequest = call.body
+async def start(context: Context, request: NodeUpdateRequest) -> NodeUpdateView:
+    """Begin an update of all nodes, or of those that a request names."""
     _check(request)
-    uids = sorted({lookup.member_named(call, name).node_uid for name in request.nodes})
-    return await call.services.node_updates.start(
-        replace(request, nodes=tuple(uids)), actor=call.actor, key=call.key, intent=call.intent()
+    uids = sorted({lookup.member_named(context, name).node_uid for name in request.nodes})
+    return await context.services.node_updates.start(
+        replace(request, nodes=tuple(uids)),
+        actor=context.actor,
+        key=context.key,
+        intent=context.intent(request),
     )
 
 
-async def stop(call: Call) -> NodeUpdateView:
-    """``POST /v1/agents/update/stop``: nodes that restart now finish their trial."""
-    command = StopNodeUpdate(at_ms=call.services.clock.wall_ms(), actor=call.actor, key=call.key)
-    return await call.services.node_updates.steer(command)
+async def stop(context: Context) -> NodeUpdateView:
+    """Stop the update; nodes that restart now finish their trial."""
+    command = StopNodeUpdate(at_ms=context.services.clock.wall_ms(), actor=context.actor, key=context.key)
+    return await context.services.node_updates.steer(command)
 
 
-async def retry(call: Call) -> NodeUpdateView:
-    """``POST /v1/agents/update/retry``."""
-    command = RetryNodeUpdate(at_ms=call.services.clock.wall_ms(), actor=call.actor, key=call.key)
-    return await call.services.node_updates.steer(command)
+async def retry(context: Context) -> NodeUpdateView:
+    """Go on with an update that has halted."""
+    command = RetryNodeUpdate(at_ms=context.services.clock.wall_ms(), actor=context.actor, key=context.key)
+    return await context.services.node_updates.steer(command)
 
 
 def _check(request: NodeUpdateRequest) -> None:

@@ -1,4 +1,4 @@
-"""Reads the requested page of a list. Pure.
+"""Defines the orders of lists, and their pages. Pure.
 
 A page begins after the last row of the page before. A cursor holds the sort key of that row, not its
 position: whatever rows are added or removed meanwhile, no row is listed twice, and no row is left out that
@@ -15,19 +15,17 @@ from typing import Annotated, Any, Final, Generic, NamedTuple, TypeVar
 
 import msgspec
 
-from swarmlet.coordinator.control.call import Call
 from swarmlet.coordinator.joining.pairings import Pairing
 from swarmlet.coordinator.state.roster import place_of
 from swarmlet.coordinator.store.audit import AuditRecord
-from swarmlet.errors import invalid_request
 from swarmlet.model.records import NodeRecord, TokenRecord, WorkloadRecord
 
 #: The most rows of one page.
 MOST: Final = 5000
+#: Events and records of the audit log in an answer: by default, and at most.
+USUAL_RECORDS: Final = 100
+MOST_RECORDS: Final = 1000
 
-#: The parameters of a listing in pages, and of one that has brief rows too.
-PAGES: Final = ("after", "limit")
-VIEWS: Final = (*PAGES, "view")
 
 Row = TypeVar("Row")
 _Whole = Annotated[int, msgspec.Meta(ge=-(1 << 62), le=1 << 62)]
@@ -75,37 +73,10 @@ PAIRINGS: Final = Order[Pairing](tuple[float, str], lambda device: (device.began
 class RequestedPage(NamedTuple):
     """The requested part of a listing; without a limit, all rows after ``after``."""
 
-    limit: int | None
-    after: tuple[Any, ...] | None
+    limit: int | None = None
+    after: tuple[Any, ...] | None = None
 
     @property
     def most(self) -> int | None:
         """The number of rows to read: one more than the limit shows whether there is another page."""
         return None if self.limit is None else self.limit + 1
-
-
-def requested_page(call: Call, order: Order[Any], most: int = MOST) -> RequestedPage:
-    """Return the requested part of a listing.
-
-    Raises:
-        SwarmletError: ``SWL-608`` for an invalid limit or cursor.
-    """
-    cursor = call.query.get("after")
-    try:
-        after = None if cursor is None else order.read(cursor)
-    except ValueError:
-        detail = f"after is {str(cursor)[:40]!r}: it may be what  next  of the page before it says"
-        raise invalid_request(detail, "leave it out to begin with the first page") from None
-    return RequestedPage(call.number("limit", 1, most), after)
-
-
-def is_brief(call: Call) -> bool:
-    """Return whether a request asks for brief rows (``model/brief.py``).
-
-    Raises:
-        SwarmletError: ``SWL-608`` for an unknown view.
-    """
-    view = call.query.get("view", "full")
-    if view not in {"brief", "full"}:
-        raise invalid_request(f"view is {view[:40]!r}: it may be brief or full", "view=brief")
-    return view == "brief"

@@ -1,10 +1,11 @@
-"""Handlers for people and robots. No secret is sent here: the client makes it, and sends its SHA-256."""
+"""Manages people and robots. No secret is sent here: the client makes it, and sends its SHA-256."""
 
 from __future__ import annotations
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.access.roles import access_of
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.store.commands import (
     AddCredential,
     AddPrincipal,
@@ -20,6 +21,8 @@ from swarmlet.model.people import (
     CredentialView,
     Granted,
     GrantRequest,
+    LoginRequest,
+    LoginView,
     MeView,
     PrincipalRecord,
     Proof,
@@ -27,30 +30,29 @@ from swarmlet.model.people import (
     UserRequest,
     UserView,
 )
-from swarmlet.tokens.access import id_of
+from swarmlet.tokens.access import digest_of, id_of
 
 
-async def me(call: Call) -> MeView:
-    """``GET /v1/me``: the user of the request, so that a page offers nothing that it would be refused."""
-    access = call.access
+async def me(context: Context) -> MeView:
+    """Return the sender, so that a page offers nothing that it would be refused."""
+    access = context.access
     return MeView(name=access.shown, role=Granted[access.role.name], exec=access.exec, scope=access.scope)
 
 
-async def users(call: Call) -> UserList:
-    """``GET /v1/users``."""
+async def users(context: Context) -> UserList:
+    """List all people and robots."""
     return UserList(
-        items=tuple(show(call, principal) for principal in call.services.cluster.people.everybody())
+        items=tuple(show(context, principal) for principal in context.services.cluster.people.everybody())
     )
 
 
-async def add(call: Call) -> UserView:
-    """``POST /v1/users``: add a person or a robot."""
-    request: UserRequest = call.body
-    await call.services.state_writer.apply(
+async def add(context: Context, request: UserRequest) -> UserView:
+    """Add a person or a robot."""
+    await context.writer.apply(
         AddPrincipal(
-            at_ms=_now_ms(call),
-            actor=call.actor,
-            key=call.key,
+            at_ms=context.now_ms(),
+            actor=context.actor,
+            key=context.key,
             name=request.name,
             kind=request.kind,
             role=request.role,
@@ -58,26 +60,25 @@ async def add(call: Call) -> UserView:
             scope=_scope(request.role, request.scope),
         )
     )
-    return show(call, _named(call, request.name))
+    return show(context, _named(context, request.name))
 
 
-async def grant(call: Call) -> UserView:
-    """``POST /v1/users/{name}/grant``: set the permissions of a user."""
-    request: GrantRequest = call.body
-    principal = _named(call, call.params["name"])
+async def grant(context: Context, name: str, request: GrantRequest) -> UserView:
+    """Set the permissions of a user."""
+    principal = _named(context, name)
     name, scope = principal.name, principal.scope if request.scope is None else request.scope
-    await call.services.state_writer.apply(
+    await context.writer.apply(
         Grant(
-            at_ms=_now_ms(call),
-            actor=call.actor,
-            key=call.key,
+            at_ms=context.now_ms(),
+            actor=context.actor,
+            key=context.key,
             name=name,
             role=request.role,
             exec=request.exec,
             scope=_scope(request.role, scope),
         )
     )
-    return show(call, _named(call, name))
+    return show(context, _named(context, name))
 
 
 def _scope(role: Granted, scope: str) -> str:
@@ -91,19 +92,18 @@ def _scope(role: Granted, scope: str) -> str:
     return scope
 
 
-async def remove(call: Call) -> UserList:
-    """``DELETE /v1/users/{name}``: remove a user with all tokens; return the other users."""
-    await call.services.state_writer.apply(
-        RemovePrincipal(at_ms=_now_ms(call), actor=call.actor, key=call.key, name=call.params["name"])
+async def remove(context: Context, name: str) -> UserList:
+    """Remove a user with all tokens; return the other users."""
+    await context.writer.apply(
+        RemovePrincipal(at_ms=context.now_ms(), actor=context.actor, key=context.key, name=name)
     )
-    return await users(call)
+    return await users(context)
 
 
-async def add_credential(call: Call) -> CredentialView:
-    """``POST /v1/users/{name}/credentials``: add a token, or an invitation to get one."""
-    request: CredentialRequest = call.body
-    name, now_ms = _named(call, call.params["name"]).name, _now_ms(call)
-    reach = call.services.reach()
+async def add_credential(context: Context, name: str, request: CredentialRequest) -> CredentialView:
+    """Add a token, or an invitation to get one."""
+    name, now_ms = _named(context, name).name, context.now_ms()
+    reach = context.services.reach()
     invites = request.proof is Proof.INVITATION
     if invites and reach is None:
         raise error(Code.API_OFF)
@@ -116,12 +116,12 @@ async def add_credential(call: Call) -> CredentialView:
         now_ms + 1000 * (INVITED_S if invites else request.lasts_s),
         request.lasts_s if invites else 0,
     )
-    await call.services.state_writer.apply(
+    await context.writer.apply(
         AddCredential(
             at_ms=now_ms,
-            actor=call.actor,
-            key=call.key,
-            intent=call.intent(),
+            actor=context.actor,
+            key=context.key,
+            intent=context.intent(request),
             credential_id=record.credential_id,
             name=name,
             proof=record.proof,
@@ -136,9 +136,9 @@ async def add_credential(call: Call) -> CredentialView:
     return replace(view, endpoints=reach.endpoints, pin=reach.pin)
 
 
-async def revoke(call: Call) -> UserList:
-    """``DELETE /v1/credentials/{id}``: refuse a token from now on, and end the requests that it has open."""
-    people, credential_id = call.services.cluster.people, call.params["id"]
+async def revoke(context: Context, credential_id: str) -> UserList:
+    """Refuse a token from now on, and end the requests that it has open."""
+    people = context.services.cluster.people
     credentials = [
         credential
         for principal in people.everybody()
@@ -146,23 +146,55 @@ async def revoke(call: Call) -> UserList:
         if credential.credential_id == credential_id
     ]
     name = credentials[0].name if credentials else ""
-    await call.services.state_writer.apply(
+    await context.writer.apply(
         RevokeCredential(
-            at_ms=_now_ms(call),
-            actor=call.actor,
-            key=call.key,
-            intent=call.intent(),
+            at_ms=context.now_ms(),
+            actor=context.actor,
+            key=context.key,
+            intent=context.intent(),
             credential_id=credential_id,
             name=name,
         )
     )
-    return await users(call)
+    return await users(context)
 
 
-def show(call: Call, principal: PrincipalRecord) -> UserView:
+async def login(context: Context, request: LoginRequest) -> LoginView:
+    """Exchange an invitation for a token, whose secret the client makes and keeps."""
+    services, now_ms = context.services, context.services.clock.wall_ms()
+    principals = services.cluster.people
+    code = digest_of(request.code)
+    invitation = principals.credential(Proof.INVITATION, code, now_ms)
+    # A client that missed the answer repeats the request: the token exists, and the store knows the key.
+    credential = invitation or principals.credential(Proof.TOKEN, request.digest, now_ms)
+    principal = None if credential is None else principals.find(credential.name)
+    if credential is None or principal is None:
+        raise error(Code.INVITATION_OVER)
+    await context.writer.apply(
+        AddCredential(
+            at_ms=now_ms,
+            actor=access_of(principal).actor,
+            key=context.key,
+            intent=context.intent(request, secret=True),
+            credential_id=id_of(request.digest),
+            name=credential.name,
+            proof=Proof.TOKEN,
+            digest=request.digest,
+            expires_ms=now_ms + 1000 * credential.lasts_s,
+            instead_of=id_of(code),
+        )
+    )
+    token = principals.credential(Proof.TOKEN, request.digest, now_ms)
+    if token is None:
+        raise error(Code.INVITATION_OVER)  # revoked in the same moment
+    cluster = services.cluster.cluster.name
+    return LoginView(user=show(context, principal), cluster=cluster, expires_ms=token.expires_ms)
+
+
+def show(context: Context, principal: PrincipalRecord) -> UserView:
     """Return the view of a user."""
-    now_ms = _now_ms(call)
-    used_ms = call.services.cluster.people.used_ms
+    now_ms = context.now_ms()
+    used_ms = context.services.cluster.people.used_ms
     credentials = tuple(
         replace(_credential(credential, now_ms), used_ms=used_ms.get(credential.credential_id))
         for credential in principal.credentials
@@ -188,12 +220,8 @@ def _credential(credential: CredentialRecord, now_ms: int) -> CredentialView:
     )
 
 
-def _named(call: Call, name: str) -> PrincipalRecord:
-    principal = call.services.cluster.people.find(name)
+def _named(context: Context, name: str) -> PrincipalRecord:
+    principal = context.services.cluster.people.find(name)
     if principal is None:
         raise error(Code.USER_NOT_FOUND, name=name)
     return principal
-
-
-def _now_ms(call: Call) -> int:
-    return call.services.clock.wall_ms()

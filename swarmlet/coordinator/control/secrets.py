@@ -1,8 +1,7 @@
-"""Handlers for secrets. Values are accepted and sent to nodes; no answer contains one."""
+"""Sets, lists and removes secrets. Values are accepted and sent to nodes; no answer contains one."""
 
 from __future__ import annotations
 
-import asyncio
 import hmac
 import re
 from collections.abc import Container, Sequence
@@ -11,36 +10,33 @@ from operator import attrgetter
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context, Reader
 from swarmlet.coordinator.sealing.armour import SealError
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.store.commands import RotateDataKey
-from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import RemoveSecret, SetSecret
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.oci import registry_names
 from swarmlet.model.records import SecretRecord
 from swarmlet.model.requests import SecretRequest
 from swarmlet.model.spec import CALLED, REGISTRY, Secret, Step
-from swarmlet.model.uploads import KeyView, SecretList, SecretView
+from swarmlet.model.uploads import SecretList, SecretView
 from swarmlet.model.workload import WorkloadSpec
 
 #: A registry in the name of an image, with the registry's port if it has one.
 _HOST = r"\A[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?(:[0-9]{1,5})?\Z"
 
 
-async def secrets(call: Call) -> SecretList:
-    """``GET /v1/secrets``: the names of secrets, and the workloads that use them."""
-    records = await call.services.store.read(queries.secrets)
+async def listing(context: Context) -> SecretList:
+    """List the names of secrets, and the workloads that use them."""
+    records = await context.reader.read(queries.secrets)
     return SecretList(
         items=tuple(_view(list(versions)) for _, versions in groupby(records, attrgetter("name")))
     )
 
 
-async def put(call: Call) -> SecretView:
-    """``PUT /v1/secrets/{name}``: set a secret, and send it to the workloads that use it."""
-    request: SecretRequest = call.body
-    name, now_ms = call.params["name"], call.services.clock.wall_ms()
+async def put(context: Context, name: str, request: SecretRequest) -> SecretView:
+    """Set a secret, and send it to the workloads that use it."""
+    now_ms = context.now_ms()
     host = name.removeprefix(REGISTRY)
     if not (re.search(CALLED, name) or (host != name and re.search(_HOST, host))):
         detail = f"a secret cannot be called {name[:63]!r}: small letters, digits and inner . _ -"
@@ -48,32 +44,32 @@ async def put(call: Call) -> SecretView:
     if host != name and not _is_login(request.value):
         detail = f"the login of a registry is one line with  USER:PASSWORD, and the value for {host} is not"
         raise invalid_request(detail, f"stratoswarm secret set {name}  asks for it")
-    record = await call.services.store.read(queries.secret, name)
-    is_same = record is not None and _is_same(call, record, request.value)
+    record = await context.reader.read(queries.secret, name)
+    is_same = record is not None and _is_same(context, record, request.value)
     if record is None and request.dry_run:
         return SecretView(name=name, set_ms=0, set_by="", used_by=())
     if request.dry_run or (is_same and not request.update):
-        return replace(await _read_view(call, name), is_same=is_same)
+        return replace(await _read_view(context, name), is_same=is_same)
     if record is None or not is_same:
         version = now_ms if record is None else max(now_ms, record.version + 1)
         record = SecretRecord(
-            name, version, call.services.keys.seal(request.value, "secret", name), call.actor
+            name, version, context.services.keys.seal(request.value, "secret", name), context.actor
         )
-    result = await call.services.state_writer.apply(
+    result = await context.writer.apply(
         SetSecret(
             at_ms=now_ms,
-            actor=call.actor,
-            key=call.key,
-            intent=call.intent(secret=True),
+            actor=context.actor,
+            key=context.key,
+            intent=context.intent(request, secret=True),
             name=name,
             version=record.version,
             value=record.value,
             update=request.update,
         )
     )
-    rows = map(call.services.cluster.workloads.get, result.workloads)
+    rows = map(context.services.cluster.workloads.get, result.workloads)
     updated = tuple(sorted(row.spec.name for row in rows if row is not None))
-    view = await _read_view(call, name)
+    view = await _read_view(context, name)
     return replace(view, updated=updated, is_same=is_same)
 
 
@@ -83,49 +79,30 @@ def _is_login(value: bytes) -> bool:
     return bool(user and password) and not {*b"\r\n\0"} & {*user, *password}
 
 
-def _is_same(call: Call, record: SecretRecord, value: bytes) -> bool:
+def _is_same(context: Context, record: SecretRecord, value: bytes) -> bool:
     """Return whether a secret has this value already: setting the same value again causes no update."""
     try:
-        return hmac.compare_digest(call.services.keys.unseal(record.value, "secret", record.name), value)
+        return hmac.compare_digest(context.services.keys.unseal(record.value, "secret", record.name), value)
     except SealError:
         return False
 
 
-async def remove(call: Call) -> SecretView:
-    """``DELETE /v1/secrets/{name}``: remove a secret that no workload needs."""
-    name = call.params["name"]
-    view = await _read_view(call, name)
-    await call.services.state_writer.apply(
-        RemoveSecret(at_ms=call.services.clock.wall_ms(), actor=call.actor, key=call.key, name=name)
+async def remove(context: Context, name: str) -> SecretView:
+    """Remove a secret that no workload needs."""
+    view = await _read_view(context, name)
+    await context.writer.apply(
+        RemoveSecret(at_ms=context.services.clock.wall_ms(), actor=context.actor, key=context.key, name=name)
     )
     return view
 
 
-async def turn_key(call: Call) -> KeyView:
-    """``POST /v1/cluster/key``: seal with a new key from now on; earlier keys still open what they sealed."""
-    services = call.services
-    try:
-        await asyncio.to_thread(services.keys.turn, services.keep_keys)
-    except OverflowError as overflow:
-        detail = f"{overflow}, which is the most that it can have"
-        raise invalid_request(detail, "stratoswarm cluster status") from None
-    await services.state_writer.apply(
-        RotateDataKey(at_ms=services.clock.wall_ms(), actor=call.actor, key=call.key, intent=call.intent())
-    )
-    workloads = (row for row in services.cluster.workloads.values() if not row.stopping)
-    return KeyView(
-        secrets=tuple(dict.fromkeys(record.name for record in await services.store.read(queries.secrets))),
-        workloads=tuple(sorted({row.spec.name for row in workloads if row.env is not None})),
-    )
-
-
 async def with_secrets(
-    store: Store, spec: WorkloadSpec, renewed: Container[str] = (), now_ms: int = 0
+    reader: Reader, spec: WorkloadSpec, renewed: Container[str] = (), now_ms: int = 0
 ) -> WorkloadSpec:
     """Return a specification with the current versions of its secrets.
 
     Args:
-        store: Has the secrets.
+        reader: Has the secrets.
         spec: The specification.
         renewed: Secrets that count as set at ``now_ms``.
         now_ms: The cluster's time.
@@ -135,7 +112,7 @@ async def with_secrets(
     """
     # The registry login of an earlier version is looked up again.
     names = [secret.name for secret in spec.secrets if not secret.name.startswith(REGISTRY)]
-    records = [(name, await store.read(queries.secret, name)) for name in names]
+    records = [(name, await reader.read(queries.secret, name)) for name in names]
     for name, record in records:
         if record is None and name not in renewed:
             raise error(Code.SECRET_UNKNOWN, name=name)
@@ -147,12 +124,12 @@ async def with_secrets(
     images = (user.image for user in users if user.image is not None and user.pushed is None)
     for hosts in dict.fromkeys(map(registry_names, images)):
         logins = [REGISTRY + host for host in hosts]
-        secrets += [Secret(login) for login in logins if await store.read(queries.secret, login)][:1]
+        secrets += [Secret(login) for login in logins if await reader.read(queries.secret, login)][:1]
     return replace(spec, secrets=tuple(dict.fromkeys(secrets)))
 
 
-async def _read_view(call: Call, name: str) -> SecretView:
-    versions = await call.services.store.read(queries.secrets, name)
+async def _read_view(context: Context, name: str) -> SecretView:
+    versions = await context.reader.read(queries.secrets, name)
     if not versions:
         raise error(Code.SECRET_UNKNOWN, name=name)
     return _view(versions)

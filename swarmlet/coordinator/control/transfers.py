@@ -1,21 +1,21 @@
-"""Handlers that back up, restore and move volumes. Each is recorded before it begins."""
+"""Backs up, restores and moves volumes. Each transfer is recorded before it begins."""
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.call import Call
 from swarmlet.coordinator.control.contents import refuse_missing
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy, file_volumes
 from swarmlet.coordinator.control.deployments.applications import pool_of
 from swarmlet.coordinator.control.images import pull_rules
-from swarmlet.coordinator.control.node_streams import Upgrade
-from swarmlet.coordinator.control.scaling import replica_to_move
+from swarmlet.coordinator.control.workloads.scaling import replica_to_move
+from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.nodes.image_requests import fetch_image
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store.backup_records import INTO_FOLDER
@@ -31,10 +31,8 @@ from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import FetchTarget, InstallTarget, Owner, ReceiveTarget
 from swarmlet.model.backups import (
     VOLUMES,
-    BackedUpRequest,
     BackupPlan,
     BackupRequest,
-    ExportRequest,
     FetchRequest,
     MoveRequest,
     RestorePlan,
@@ -52,39 +50,46 @@ from swarmlet.model.workload import WorkloadSpec
 Places = dict[str, list[Owner]]
 
 
-def _steps(call: Call) -> Steps:
-    return call.services.transfers.steps
+class _Placed(NamedTuple):
+    """The name under which nodes have received the volumes of a restore, and these nodes."""
+
+    transfer: str
+    places: Places
 
 
-async def transfers(call: Call) -> TransferList:
-    """``GET /v1/transfers``: the backups, restores and moves under way, and the last ended ones."""
-    return TransferList(items=call.services.transfers.jobs.views())
+def _steps(context: Context) -> Steps:
+    return context.services.transfers.steps
 
 
-async def _record(call: Call, name: str, action: str, node: str = "") -> None:
+async def listing(context: Context) -> TransferList:
+    """List the backups, restores and moves under way, and the last ended ones."""
+    return TransferList(items=context.services.transfers.jobs.views())
+
+
+async def _record(context: Context, name: str, action: str, node: str = "") -> None:
     """Record who copies the volumes of an application."""
-    now_ms = call.services.clock.wall_ms()
-    await call.services.state_writer.apply(
+    now_ms = context.services.clock.wall_ms()
+    await context.writer.apply(
         EnterReplica(
-            at_ms=now_ms, actor=call.actor, workload_id="", name=name, replica=0, node=node, program=action
+            at_ms=now_ms, actor=context.actor, workload_id="", name=name, replica=0, node=node, program=action
         )
     )
 
 
 def _start(
-    call: Call, name: str, workloads: Iterable[str], work: Callable[[Job], Awaitable[None]]
+    context: Context, name: str, workloads: Iterable[str], work: Callable[[Job], Awaitable[None]]
 ) -> TransferList:
-    jobs = call.services.transfers.jobs
-    return TransferList(items=((jobs.find(call.key) or jobs.start(call.key, name, workloads, work)).view,))
-
-
-def _application(call: Call, reference: str) -> Application:
-    """Return the application with this name, or else that of the workload with this name."""
-    cluster = call.services.cluster
-    named = application_named(cluster, reference) or application_named(cluster, to_node_name(reference) or "")
-    return named or application_of(
-        cluster, lookup.workload(dataclasses.replace(call, params={"ref": reference}))
+    jobs = context.services.transfers.jobs
+    return TransferList(
+        items=((jobs.find(context.key) or jobs.start(context.key, name, workloads, work)).view,)
     )
+
+
+def _application(context: Context, reference: str) -> Application:
+    """Return the application with this name, or else that of the workload with this name."""
+    cluster = context.services.cluster
+    named = application_named(cluster, reference) or application_named(cluster, to_node_name(reference) or "")
+    return named or application_of(cluster, lookup.workload(context, reference))
 
 
 def _names(application: Application) -> list[str]:
@@ -94,104 +99,99 @@ def _names(application: Application) -> list[str]:
 # ---- backups
 
 
-async def backup_plan(call: Call) -> BackupPlan:
-    """``GET /v1/backups/{ref}``: who sends the parts of an application's backup."""
-    application = _application(call, call.params["ref"])
-    call.services.transfers.jobs.refuse_busy(_names(application))
-    sources = tuple(backups.senders(_steps(call), application))
+async def backup_plan(context: Context, ref: str) -> BackupPlan:
+    """Return who sends the parts of an application's backup."""
+    application = _application(context, ref)
+    context.services.transfers.jobs.refuse_busy(_names(application))
+    sources = tuple(backups.senders(_steps(context), application))
     now_ms, warnings = (
-        call.services.clock.wall_ms(),
-        backups.backup_warnings(call.services.cluster, application),
+        context.services.clock.wall_ms(),
+        backups.backup_warnings(context.services.cluster, application),
     )
     return BackupPlan(name=application.name, sources=sources, now_ms=now_ms, warnings=warnings)
 
 
-async def export(call: Call) -> Upgrade:
-    """``POST /v1/backups/{ref}/export``: join the caller with one sender, by ``transfer/messages.py``."""
-    request: ExportRequest = call.body
-    application = _application(call, call.params["ref"])
-    sender = backups.senders(_steps(call), application).get(request.source)
+async def export(context: Context, ref: str, source: str) -> Upgrade:
+    """Join the caller with one sender, by ``transfer/messages.py``."""
+    application = _application(context, ref)
+    sender = backups.senders(_steps(context), application).get(source)
     if sender is None:
-        detail = f"{request.source} has no volume of {application.name} now"
+        detail = f"{source} has no volume of {application.name} now"
         raise invalid_request(detail, "run the same command again")
-    await _record(call, application.name, "volume backup", request.source)
+    await _record(context, application.name, "volume backup", source)
     return Upgrade(sender())
 
 
-async def backed_up(call: Call) -> TransferList:
-    """``POST /v1/backups/{ref}/done``: record that the caller has a whole backup."""
-    request: BackedUpRequest = call.body
-    await backups.mark_backed_up(_steps(call), _application(call, call.params["ref"]), request.made_ms)
+async def backed_up(context: Context, ref: str, made_ms: int) -> TransferList:
+    """Record that the caller has a whole backup."""
+    await backups.mark_backed_up(_steps(context), _application(context, ref), made_ms)
     return TransferList(items=())
 
 
-async def back_up(call: Call) -> TransferList:
-    """``POST /v1/backups/{ref}``: begin a backup into a folder that a node lends."""
-    request: BackupRequest = call.body
-    application = _application(call, call.params["ref"])
-    lender = backups.lender_of(call.services.cluster, request)
-    await _record(call, application.name, INTO_FOLDER + request.folder, lender.name)
-    work = partial(backups.back_up, _steps(call), application, request)
-    return _start(call, f"the backup of {application.name}", _names(application), work)
+async def back_up(context: Context, ref: str, request: BackupRequest) -> TransferList:
+    """Begin a backup into a folder that a node lends."""
+    application = _application(context, ref)
+    lender = backups.lender_of(context.services.cluster, request)
+    await _record(context, application.name, INTO_FOLDER + request.folder, lender.name)
+    work = partial(backups.back_up, _steps(context), application, request)
+    return _start(context, f"the backup of {application.name}", _names(application), work)
 
 
 # ---- restores
 
 
-async def fetch(call: Call) -> Upgrade:
-    """``POST /v1/backups/{ref}/fetch``: join the caller with the sender of a backup in a lent folder."""
-    request: FetchRequest = call.body
-    name = call.params["ref"][:255]
-    lender = backups.lender_of(call.services.cluster, request)
-    await _record(call, name, f"volume restore --folder {request.folder}", lender.name)
-    return Upgrade(call.services.members.open_stream(lender.node_uid, FetchTarget(name, request.folder)))
+async def fetch(context: Context, ref: str, request: FetchRequest) -> Upgrade:
+    """Join the caller with the sender of a backup in a lent folder."""
+    name = ref[:255]
+    lender = backups.lender_of(context.services.cluster, request)
+    await _record(context, name, f"volume restore --folder {request.folder}", lender.name)
+    return Upgrade(context.services.members.open_stream(lender.node_uid, FetchTarget(name, request.folder)))
 
 
-async def receive(call: Call) -> Upgrade:
-    """``POST /v1/nodes/{ref}/transfers/{name}``: join the caller with the receiver of a restore on a node."""
-    node = await lookup.member(call)
-    return Upgrade(call.services.members.open_stream(node.node_uid, ReceiveTarget(call.params["name"])))
+async def receive(context: Context, ref: str, name: str) -> Upgrade:
+    """Join the caller with the receiver of a restore on a node."""
+    node = await lookup.member(context, ref)
+    return Upgrade(context.services.members.open_stream(node.node_uid, ReceiveTarget(name)))
 
 
-async def restore(call: Call) -> RestorePlan | TransferList:
-    """``POST /v1/restores``: choose the nodes for a restore, or begin it once its volumes are there."""
-    request: RestoreRequest = call.body
-    cluster, deployment = call.services.cluster, request.deployment
-    if repeated := call.services.transfers.jobs.find(call.key):
+async def restore(context: Context, request: RestoreRequest) -> RestorePlan | TransferList:
+    """Choose the nodes for a restore, or begin it once its volumes are there."""
+    cluster, deployment = context.services.cluster, request.deployment
+    if repeated := context.services.transfers.jobs.find(context.key):
         return TransferList(items=(repeated.view,))
-    specs = await deploy.checked_specs(call, deployment)
+    specs = await deploy.checked_specs(context, deployment)
     if not specs:
         raise invalid_request("the restore has no workload", "restore another backup")
     file_volumes.refuse_plain(deployment.workloads, specs, request.trees)
     name = deployment.app or specs[0].name
     owners = restore_plans.owners_of(cluster, specs, request.trees)
-    call.services.transfers.jobs.refuse_busy(spec.name for spec in specs)
+    context.services.transfers.jobs.refuse_busy(spec.name for spec in specs)
     if not request.replace:
         restore_plans.refuse_present(cluster, pool_of(cluster), specs, owners, only=request.only)
     transfer = to_node_name(f"restore-{name}") or ""
     if deployment.dry_run:
-        wanted = lookup.member_named(call, request.node) if request.node else None
+        wanted = lookup.member_named(context, request.node) if request.node else None
         nodes = restore_plans.nodes_for(cluster, pool_of(cluster), specs, owners, wanted)
         if request.only:
             restore_plans.refuse_parting(cluster, specs, owners, nodes)
         return RestorePlan(name=transfer, nodes={tree: node.name for tree, node in nodes.items()})
-    await refuse_missing(call.services, specs)
+    await refuse_missing(context.services, specs)
     places: Places = {}
     for tree in sorted(owners.keys() & request.nodes.keys()):
-        places.setdefault(lookup.member_named(call, request.nodes[tree]).node_uid, []).append(owners[tree])
-    await _record(call, name, "volume restore", ", ".join(sorted({*request.nodes.values()}))[:255])
-    work = partial(_restore, call, specs, transfer, places)
-    return _start(call, f"the restore of {name}", (spec.name for spec in specs), work)
+        places.setdefault(lookup.member_named(context, request.nodes[tree]).node_uid, []).append(owners[tree])
+    await _record(context, name, "volume restore", ", ".join(sorted({*request.nodes.values()}))[:255])
+    work = partial(_restore, context, request, specs, _Placed(transfer, places))
+    return _start(context, f"the restore of {name}", (spec.name for spec in specs), work)
 
 
 async def _restore(
-    call: Call, specs: Sequence[WorkloadSpec], transfer: str, places: Places, job: Job
+    context: Context, request: RestoreRequest, specs: Sequence[WorkloadSpec], placed: _Placed, job: Job
 ) -> None:
     """Exchange the volumes and deploy, while nothing runs: no other version may see the restored data."""
-    steps, cluster = _steps(call), call.services.cluster
-    request: RestoreRequest = call.body
+    steps, cluster = _steps(context), context.services.cluster
+    transfer, places = placed
     is_kept = request.only and any(restore_plans.current_workload(cluster, spec) for spec in specs)
-    found = () if is_kept else await _fetch_images(call, specs, places, job)
+    found = () if is_kept else await _fetch_images(context, request, specs, places, job)
     rows = list(filter(None, (restore_plans.current_workload(cluster, spec) for spec in specs)))
     replicas = [(row.workload_id, number) for row in rows for number in row.numbers]
     restored: list[str] = []
@@ -216,8 +216,7 @@ async def _restore(
                     for row in rows
                 )
             else:
-                body = replace(request.deployment, found=found)
-                items = (await deploy.deploy(dataclasses.replace(call, body=body))).items
+                items = (await deploy.deploy(context, replace(request.deployment, found=found))).items
             await steps.repeat_awaited(change.workload_id for change in items if change.workload_id)
             await steps.begin_waiting(() if is_kept else (row.workload_id for row in rows))
     except SwarmletError as failure:
@@ -233,14 +232,13 @@ async def _restore(
 
 
 async def _fetch_images(
-    call: Call, specs: Sequence[WorkloadSpec], places: Places, job: Job
+    context: Context, request: RestoreRequest, specs: Sequence[WorkloadSpec], places: Places, job: Job
 ) -> tuple[Finding, ...]:
     """Bring the images of a restore to the nodes of its volumes; return the digests that they go by.
 
     Raises:
         SwarmletError: A node cannot have an image.
     """
-    request: RestoreRequest = call.body
     found: list[Finding] = []
     for spec in specs:
         found += (
@@ -253,14 +251,15 @@ async def _fetch_images(
             uid for uid in places for owner in places[uid] if spec.together or owner.workload == spec.name
         }
         for node_uid in nodes if spec.kind.needs_engine else ():
-            job.report(f"{call.services.cluster.called(node_uid)} fetches the images")
-            fetched = await fetch_image(call.services.members, node_uid, pinned)
+            job.report(f"{context.services.cluster.called(node_uid)} fetches the images")
+            fetched = await fetch_image(context.services.members, node_uid, pinned)
             if fetched.failure is not None:
                 raise fetched.failure
             if (request.identities or {}).get(spec.own_name, fetched.identity) != fetched.identity:
                 job.warn(
                     f"{spec.own_name} gets another image than the one that wrote its data: {spec.image} came"
-                    f" from no registry, and means another one on {call.services.cluster.called(node_uid)}."
+                    " from no registry, and means another one on"
+                    f" {context.services.cluster.called(node_uid)}."
                     " To keep an image in backups, deploy it after  stratoswarm image push IMAGE"
                 )
     return tuple(found)
@@ -269,34 +268,35 @@ async def _fetch_images(
 # ---- moves
 
 
-async def move(call: Call) -> TransferList:
-    """``POST /v1/moves``: begin to move work with its volumes; the list is empty if it has none."""
-    request: MoveRequest = call.body
-    if repeated := call.services.transfers.jobs.find(call.key):
+async def move(context: Context, request: MoveRequest) -> TransferList:
+    """Begin to move work with its volumes; the list is empty if it has none."""
+    if repeated := context.services.transfers.jobs.find(context.key):
         return TransferList(items=(repeated.view,))
-    cluster, node = call.services.cluster, lookup.member_named(call, request.node)
-    units = _requested_units(call, request, node) if request.workload else move_plans.units_on(cluster, node)
+    cluster, node = context.services.cluster, lookup.member_named(context, request.node)
+    units = (
+        _requested_units(context, request, node) if request.workload else move_plans.units_on(cluster, node)
+    )
     if not units:
         return TransferList(items=())
     workloads = [row.spec.name for unit in units for row, _ in unit.members]
-    call.services.transfers.jobs.refuse_busy(workloads)
+    context.services.transfers.jobs.refuse_busy(workloads)
     pool, wanted = pool_of(cluster), node if request.workload else None
     moves = [(unit, move_plans.target_for(cluster, pool, unit, wanted)) for unit in units]
     for unit, target in moves:
-        await _record(call, unit.name, f"migrate --to {target.name}", unit.source.name)
+        await _record(context, unit.name, f"migrate --to {target.name}", unit.source.name)
 
     async def work(job: Job) -> None:
         for unit, target in moves:
-            await Move(_steps(call), unit, target, job).run()
+            await Move(_steps(context), unit, target, job).run()
         if not request.workload:
-            await _drain(call, node)
+            await _drain(context, node)
 
     name = f"the move of {units[0].name}" if request.workload else f"the drain of {node.name}"
-    return _start(call, name, workloads, work)
+    return _start(context, name, workloads, work)
 
 
-def _requested_units(call: Call, request: MoveRequest, target: NodeRecord) -> list[Unit]:
-    cluster = call.services.cluster
+def _requested_units(context: Context, request: MoveRequest, target: NodeRecord) -> list[Unit]:
+    cluster = context.services.cluster
     application = application_named(cluster, to_node_name(request.workload) or "")
     if application and any(row.stopping for row in application.workloads):
         name = application.name
@@ -308,7 +308,7 @@ def _requested_units(call: Call, request: MoveRequest, target: NodeRecord) -> li
             f"{name} is stopped, and only what runs can show that it works after a move", hint
         )
     row = next((row for row in application.workloads if row.spec.together), None) if application else None
-    row = row or lookup.workload(dataclasses.replace(call, params={"ref": request.workload}))
+    row = row or lookup.workload(context, request.workload)
     if not row.spec.keeps_volumes:
         return []
     unit = move_plans.unit_of(cluster, row, 0 if row.spec.together else replica_to_move(row, request.replica))
@@ -326,16 +326,16 @@ def _requested_units(call: Call, request: MoveRequest, target: NodeRecord) -> li
     return [] if unit is None else [unit]
 
 
-async def _drain(call: Call, node: NodeRecord) -> None:
+async def _drain(context: Context, node: NodeRecord) -> None:
     """Drain a node whose volumes have moved, unless it got new ones meanwhile."""
-    cluster = call.services.cluster
+    cluster = context.services.cluster
     if new := move_plans.units_on(cluster, cluster.nodes[node.node_uid]):
         detail = f"{new[0].name} has begun on {node.name} meanwhile, with volumes"
         raise invalid_request(detail, f"stratoswarm nodes drain {node.name}")
-    await call.services.state_writer.apply(
+    await context.writer.apply(
         SetAvailability(
-            at_ms=call.services.clock.wall_ms(),
-            actor=call.actor,
+            at_ms=context.services.clock.wall_ms(),
+            actor=context.actor,
             node_uid=node.node_uid,
             availability=Availability.DRAINING,
         )

@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.nodes.node_stream import read_answer
 from swarmlet.coordinator.scheduling.volume_affinity import at_home
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -29,9 +29,9 @@ from swarmlet.model.volumes import Kept, Key, NodeVolumes, key_of
 _ANSWER_S = 60.0
 
 
-async def volumes(call: Call) -> VolumeList:
-    """``GET /v1/volumes``: all volumes, with current sizes from the nodes that answer."""
-    cluster = call.services.cluster
+async def listing(context: Context) -> VolumeList:
+    """List all volumes, with current sizes from the nodes that answer."""
+    cluster = context.services.cluster
     # A node reports a new volume within seconds; a workload that runs there shows the volume at once.
     running_on = {
         record.node_uid
@@ -45,7 +45,7 @@ async def volumes(call: Call) -> VolumeList:
 
     async def kept_on(node: NodeRecord) -> NodeVolumes:
         try:
-            return await _request(call, node, VolumesTarget())
+            return await _request(context, node, VolumesTarget())
         except SwarmletError as failure:
             silent[node.name] = str(failure.fields.get("detail") or failure)
             return NodeVolumes(volumes_of(node))
@@ -66,42 +66,39 @@ async def volumes(call: Call) -> VolumeList:
     return VolumeList(items=tuple(items), silent=silent)
 
 
-async def remove(call: Call) -> VolumeList:
-    """``DELETE /v1/nodes/{ref}/volumes/{workload}/{replica}/{name}``: remove a volume that nothing uses.
+async def remove(context: Context, ref: str, key: Key) -> VolumeList:
+    """Remove a volume that nothing uses from a node.
 
     Removing a lost volume is the decision to begin without it; its node may be away or removed.
     """
-    node, cluster = await lookup.node(call), call.services.cluster
-    workload, number, name = (call.params[part] for part in ("workload", "replica", "name"))
-    if not number.isdecimal():
-        raise error(Code.VOLUME_NOT_FOUND, name=f"{name} of replica {number[:20]} of {workload}")
-    key = workload, int(number), name
+    node, cluster = await lookup.node(context, ref), context.services.cluster
+    workload, replica, name = key
     volume = cluster.homes.copies(key).get(node.node_uid, Kept(*key))
     if not volume.lost:
-        await lookup.member(call)
+        await lookup.member(context, ref)
     view = _view(cluster, node, volume)
     if view.used_by is not None:
-        raise error(Code.VOLUME_IN_USE, name=name, workload=workload, replica=number)
+        raise error(Code.VOLUME_IN_USE, name=name, workload=workload, replica=str(replica))
     _refuse_older_copy(cluster, node, volume)
     record = EnterReplica(
-        at_ms=call.services.clock.wall_ms(),
-        actor=call.actor,
+        at_ms=context.services.clock.wall_ms(),
+        actor=context.actor,
         workload_id="",
         name=workload,
-        replica=key[1],
+        replica=replica,
         node=node.name,
         program=f"volume rm {name}",
     )
     if node.state not in PAST:
-        await call.services.state_writer.apply(record)
+        await context.writer.apply(record)
         try:
-            await _request(call, node, VolumesTarget(key))
+            await _request(context, node, VolumesTarget(key))
         except SwarmletError as failure:
             if not volume.lost or failure.code not in {Code.NODE_UNREACHABLE, Code.VOLUME_NOT_FOUND}:
                 raise
     forget = tuple(dict.fromkeys((node.node_uid, *outdated_with(cluster, node, volume))))
-    now_ms = call.services.clock.wall_ms()
-    await call.services.state_writer.apply(replace(record, at_ms=now_ms, volume=name, forget=forget))
+    now_ms = context.services.clock.wall_ms()
+    await context.writer.apply(replace(record, at_ms=now_ms, volume=name, forget=forget))
     return VolumeList(items=(view,))
 
 
@@ -121,12 +118,12 @@ def _refuse_older_copy(cluster: ClusterState, node: NodeRecord, volume: Kept) ->
             )
 
 
-async def _request(call: Call, node: NodeRecord, target: VolumesTarget) -> NodeVolumes:
+async def _request(context: Context, node: NodeRecord, target: VolumesTarget) -> NodeVolumes:
     """Send a request about volumes to a node, and return the volumes that it has afterwards."""
     try:
         async with (
             asyncio.timeout(_ANSWER_S),
-            call.services.members.open_stream(node.node_uid, target) as node_stream,
+            context.services.members.open_stream(node.node_uid, target) as node_stream,
         ):
             return msgspec.msgpack.decode(await read_answer(node_stream), type=NodeVolumes)
     except (TimeoutError, msgspec.MsgspecError, UnicodeDecodeError) as failure:
@@ -172,11 +169,11 @@ def _names_in_application(cluster: ClusterState, name: str) -> tuple[str, str]:
 # ---- volumes that are left behind
 
 
-async def leave(call: Call, node: NodeRecord, hint: str, *, agreed: bool) -> None:
+async def leave(context: Context, node: NodeRecord, hint: str, *, agreed: bool) -> None:
     """Let the replicas whose volumes are on a node start elsewhere, with empty volumes.
 
     Args:
-        call: The request that moves the replicas away.
+        context: The sender who moves the replicas away.
         node: The node.
         hint: A way to move them without a loss.
         agreed: Whether the user agreed to leave the volumes behind.
@@ -184,7 +181,7 @@ async def leave(call: Call, node: NodeRecord, hint: str, *, agreed: bool) -> Non
     Raises:
         SwarmletError: ``SWL-593``: there are such volumes, and the user did not agree.
     """
-    cluster = call.services.cluster
+    cluster = context.services.cluster
     replicas_here, declared = list(at_home(cluster, node.node_uid)), _declared(cluster, node)
     if (replicas_here or declared) and not agreed:
         raise left_behind(node, replicas_here, hint, declared)
@@ -194,10 +191,10 @@ async def leave(call: Call, node: NodeRecord, hint: str, *, agreed: bool) -> Non
     for workload_id, numbers in replicas.items():
         row = cluster.workloads[workload_id]
         rollout = replace(row.rollout, left=left(cluster, row, numbers), revision=row.rollout.revision + 1)
-        await call.services.state_writer.apply(
+        await context.writer.apply(
             SteerWorkload(
-                at_ms=call.services.clock.wall_ms(),
-                actor=call.actor,
+                at_ms=context.services.clock.wall_ms(),
+                actor=context.actor,
                 steer=Steer(workload_id, row.version, rollout),
             )
         )

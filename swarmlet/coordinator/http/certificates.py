@@ -15,7 +15,7 @@ from swarmlet.clock import Clock
 from swarmlet.coordinator.authority import api_authority
 from swarmlet.coordinator.authority.api_authority import LEAF_MS, ApiAuthority
 from swarmlet.coordinator.authority.keys import Keys
-from swarmlet.coordinator.control.call import Reach
+from swarmlet.coordinator.control.context import Reach
 from swarmlet.link.tls import Context, node_context, server_context
 from swarmlet.model.address import parse_address
 

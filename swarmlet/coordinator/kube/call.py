@@ -10,7 +10,7 @@ import msgspec
 from aiohttp import web
 
 from swarmlet.coordinator.control.access.roles import Role
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.kube.protocol.resources import OBJECTS, Resource
 
 
@@ -20,8 +20,7 @@ class KubeCall:
 
     Attributes:
         request: The request; its body is unread.
-        call: The sender and the services, for the handlers of the admin API. It has no parameters, query or
-            body; a change has a random idempotency key.
+        context: The sender and the services, for operations; a change has a random idempotency key.
         resource: The kind of object.
         namespace: Empty for all namespaces, and for kinds that have none.
         name: Empty for the collection.
@@ -29,7 +28,7 @@ class KubeCall:
     """
 
     request: web.Request
-    call: Call
+    context: Context
     resource: Resource
     namespace: str = ""
     name: str = ""

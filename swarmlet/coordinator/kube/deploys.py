@@ -13,7 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.access.roles import Role
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.deploy import TRIES
 from swarmlet.coordinator.kube import mirror
 from swarmlet.coordinator.kube.conversion import affected, converted, digest_of
@@ -45,33 +45,33 @@ def _is_pruned(key: Key, record: Record) -> bool:
     return key.kind in WORKLOAD_KINDS or (record.is_from_deploy and key.kind not in _LASTING)
 
 
-def _may_use(call: Call, key: Key) -> bool:
-    return key.kind != "Secret" or call.role >= Role.ADMIN
+def _may_use(context: Context, key: Key) -> bool:
+    return key.kind != "Secret" or context.role >= Role.ADMIN
 
 
-async def usable(call: Call, namespace: str, *, prune: bool) -> ObjectList:
+async def usable(context: Context, namespace: str, *, prune: bool) -> ObjectList:
     """Return the objects of a namespace that run nothing; with ``prune`` only those that it leaves."""
     return ObjectList(
         items=tuple(
             record.manifest
-            for key, record in (await records_of(call)).items()
-            if key.namespace == namespace and key.kind not in WORKLOAD_KINDS and _may_use(call, key)
+            for key, record in (await records_of(context)).items()
+            if key.namespace == namespace and key.kind not in WORKLOAD_KINDS and _may_use(context, key)
             if not (prune and _is_pruned(key, record))
         )
     )
 
 
-async def prune(call: Call, namespace: str) -> None:
+async def prune(context: Context, namespace: str) -> None:
     """Remove the records that ``--prune`` would, so that nothing of a stopped application starts again."""
-    async with lock_of(call):
-        stored, staging = dict(await records_of(call)), Staging(call, is_dry_run=False)
+    async with lock_of(context):
+        stored, staging = dict(await records_of(context)), Staging(context, is_dry_run=False)
         for key, record in stored.items():
             if key.namespace == namespace and _is_pruned(key, record):
                 staging.records[key] = None
         await staging.commit(namespace_key(namespace), stored)
 
 
-async def deploy(call: Call, namespace: str, request: ObjectsRequest) -> DeploymentView:
+async def deploy(context: Context, namespace: str, request: ObjectsRequest) -> DeploymentView:
     """Store objects and deploy their workloads by one command.
 
     Raises:
@@ -80,15 +80,15 @@ async def deploy(call: Call, namespace: str, request: ObjectsRequest) -> Deploym
     if request.deployment.app != app_of(namespace) or request.deployment.dry_run:
         detail = "the deployment has to be of the namespace's application, and no dry run"
         raise invalid_request(detail, "send a dry run to  /v1/deployments")
-    manifests = {key: manifest for key, manifest in _manifests(namespace, request) if _may_use(call, key)}
-    async with lock_of(call):
+    manifests = {key: manifest for key, manifest in _manifests(namespace, request) if _may_use(context, key)}
+    async with lock_of(context):
         for tries_left in reversed(range(TRIES)):
-            stored, staging = dict(await records_of(call)), Staging(call, is_dry_run=False)
+            stored, staging = dict(await records_of(context)), Staging(context, is_dry_run=False)
             view = await _Deployment(staging, stored, namespace, request).stage(manifests)
             if await is_committed(staging.commit(namespace_key(namespace), stored), may_retry=tries_left > 0):
                 break
-        await delayed_start.plan(call)
-    items = tuple(_as_deployed(call.services.cluster, item) for item in view.items)
+        await delayed_start.plan(context)
+    items = tuple(_as_deployed(context.services.cluster, item) for item in view.items)
     return replace(view, items=items, warnings=(*view.warnings, *staging.warnings))
 
 
@@ -121,7 +121,7 @@ class _Deployment:
     ) -> None:
         self._staging, self._stored, self._namespace, self._request = staging, stored, namespace, request
         self._before = current_records(staging, stored, namespace)
-        cluster = staging.call.services.cluster
+        cluster = staging.context.services.cluster
         rows = (cluster.workloads[item] for item in cluster.names.of_app(request.deployment.app))
         self._rows = sorted((row for row in rows if not row.stopping), key=lambda row: row.created_ms)
 
@@ -161,7 +161,7 @@ class _Deployment:
         request = self._request
         earlier = self._before.get(key) if key.namespace == self._namespace else self._stored.get(key)
         record = earlier or Record(
-            manifest={}, created_ms=self._staging.call.services.clock.wall_ms(), generation=0
+            manifest={}, created_ms=self._staging.context.services.clock.wall_ms(), generation=0
         )
         has_choice = key.kind in WORKLOAD_KINDS and (request.together or request.spread)
         return replace(

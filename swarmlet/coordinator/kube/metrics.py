@@ -7,7 +7,7 @@ from typing import Final
 
 from aiohttp import web
 
-from swarmlet.coordinator.control import usages
+from swarmlet.coordinator.control.workloads import usages
 from swarmlet.coordinator.kube.call import KubeCall, json_response
 from swarmlet.coordinator.kube.mirror import find, objects_of, owners_of
 from swarmlet.coordinator.kube.protocol.selectors import selector_of
@@ -25,7 +25,7 @@ _LEASES: Final = "kube-node-lease"
 
 async def nodes(kube: KubeCall) -> web.Response:
     """Answer with the usage of the nodes that hold their lease."""
-    services, items = kube.call.services, []
+    services, items = kube.context.services, []
     views = {view["metadata"]["uid"]: view for view in await _selected(kube, "Node")}
     heartbeats = services.members.heartbeats(list(views))
     for uid, view in views.items():
@@ -39,8 +39,8 @@ async def nodes(kube: KubeCall) -> web.Response:
 
 async def lease(kube: KubeCall) -> web.Response:
     """Answer with the time of a node's last heartbeat, for ``kubectl describe node``."""
-    services = kube.call.services
-    node = await find(kube.call, Key("Node", DEFAULT, kube.name)) if kube.namespace == _LEASES else None
+    services = kube.context.services
+    node = await find(kube.context, Key("Node", DEFAULT, kube.name)) if kube.namespace == _LEASES else None
     if node is None:
         raise not_found(kube.resource, kube.name)
     spec = {"holderIdentity": kube.name}
@@ -56,7 +56,7 @@ async def pods(kube: KubeCall) -> web.Response:
         (view["metadata"]["namespace"], view["metadata"]["name"]): view
         for view in await _selected(kube, "Pod")
     }
-    owners = (await owners_of(kube.call)).by_key.values()
+    owners = (await owners_of(kube.context)).by_key.values()
     named = (((owner.key.namespace, pod.name), pod) for owner in owners for pod in replicas_of(owner))
     selected = {name: pod for name, pod in named if name in views}
     rows = list({row.workload_id: row for pod in selected.values() for row in pod.owner.rows}.values())
@@ -79,7 +79,7 @@ async def pods(kube: KubeCall) -> web.Response:
 
 
 async def _measured(kube: KubeCall, rows: list[WorkloadRecord]) -> dict[str, ReplicaUsage]:
-    return {item.assignment_id: item for item in (await usages.measure(kube.call, rows)).items}
+    return {item.assignment_id: item for item in (await usages.measure(kube.context, rows)).items}
 
 
 def _between(before: ReplicaUsage | None, after: ReplicaUsage) -> Object:
@@ -95,12 +95,12 @@ def _usage(cores: float, memory: float) -> Object:
 async def _selected(kube: KubeCall, kind: str) -> list[Object]:
     query = kube.request.query
     selector = selector_of(kind, query.get("labelSelector", ""), query.get("fieldSelector", ""))
-    views = await objects_of(kube.call, kind, kube.namespace)
+    views = await objects_of(kube.context, kind, kube.namespace)
     return [view for view in views if kube.name in {"", view["metadata"]["name"]} and selector.matches(view)]
 
 
 def _item(kube: KubeCall, view: Object, **usage: object) -> Object:
-    now = stamp(kube.call.services.clock.wall_ms())
+    now = stamp(kube.context.services.clock.wall_ms())
     metadata = {
         field: value for field, value in view["metadata"].items() if field in {"name", "namespace", "labels"}
     }

@@ -11,7 +11,7 @@ import weakref
 from collections import defaultdict
 from typing import Final, NamedTuple
 
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.kube.journal import Entry, Journal, Name
 from swarmlet.coordinator.kube.objects import Objects, Selection
 from swarmlet.coordinator.kube.owners import Owners, grouped
@@ -67,25 +67,25 @@ class Mirror:
         self._journals.clear()
         self._passes.clear()
 
-    async def owners(self, call: Call) -> Owners:
+    async def owners(self, context: Context) -> Owners:
         """Return the objects that run something."""
         if self._forgetting is not None:
             self._forgetting.cancel()
         self._forgetting = asyncio.get_running_loop().call_later(KEPT_S, self._forget)
-        records = await records_of(call)
+        records = await records_of(context)
         if self._owners is None:
-            self._owners = grouped(call.services.cluster, records)
+            self._owners = grouped(context.services.cluster, records)
         return self._owners
 
-    async def journal(self, call: Call, kind: str, selection: Selection) -> Journal:
+    async def journal(self, context: Context, kind: str, selection: Selection) -> Journal:
         """Return the journal of a kind, in which the selected objects are up to date."""
-        clock, commands, asked_s = call.services.clock, self._commands, call.services.clock.boot()
+        clock, commands, asked_s = context.services.clock, self._commands, context.services.clock.boot()
         async with self._locks[kind]:
             journal, last = self._journals.get(kind), self._passes.get((kind, selection))
             if journal and last and last.commands >= commands and asked_s - last.ended_s < _FRESH_S:
                 return journal
             commands, began_s = self._commands, clock.boot()
-            views = await self._views(call, kind, selection if journal else Selection())
+            views = await self._views(context, kind, selection if journal else Selection())
             if journal is None:
                 # In microseconds, so that no version of an earlier coordinator is taken for one of this.
                 journal = self._journals[kind] = Journal(clock.wall_ms() * 1000, views)
@@ -96,9 +96,9 @@ class Mirror:
             self._passes[kind, selection] = _Pass(commands, began_s, clock.boot())
             return journal
 
-    async def _views(self, call: Call, kind: str, selection: Selection) -> dict[Name, Object]:
-        records = await records_of(call)
-        objects = Objects(call, await self.owners(call), records, selection)
+    async def _views(self, context: Context, kind: str, selection: Selection) -> dict[Name, Object]:
+        records = await records_of(context)
+        objects = Objects(context, await self.owners(context), records, selection)
         views: dict[Name, Object] = {}
         for count, view in enumerate(objects.of_kind(kind), 1):
             name = view["metadata"].get("namespace", ""), view["metadata"]["name"]
@@ -108,7 +108,7 @@ class Mirror:
                 await asyncio.sleep(0)
         return views
 
-    async def pause(self, call: Call, kind: str, selection: Selection) -> None:
+    async def pause(self, context: Context, kind: str, selection: Selection) -> None:
         """Wait until selected objects may have changed, and the coordinator has time to compute them."""
         last = self._passes.get((kind, selection), _Pass(-1, 0.0, 0.0))
         if last.commands == self._commands:
@@ -116,19 +116,19 @@ class Mirror:
                 async with asyncio.timeout(_QUIET_S):
                     await self._changed.wait()
         due_s = last.began_s + (last.ended_s - last.began_s) / _SHARE
-        await asyncio.sleep(max(_PAUSE_S, due_s - call.services.clock.boot()))
+        await asyncio.sleep(max(_PAUSE_S, due_s - context.services.clock.boot()))
 
 
 #: The mirrors of each coordinator, by the state of the whole cluster or of a part; they end with that state.
 _mirrors: Final[weakref.WeakKeyDictionary[ClusterState, Mirror]] = weakref.WeakKeyDictionary()
 
 
-def mirror_of(call: Call) -> Mirror:
+def mirror_of(context: Context) -> Mirror:
     """Return the mirror of what the sender of a request may use."""
-    services = call.services
+    services = context.services
     if services.cluster not in _mirrors:
         mirror = _mirrors[services.cluster] = Mirror()
-        services.state_writer.on_changed(lambda _command, _result: mirror.note_command())
+        services.on_changed(lambda _command, _result: mirror.note_command())
     return _mirrors[services.cluster]
 
 
@@ -137,40 +137,40 @@ def key_for(resource: Resource, namespace: str, name: str) -> Key:
     return Key(resource.kind, name if resource.kind == "Namespace" else namespace or DEFAULT, name)
 
 
-async def owners_of(call: Call) -> Owners:
+async def owners_of(context: Context) -> Owners:
     """Return the objects that run something."""
-    return await mirror_of(call).owners(call)
+    return await mirror_of(context).owners(context)
 
 
-async def _entry(call: Call, key: Key) -> Entry | None:
+async def _entry(context: Context, key: Key) -> Entry | None:
     name = key.namespace if BY_KIND[key.kind].is_namespaced else "", key.name
-    return (await mirror_of(call).journal(call, key.kind, Selection(*name))).entries.get(name)
+    return (await mirror_of(context).journal(context, key.kind, Selection(*name))).entries.get(name)
 
 
-async def find(call: Call, key: Key) -> Object | None:
+async def find(context: Context, key: Key) -> Object | None:
     """Return an object with all its values, whoever asks; nobody may change it."""
-    entry = await _entry(call, key)
+    entry = await _entry(context, key)
     return entry.shown if entry else None
 
 
-async def require(call: Call, key: Key) -> Object:
+async def require(context: Context, key: Key) -> Object:
     """Return an object as :func:`find` does, or raise the ``StatusError`` for a missing one."""
-    found = await find(call, key)
+    found = await find(context, key)
     if found is None:
         raise not_found(BY_KIND[key.kind], key.name)
     return found
 
 
-async def has_changed_since(call: Call, key: Key, version: str) -> bool:
+async def has_changed_since(context: Context, key: Key, version: str) -> bool:
     """Return whether more than the status of an object may have changed after a ``resourceVersion``."""
-    entry = await _entry(call, key)
+    entry = await _entry(context, key)
     if entry is None or not (version.isascii() and version.isdigit() and len(version) < 20):
         return True
     return not entry.edited <= int(version) <= int(entry.shown["metadata"]["resourceVersion"])
 
 
-async def objects_of(call: Call, kind: str, namespace: str = "") -> list[Object]:
+async def objects_of(context: Context, kind: str, namespace: str = "") -> list[Object]:
     """Return the objects of a kind by namespace and name, as :func:`find` does."""
     selection = Selection(namespace)
-    entries = (await mirror_of(call).journal(call, kind, selection)).entries
+    entries = (await mirror_of(context).journal(context, kind, selection)).entries
     return [entries[name].shown for name in sorted(entries) if selection.has(*name)]

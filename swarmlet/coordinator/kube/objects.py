@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.applications import why_spread
-from swarmlet.coordinator.control.lists import Reasons
-from swarmlet.coordinator.control.published_ports import status_of
+from swarmlet.coordinator.control.workloads.published_ports import status_of
+from swarmlet.coordinator.control.workloads.status import Reasons
 from swarmlet.coordinator.kube.conversion import is_together
 from swarmlet.coordinator.kube.owners import Owner, Owners
 from swarmlet.coordinator.kube.protocol.status import Object
@@ -43,14 +43,14 @@ class Objects:
     """One pass over the cluster. It may change between two objects, and more may come than selected."""
 
     def __init__(
-        self, call: Call, owners: Owners, records: Mapping[Key, Record], selection: Selection
+        self, context: Context, owners: Owners, records: Mapping[Key, Record], selection: Selection
     ) -> None:
-        self._call = call
-        self._cluster = call.services.cluster
+        self._context = context
+        self._cluster = context.services.cluster
         self._all_owners = owners
         self._records = records
         self._selection = selection
-        self._reasons = Reasons(self._cluster, call.services.planning)
+        self._reasons = Reasons(self._cluster, context.services.planning)
 
     def of_kind(self, kind: str) -> Iterator[Object]:
         """Yield the objects of a kind; of two with one name the later one counts."""
@@ -88,7 +88,7 @@ class Objects:
 
     def _controllers(self, kinds: Collection[str]) -> Iterator[Object]:
         for owner in self._owners(kinds):
-            statuses = [status_of(self._call.services, self._reasons.explained(row)) for row in owner.rows]
+            statuses = [status_of(self._context.services, self._reasons.explained(row)) for row in owner.rows]
             yield controller_view(owner, statuses, self._why_unnamed(owner))
 
     def _why_unnamed(self, owner: Owner) -> str:
@@ -116,7 +116,7 @@ class Objects:
                     yield pod_view(replica, waits)
 
     def _nodes(self) -> Iterator[Object]:
-        services, cluster = self._call.services, self._cluster
+        services, cluster = self._context.services, self._cluster
         members = (node for node in cluster.nodes.values() if node.state not in PAST)
         nodes = {node.node_uid: node for node in members if self._selection.name in {"", node.name}}
         heartbeats, suspicions = services.members.heartbeats(list(nodes)), services.members.suspicions()
@@ -128,10 +128,10 @@ class Objects:
             )
 
     def _events(self) -> Iterator[Object]:
-        if not self._call.access.scope and self._selection.namespace in {"", DEFAULT}:
-            for happening in self._call.services.mesh.events(0, MOST):
+        if not self._context.access.scope and self._selection.namespace in {"", DEFAULT}:
+            for happening in self._context.services.mesh.events(0, MOST):
                 yield events.node_event(happening, self._cluster.called(happening.node_uid))
-        around = Objects(self._call, self._all_owners, self._records, Selection(self._selection.namespace))
+        around = Objects(self._context, self._all_owners, self._records, Selection(self._selection.namespace))
         for controller in around._controllers(WORKLOAD_KINDS - {"Pod"}):
             yield from events.controller_events(controller)
         for pod in around._pods():
@@ -148,7 +148,7 @@ class Objects:
         return (implied_namespace(name, created_ms) for name, created_ms in oldest.items())
 
     def _stored(self, kind: str) -> Iterator[Object]:
-        reach = self._call.services.reach() if kind == "Service" else None
+        reach = self._context.services.reach() if kind == "Service" else None
         host = parse_address(reach.endpoints[0]).host if reach and reach.endpoints else ""
         for key, record in list(self._records.items()):
             if key.kind == kind and self._selection.has(key.namespace, key.name):

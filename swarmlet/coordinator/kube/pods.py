@@ -28,7 +28,7 @@ async def find_pod(kube: KubeCall) -> Replica:
     Raises:
         StatusError: There is none.
     """
-    owners = await owners_of(kube.call)
+    owners = await owners_of(kube.context)
     for owner in reversed((*owners.deleted, *owners.by_key.values())):
         if owner.key.namespace == kube.namespace and kube.name.startswith(owner.key.name):
             for replica in replicas_of(owner):

@@ -64,7 +64,7 @@ class _Query:
 
     async def journal(self) -> Journal:
         """Return the journal, in which the selected objects are up to date."""
-        return await mirror_of(self._kube.call).journal(self._kube.call, self.kind, self.selection)
+        return await mirror_of(self._kube.context).journal(self._kube.context, self.kind, self.selection)
 
     def has(self, view: Object | None) -> bool:
         """Return whether an object exists and is selected."""
@@ -92,13 +92,13 @@ class _Query:
         """Return objects with the values of Secrets, if the answer has a place for them."""
         has_objects = self._values.get("includeObject") == "Object" if self.is_table else not self.is_partial
         if self.kind == "Secret" and has_objects:
-            return await revealed(self._kube.call, views)
+            return await revealed(self._kube.context, views)
         return Revealed(views, [])
 
     def item(self, whole: Object) -> Object:
         """Return an object as the sender may see it."""
         view = {
-            **with_services(shown(whole, self._kube.call.role)),
+            **with_services(shown(whole, self._kube.context.role)),
             "apiVersion": self._kube.resource.api_version,
         }
         if self.kind == "Event" and self._kube.resource.group and not self.is_table:
@@ -108,7 +108,7 @@ class _Query:
     def table(self, views: Iterable[Object]) -> Object:
         """Return the table of results of :meth:`item`."""
         include = self._values.get("includeObject", "Metadata")
-        return tables.table(self.kind, views, self._kube.call.services.clock.wall_ms(), include)
+        return tables.table(self.kind, views, self._kube.context.services.clock.wall_ms(), include)
 
     def single(self, whole: Object) -> Object:
         """Return one object, or its table."""
@@ -119,7 +119,7 @@ class _Query:
 
 async def get(kube: KubeCall) -> web.Response:
     """Answer with one object."""
-    whole = await find(kube.call, key_for(kube.resource, kube.namespace, kube.name))
+    whole = await find(kube.context, key_for(kube.resource, kube.namespace, kube.name))
     if whole is None:
         raise not_found(kube.resource, kube.name)
     query = _Query(kube)
@@ -187,7 +187,7 @@ async def watch(kube: KubeCall) -> web.StreamResponse:
         async with (
             asyncio.timeout(min(lasts_s or _LONGEST_S, _LONGEST_S)),
             contextlib.aclosing(events),
-            contextlib.aclosing(until_stopped(events, kube.call.services.stopping)) as lines,
+            contextlib.aclosing(until_stopped(events, kube.context.services.stopping)) as lines,
         ):
             async for line in lines:
                 await response.write(line)
@@ -198,7 +198,7 @@ async def _events(
     kube: KubeCall, query: _Query, journal: Journal, version: int, *, has_warned: bool
 ) -> AsyncGenerator[bytes, None]:
     """Yield the lines of a watch, until it has fallen behind the journal or the next one has a warning."""
-    clock, mirror = kube.call.services.clock, mirror_of(kube.call)
+    clock, mirror = kube.context.services.clock, mirror_of(kube.context)
     if query.flag("sendInitialEvents", default=not version):
         version, selected = journal.version, query.selected(journal)
         for start in range(0, len(selected), _SLICE):
@@ -222,7 +222,7 @@ async def _events(
         if query.flag("allowWatchBookmarks") and clock.boot() - marked_s >= _BOOKMARK_S:
             marked_s = clock.boot()
             yield _bookmark(kube, query, version)
-        await mirror.pause(kube.call, query.kind, query.selection)
+        await mirror.pause(kube.context, query.kind, query.selection)
         journal = await query.journal()
     yield _line("ERROR", StatusError(HTTPStatus.GONE, _EXPIRED).as_object())
 

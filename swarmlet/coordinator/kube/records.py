@@ -16,7 +16,7 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.call import Call, Services
+from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.state_writer import StateWriter
@@ -140,7 +140,7 @@ class _Records:
         self.lock = asyncio.Lock()
         self._keys = services.keys
         self._changes = 0
-        services.state_writer.on_changed(self._follow)
+        services.on_changed(self._follow)
 
     async def load(self, services: Services) -> None:
         """Read all records; read again if one changed meanwhile."""
@@ -168,18 +168,18 @@ class _Records:
 _loaded: Final[weakref.WeakKeyDictionary[StateWriter, _Records]] = weakref.WeakKeyDictionary()
 
 
-async def records_of(call: Call) -> Mapping[Key, Record]:
+async def records_of(context: Context) -> Mapping[Key, Record]:
     """Return all records, which stay up to date; a user of a part of the cluster has none."""
-    if call.access.scope:
+    if context.access.scope:
         return {}
-    records = _records(call.services)
-    await records.load(call.services)
+    records = _records(context.services)
+    await records.load(context.services)
     return records.by_key
 
 
-def lock_of(call: Call) -> asyncio.Lock:
+def lock_of(context: Context) -> asyncio.Lock:
     """Return the lock that a change holds from reading the records to its command."""
-    return asyncio.Lock() if call.access.scope else _records(call.services).lock
+    return asyncio.Lock() if context.access.scope else _records(context.services).lock
 
 
 def _records(services: Services) -> _Records:

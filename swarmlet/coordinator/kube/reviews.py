@@ -19,7 +19,7 @@ from swarmlet.coordinator.kube.views.values import mapping
 
 async def whoami(kube: KubeCall) -> web.Response:
     """Answer with the name of the sender, whose rights stand in place of groups."""
-    access = kube.call.access
+    access = kube.context.access
     rights = (access.role.name.lower(), "exec" if access.exec else "", access.scope and f"on {access.scope}")
     return _answer(kube, {}, {"userInfo": {"username": access.shown, "groups": list(filter(None, rights))}})
 
@@ -33,7 +33,7 @@ async def can_i(routes: Sequence[KubeRoute], kube: KubeCall) -> web.Response:
     except (ValueError, RecursionError):
         raise bad_request("the body is no SelfSubjectAccessReview: use  kubectl auth can-i") from None
     spec = mapping(review, "spec")
-    reason = _obstacle(routes, kube.call.access, mapping(spec, "resourceAttributes"))
+    reason = _obstacle(routes, kube.context.access, mapping(spec, "resourceAttributes"))
     return _answer(kube, spec, {"allowed": not reason, "reason": reason})
 
 
@@ -60,7 +60,7 @@ def _obstacle(routes: Sequence[KubeRoute], access: Access, asked: Object) -> str
 
 async def rules(routes: Sequence[KubeRoute], kube: KubeCall) -> web.Response:
     """Answer with all that the sender may do."""
-    allowed = [rule for resource in RESOURCES for rule in _rules(routes, kube.call.access, resource)]
+    allowed = [rule for resource in RESOURCES for rule in _rules(routes, kube.context.access, resource)]
     return _answer(kube, {}, {"resourceRules": allowed, "nonResourceRules": [], "incomplete": False})
 
 

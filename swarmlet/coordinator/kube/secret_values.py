@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.control.access.roles import Role
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.records import Record, records_of
 from swarmlet.coordinator.kube.views.stored import CHANGES
@@ -56,20 +56,22 @@ def with_kept_values(secret: Object, before: Object) -> Object:
     return secret | kept
 
 
-async def has_value(call: Call, key: Key, record: Record | None, name: str) -> bool:
+async def has_value(context: Context, key: Key, record: Record | None, name: str) -> bool:
     """Return whether the cluster has a value for one key of a Secret."""
-    stored = await call.services.store.read(queries.secret, secret_name(*key[1:], name))
+    stored = await context.reader.read(queries.secret, secret_name(*key[1:], name))
     return stored is not None or (record is not None and name in record.values)
 
 
-async def revealed(call: Call, views: Iterable[Object], sent: Mapping[str, str] | None = None) -> Revealed:
+async def revealed(
+    context: Context, views: Iterable[Object], sent: Mapping[str, str] | None = None
+) -> Revealed:
     """Return Secrets with their values; those that the request has just ``sent`` need no record."""
-    records, views = await records_of(call), list(views)
+    records, views = await records_of(context), list(views)
     keeping = {"", SEALED} if any(key_of(view) in records for view in views) else set()
     own = {name: text for name, text in (sent or {}).items() if text not in keeping}
     values = {
         key: {
-            name: await _value(call, key, records.get(key), name)
+            name: await _value(context, key, records.get(key), name)
             for name in mapping(view, "data")
             if name not in own
         }
@@ -77,7 +79,7 @@ async def revealed(call: Call, views: Iterable[Object], sent: Mapping[str, str] 
     }
     why = "was not written through this API by version 0.3.0 or newer, and is never shown: write it anew"
     try:
-        await _record(call, [key for key, data in values.items() if set(data.values()) - {"", SEALED}])
+        await _record(context, [key for key, data in values.items() if set(data.values()) - {"", SEALED}])
     except SwarmletError as failure:
         why = f"is not shown, since the audit log cannot record that: {failure.what}"
         values = {key: {name: text and SEALED for name, text in data.items()} for key, data in values.items()}
@@ -93,26 +95,26 @@ def _with_data(view: Object, values: Mapping[str, str]) -> Object:
     return shown | {"data": {name: values[name] for name in view["data"]}} if "data" in view else shown
 
 
-async def _value(call: Call, key: Key, record: Record | None, name: str) -> str:
+async def _value(context: Context, key: Key, record: Record | None, name: str) -> str:
     """Return one value as ``data`` has it; a key without a stored value is empty for pods too."""
-    if record is None or call.role < Role.ADMIN:
+    if record is None or context.role < Role.ADMIN:
         return SEALED
     if name in record.values:
         return record.values[name]
-    stored = await call.services.store.read(queries.secret, secret_name(*key[1:], name))
+    stored = await context.reader.read(queries.secret, secret_name(*key[1:], name))
     if stored is None:
         return ""
     if stored.version != record.readable.get(name):
         return SEALED
-    return base64.b64encode(call.services.keys.unseal(stored.value, "secret", stored.name)).decode()
+    return base64.b64encode(context.services.keys.unseal(stored.value, "secret", stored.name)).decode()
 
 
-async def _record(call: Call, keys: list[Key]) -> None:
-    services = call.services
+async def _record(context: Context, keys: list[Key]) -> None:
+    services = context.services
     if keys and services.group is not None:
         await services.group.prepare(FORM, ())
     for start in range(0, len(keys), _NAMED):
         names = " ".join(f"{key.namespace}/{key.name}" for key in keys[start : start + _NAMED])
-        await services.state_writer.apply(
-            ReadSecrets(at_ms=services.clock.wall_ms(), actor=call.actor, name=names)
+        await context.writer.apply(
+            ReadSecrets(at_ms=services.clock.wall_ms(), actor=context.actor, name=names)
         )

@@ -12,7 +12,6 @@ from aiohttp import web
 
 from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.access.scopes import Sections
-from swarmlet.coordinator.control.call import Call
 from swarmlet.coordinator.kube import discovery
 from swarmlet.coordinator.kube.call import KubeCall, first_route, is_set, json_response
 from swarmlet.coordinator.kube.protocol import openapi
@@ -60,10 +59,9 @@ async def _dispatch(request: web.Request, sections: Sections, access: Access) ->
         raise _no_route(verb, target)
     _require(access.refusal(route.role, exec=route.exec, part=route.part))
     key = "" if request.method == "GET" else f"{request.method} /k8s {secrets.token_hex(16)}"
-    call = Call(sections.services(access.scope), access, key, {}, {}, None)
     if sections.whole.group is not None:
         await sections.whole.store.confirm()
-    kube = KubeCall(request, call, *target)
+    kube = KubeCall(request, sections.context(access, key), *target)
     await delayed_start.follow(kube)
     if verb == "list" and target.resource.kind == "Pod":
         await delayed_start.started(kube)

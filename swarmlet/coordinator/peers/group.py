@@ -33,7 +33,7 @@ from swarmlet.coordinator.peers.programs import Programs
 from swarmlet.coordinator.peers.restore_notice import Outranking
 from swarmlet.coordinator.peers.search import AddressSearch
 from swarmlet.coordinator.peers.socket_relay import Relaying
-from swarmlet.coordinator.peers.voting_nodes import Shared, VotingNodes
+from swarmlet.coordinator.peers.voting_nodes import Shared, VotingNodes, chosen
 from swarmlet.coordinator.peers.watchdog import Watchdog, Watched
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store import queries
@@ -305,6 +305,19 @@ class Group:
             if other.number in self._peers.answering() or not is_alike:
                 await self._require_format_of(other, form)
         await self.files.spread(digests)
+
+    async def let_vote(self, name: str, cluster: ClusterState, clock: Clock) -> None:
+        """Let the node vote that an administrator chose; raises as :meth:`VotingNodes.request_vote`."""
+        await self.devices.request_vote(await chosen(cluster, name, clock))
+        await self.reload()
+
+    async def remove(self, name: str, cluster: ClusterState, by: str | None) -> None:
+        """Remove a coordinator, whose vote goes to ``by``, or take the vote from a node."""
+        if (number := self.devices.find(name, cluster)) is None:
+            await self.membership.remove(name, by)
+        else:
+            await self.devices.take_vote(number)
+            await self.reload()
 
     def node_votes(self) -> tuple[Collection[str], int]:
         """Return the nodes that vote, and how many voters may fail together now."""

@@ -8,6 +8,7 @@ import msgspec
 
 from swarmlet.coordinator.store.audit import Head
 from swarmlet.coordinator.store.commands import AnyCommand, RepeatCount
+from swarmlet.errors import Code, UsageError
 from swarmlet.model.people import PrincipalRecord
 from swarmlet.model.records import (
     AssignmentRecord,
@@ -136,3 +137,12 @@ class AdmissionFacts(msgspec.Struct, frozen=True):
 
 #: Applies a command; see :meth:`~.sqlite.Store.apply`.
 Apply = Callable[[AnyCommand], Awaitable[Result]]
+
+
+class LostRaceError(UsageError):
+    """Another command has changed what this one was decided on; the same request may be decided again."""
+
+
+def lost_race(detail: str) -> LostRaceError:
+    """Return the refusal of a command that lost a race; clients get it as ``SWL-608``."""
+    return LostRaceError(Code.REQUEST_REFUSED, detail=detail, hint="try again")

@@ -27,7 +27,7 @@ from swarmlet.cli import cluster, node
 from swarmlet.cli.parser import _subparsers
 from swarmlet.clock import Clock
 from swarmlet.coordinator.api import server
-from swarmlet.coordinator.control.call import Reach
+from swarmlet.coordinator.control.context import Reach
 from swarmlet.coordinator.joining.pairing import PairingService
 from swarmlet.coordinator.joining.pairings import Came, Pairing, Pairings
 from swarmlet.coordinator.store.work_commands import PushImage, SubmitWorkload

@@ -1,7 +1,7 @@
 """Checks every name in a request: the one place that asks whether the sender may use it.
 
 The role of a route allows all names to people of the whole cluster. For people of a part,
-``reference_rules.py`` decides. The server checks each request here, and so does each handler for the
+``reference_rules.py`` decides. The server checks each request here, and so does each operation for the
 workloads that it has completed, also for kubectl.
 """
 
@@ -12,24 +12,15 @@ from collections.abc import Collection, Iterable
 from swarmlet.coordinator.control.access import references
 from swarmlet.coordinator.control.access.reference_rules import RULES, Part
 from swarmlet.coordinator.control.access.references import Class, Reference
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.state.backup_folders import scheduled_folders
 from swarmlet.coordinator.store import backup_records
 from swarmlet.errors import invalid_request
 from swarmlet.model.workload import WorkloadSpec
 
 
-async def check_request(call: Call, path: str) -> None:
-    """Refuse a request to the route with this ``path`` that names what its sender may not use.
-
-    Raises:
-        SwarmletError: ``SWL-608``.
-    """
-    await _check(call, references.in_request(path, call.params, call.query, call.body))
-
-
 async def permitted(
-    call: Call, specs: Collection[WorkloadSpec], *, is_repeated: bool = False
+    context: Context, specs: Collection[WorkloadSpec], *, is_repeated: bool = False
 ) -> list[WorkloadSpec]:
     """Return workloads as their sender may run them; one that ``is_repeated`` is in its application already.
 
@@ -38,17 +29,22 @@ async def permitted(
     """
     granted = {Class.APPLICATION, Class.NEIGHBOUR} if is_repeated else set()
     named = (reference for spec in specs for reference in references.in_spec(spec))
-    await _check(call, (reference for reference in named if reference.kind not in granted))
-    return [call.services.allowed(spec) for spec in specs]
+    await check_names(context, (reference for reference in named if reference.kind not in granted))
+    return [context.services.allowed(spec) for spec in specs]
 
 
-async def _check(call: Call, named: Iterable[Reference]) -> None:
-    scope, cluster = call.access.scope, call.services.cluster
+async def check_names(context: Context, named: Iterable[Reference]) -> None:
+    """Refuse names that the sender may not use.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    scope, cluster = context.access.scope, context.services.cluster
     if not scope:
         return
     named, folders = list(named), frozenset[str]()
     if any(reference.kind is Class.FOLDER for reference in named):
-        folders = await call.services.store.read(backup_records.folders) | scheduled_folders(cluster.whole)
+        folders = await context.reader.read(backup_records.folders) | scheduled_folders(cluster.whole)
     part = Part(cluster, scope, folders)
     for reference in named:
         if objection := RULES[reference.kind](part, reference):

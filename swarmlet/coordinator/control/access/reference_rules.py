@@ -158,7 +158,7 @@ RULES: Final[Mapping[Class, Callable[[Part, Reference], Objection | None]]] = {
     Class.PUBLISHED: _published,
     Class.BACKUP: _backup,
     Class.CLUSTER: _of_cluster,
-    # Handlers look these up in the section, where a hidden one is missing like one that never existed.
+    # Operations look these up in the section, where a hidden one is missing like one that never existed.
     Class.WORKLOAD: _free,
     Class.NODE: _free,
     # Only somebody who has a file, or sees its workload, knows its digest.

@@ -1,7 +1,7 @@
 """Limits users who may use the nodes with one label to their section of the cluster.
 
-Handlers need no code for such users. A handler finds the section in ``services.cluster``, and each command is
-checked once more before it is recorded. A service that has no section is missing: using it fails.
+Operations need no code for such users. An operation finds the section in ``services.cluster``, and each
+command is checked once more before it is recorded. A service that has no section is missing: using it fails.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ from typing import Any, Final, cast
 
 from msgspec.structs import replace as changed
 
-from swarmlet.coordinator.control.call import Services
+from swarmlet.coordinator.control.access.roles import Access
+from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.feasibility.user_scopes import has_workload, kept_within
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.scheduling.explanations import SectionPlanning
@@ -42,22 +43,25 @@ _MISSING: Final[Any] = None
 
 
 class Sections:
-    """The services of handlers for each label that a user is limited to."""
+    """The services of operations for each label that a user is limited to."""
 
     def __init__(self, services: Services) -> None:
         #: The services for users of the whole cluster.
         self.whole = services
         self._sections: dict[str, tuple[Section, Services]] = {}
-        services.state_writer.on_changed(self._follow)
+        services.on_changed(self._follow)
 
-    def services(self, scope: str) -> Services:
-        """Return the services for a user with this scope, or for the whole cluster without one."""
+    def context(self, access: Access, key: str = "") -> Context:
+        """Return the context for a sender: that of the sender's section, or of the whole cluster."""
+        whole, scope = self.whole, access.scope
         if not scope:
-            return self.whole
+            return Context(whole, access, whole.store, whole.state_writer, key)
         if scope not in self._sections:
-            section = Section(self.whole.cluster, scope)
-            self._sections[scope] = section, _services(self.whole, section, scope)
-        return self._sections[scope][1]
+            section = Section(whole.cluster, scope)
+            self._sections[scope] = section, _services(whole, section, scope)
+        section, services = self._sections[scope]
+        writer = _Guarded(whole.state_writer, section, scope)
+        return Context(services, access, _EmptyStore(whole.store), writer, key)
 
     def _follow(self, _command: AnyCommand, result: Result) -> None:
         if result.people:
@@ -80,8 +84,8 @@ def _services(whole: Services, section: Section, scope: str) -> Services:
         cluster=section,
         planning=cast("SchedulerLoop", SectionPlanning(whole.planning, section)),
         overview=overview,
-        store=cast("Store", _EmptyStore(whole.store)),
-        state_writer=cast("StateWriter", _Guarded(whole.state_writer, section, scope)),
+        store=_MISSING,
+        state_writer=_MISSING,
         mesh=cast("Hub", _Silent()),
         allowed=lambda spec: kept_within(scope, spec),
         mint=_MISSING,
@@ -102,7 +106,6 @@ class _Guarded:
         self._state_writer = state_writer
         self._section = section
         self._scope = scope
-        self.on_changed = state_writer.on_changed
 
     async def apply(self, command: AnyCommand) -> Result:
         """Apply a command, as :meth:`StateWriter.apply` does.
@@ -152,7 +155,7 @@ def _versions(steers: Sequence[Steer], section: Section) -> list[WorkloadSpec]:
 # ---- parts that only the whole cluster has
 
 
-#: Results of the reads that handlers also make for users with a scope.
+#: Results of the reads that operations also make for users with a scope.
 _EMPTY: Final[dict[object, object]] = {
     queries.image: None,
     queries.images: (),
@@ -162,12 +165,12 @@ _EMPTY: Final[dict[object, object]] = {
 
 
 class _EmptyStore:
-    """Stands for the store, and has no image, no secret and no past node for users with a scope."""
+    """The reader that has no image, no secret and no past node for users with a scope."""
 
     def __init__(self, whole: Store) -> None:
         self._whole = whole
 
-    async def read(self, query: object, *_given: object, **_options: object) -> object:
+    async def read(self, query: object, *_given: object, **_options: object) -> Any:
         if query is backup_records.folders:  # for ``permissions.py``
             return await self._whole.read(backup_records.folders)
         return _EMPTY[query]

@@ -1,21 +1,18 @@
-"""Handlers that deploy several workloads at once."""
+"""Deploys several workloads at once: plans the changes, makes them, and shows them."""
 
 from __future__ import annotations
 
 import secrets
 from collections import Counter
-from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
-from contextlib import aclosing
+from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.access.permissions import permitted
-from swarmlet.coordinator.control.call import Call
-from swarmlet.coordinator.control.changes import submitted_spec
 from swarmlet.coordinator.control.contents import refuse_missing
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import file_volumes, volume_users
 from swarmlet.coordinator.control.deployments.applications import (
     in_application,
@@ -37,6 +34,7 @@ from swarmlet.coordinator.control.images.deployment_images import NEW, errands_o
 from swarmlet.coordinator.control.images.image_survey import PullTask
 from swarmlet.coordinator.control.images.pushed import with_image
 from swarmlet.coordinator.control.secrets import with_secrets
+from swarmlet.coordinator.control.workloads.submissions import submitted_spec
 from swarmlet.coordinator.feasibility.facts import Demand, demand_of
 from swarmlet.coordinator.feasibility.filters import barred, refuse
 from swarmlet.coordinator.host import zones
@@ -49,6 +47,7 @@ from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
 from swarmlet.coordinator.transfers.backups import folder_warnings
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
@@ -57,7 +56,7 @@ from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model import cron
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
-from swarmlet.model.pulls import Finding
+from swarmlet.model.pulls import FetchLine, Finding
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import (
     DeployRequest,
@@ -66,6 +65,7 @@ from swarmlet.model.rollout import Rollout, sized
 from swarmlet.model.spec import Mode
 from swarmlet.model.steps import all_env
 from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload_requests import SubmitRequest
 
 #: Tries of a decision while the scheduler changes the same workload.
 TRIES = 5
@@ -73,62 +73,104 @@ TRIES = 5
 _SHOWN = 1000
 
 
-async def deploy(call: Call) -> DeploymentView:
-    """``POST /v1/deployments``: apply an application's workloads, or show what that would change."""
-    request: DeployRequest = call.body
-    ids = [secrets.token_hex(8) for _ in request.workloads]
-    requested = _specs(request, ids)
-    zones.refuse_unknown(requested)
-    found = await _found(call, request, requested)
+class Plan(NamedTuple):
+    """The changes of a deployment, which passed all checks.
+
+    Attributes:
+        request: The deployment.
+        diffs: The change of each workload.
+        ids: The ids of new workloads, by their names.
+        found: What registries said about the tags of images.
+        warnings: Sentences for the sender.
+        steer: Further changes of replicas, which are made together with the others.
+    """
+
+    request: DeployRequest
+    diffs: Sequence[Difference]
+    ids: dict[str, str]
+    found: Sequence[Finding]
+    warnings: tuple[str, ...] = ()
+    steer: tuple[Steer, ...] = ()
+
+
+async def deploy(context: Context, request: DeployRequest) -> DeploymentView:
+    """Apply an application's workloads, or show what that would change."""
+    found: Sequence[Finding] | None = None
     for tries_left in reversed(range(TRIES)):
-        now_ms = call.services.clock.wall_ms()
-        completed, warnings = await _completed(call, request, requested, is_trial=request.dry_run)
-        warnings += await unsealed_warnings(call.services, completed)
-        specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
-        diffs = differences(call.services.cluster, request.app, specs, prune=request.prune)
-        if request.dry_run:
-            return _warned(await _dry_run_view(call, request, diffs), warnings)
-        if _changes(diffs):
-            seat_for(call.services.cluster, pool_of(call.services.cluster), request.app, specs)
-            await refuse_missing(call.services, [diff.spec for diff in diffs if diff.change in NEW])
-        workload_ids = {diff.spec.name: workload_id for diff, workload_id in zip(diffs, ids, strict=False)}
+        plan = await planned(context, request, found=found)
         try:
-            await enact(call, request, diffs, workload_ids, found)
+            await enact(context, plan)
         except SwarmletError as refusal:
             # Another deployment may have taken a name or changed a workload at the same moment.
-            if refusal.code not in {Code.NAME_TAKEN, Code.REQUEST_REFUSED} or not tries_left:
+            if not (tries_left and (isinstance(refusal, LostRaceError) or refusal.code == Code.NAME_TAKEN)):
                 raise
+            found = plan.found
             continue
-        return _warned(_deployment_view(call, request, diffs, workload_ids), warnings)
+        return await view_of(context, plan)
     raise AssertionError("the last try returns or raises")
 
 
-def _warned(view: DeploymentView, warnings: Iterable[str]) -> DeploymentView:
-    return replace(view, warnings=(*view.warnings, *warnings))
+async def planned(
+    context: Context,
+    request: DeployRequest,
+    replicas: Mapping[str, int] | None = None,
+    found: Sequence[Finding] | None = None,
+) -> Plan:
+    """Return the changes of a deployment, or raise its refusal; change nothing.
+
+    Args:
+        context: The sender.
+        request: The deployment.
+        replicas: Numbers of replicas by own names, which may be 0 unlike those of a request.
+        found: What registries said for an earlier plan of this request.
+    """
+    ids, cluster = [secrets.token_hex(8) for _ in request.workloads], context.services.cluster
+    requested = _specs(request, ids)
+    zones.refuse_unknown(requested)
+    if found is None:
+        found = await _found(context, request, requested)
+    now_ms = context.now_ms()
+    completed, warnings = await _completed(context, request, requested, replicas, is_trial=request.dry_run)
+    warnings += await unsealed_warnings(context.services, completed)
+    specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
+    diffs = differences(cluster, request.app, specs, prune=request.prune)
+    if _changes(diffs) and not request.dry_run:
+        seat_for(cluster, pool_of(cluster), request.app, specs)
+        await refuse_missing(context.services, [diff.spec for diff in diffs if diff.change in NEW])
+    by_name = {diff.spec.name: workload_id for diff, workload_id in zip(diffs, ids, strict=False)}
+    return Plan(request, diffs, by_name, found, warnings)
 
 
-async def try_workload(call: Call) -> DeploymentView:
-    """``POST /v1/workloads/dry-run``: show where ``POST /v1/workloads`` would run a workload."""
-    spec, whole = await submitted_spec(call, secrets.token_hex(8)), call.services.cluster.whole
+async def view_of(context: Context, plan: Plan) -> DeploymentView:
+    """Return the changes that a plan has made; for a dry run, those that it would make."""
+    if plan.request.dry_run:
+        view = await _dry_run_view(context, plan.request, plan.diffs)
+    else:
+        view = _deployment_view(context, plan.request, plan.diffs, plan.ids)
+    return replace(view, warnings=(*view.warnings, *plan.warnings))
+
+
+async def try_workload(context: Context, workload: SubmitRequest) -> DeploymentView:
+    """Show where a workload would run."""
+    spec, whole = (
+        await submitted_spec(context, workload, secrets.token_hex(8)),
+        context.services.cluster.whole,
+    )
     if any(row.spec.name == spec.name and not is_over(whole, row) for row in whole.workloads.values()):
         raise error(Code.NAME_TAKEN, name=spec.name)
-    request = DeployRequest(workloads=(call.body,), dry_run=True)
-    return await _dry_run_view(call, request, [Difference(Change.CREATE, spec)])
+    request = DeployRequest(workloads=(workload,), dry_run=True)
+    return await _dry_run_view(context, request, [Difference(Change.CREATE, spec)])
 
 
-async def enact(
-    call: Call,
-    request: DeployRequest,
-    diffs: Sequence[Difference],
-    ids: dict[str, str],
-    found: Iterable[Finding],
-) -> None:
-    """Make the changes of a deployment; new workloads get ``ids``, and ``found`` is what registries said.
+async def enact(context: Context, plan: Plan) -> None:
+    """Make the changes of a plan, unless it is for a dry run.
 
     A version that is replaced gets its digest first, so that it never waits for a revert without one.
     """
-    now_ms = call.services.clock.wall_ms()
-    findings = {(finding.name, finding.image): finding for finding in found}
+    request, diffs, now_ms = plan.request, plan.diffs, context.now_ms()
+    if request.dry_run:
+        return
+    findings = {(finding.name, finding.image): finding for finding in plan.found}
 
     def noted(*changes: Change) -> Iterator[tuple[WorkloadRecord, WorkloadSpec]]:
         for change, spec, row, _ in diffs:
@@ -136,85 +178,91 @@ async def enact(
             if row is not None and change in changes and (change is Change.UPDATE or finding):
                 yield row, pull_rules.noted(row.spec, spec, finding, now_ms)
 
-    await note(call, request.app, noted(Change.UPDATE))
-    if _changes(diffs):
-        sealer = await sealer_for(call.services, (diff.spec for diff in diffs))
-        await call.services.state_writer.apply(_command(call, request, diffs, ids, sealer))
-    await note(call, request.app, noted(Change.UNCHANGED, Change.ADJUST, Change.SCALE))
+    await note(context, request.app, noted(Change.UPDATE))
+    if _changes(diffs) or plan.steer:
+        sealer = await sealer_for(context.services, (diff.spec for diff in diffs))
+        await context.writer.apply(_command(context, plan, sealer))
+    await note(context, request.app, noted(Change.UNCHANGED, Change.ADJUST, Change.SCALE))
 
 
 def _changes(diffs: Iterable[Difference]) -> bool:
     return any(diff.change not in {Change.UNCHANGED, Change.GONE} for diff in diffs)
 
 
-async def fetch(call: Call) -> AsyncGenerator[bytes, None]:
-    """``POST /v1/deployments/images``: let nodes fetch the images of a deployment; change nothing else."""
-    request: DeployRequest = call.body
+async def fetch(context: Context, request: DeployRequest) -> AsyncGenerator[FetchLine, None]:
+    """Let nodes fetch the images of a deployment; change nothing else."""
     requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
     zones.refuse_unknown(requested)
-    errands = await _errands(call, request, requested)
-
-    async def encoded() -> AsyncGenerator[bytes, None]:
-        async with aclosing(fetched(call.services, request.app, errands, pull=bool(request.pull))) as lines:
-            async for line in lines:
-                yield msgspec.json.encode(line) + b"\n"
-
-    return encoded()
+    errands = await _errands(context, request, requested)
+    return fetched(context.services, request.app, errands, pull=bool(request.pull))
 
 
-async def _found(call: Call, request: DeployRequest, requested: Sequence[WorkloadSpec]) -> Sequence[Finding]:
+async def _found(
+    context: Context, request: DeployRequest, requested: Sequence[WorkloadSpec]
+) -> Sequence[Finding]:
     """Return what the tags of a deployment mean; ask for it if the sender has not, and wants to know."""
     pulls = request.pull or (not request.dry_run and any(spec.pull for spec in requested))
     if request.found is not UNSET or not pulls:
         return request.found or ()
-    errands = [errand for errand in await _errands(call, request, requested) if errand.anew]
-    lines = [line async for line in fetched(call.services, request.app, errands, pull=bool(request.pull))]
+    errands = [errand for errand in await _errands(context, request, requested) if errand.anew]
+    lines = [line async for line in fetched(context.services, request.app, errands, pull=bool(request.pull))]
     return lines[-1].found or ()
 
 
-async def checked_specs(call: Call, request: DeployRequest) -> list[WorkloadSpec]:
+async def checked_specs(context: Context, request: DeployRequest) -> list[WorkloadSpec]:
     """Return the workloads that a request would deploy, or its refusal; change nothing."""
     requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
     zones.refuse_unknown(requested)
-    specs, _ = await _completed(call, replace(request, prune=False), requested, is_trial=True)
-    cluster = call.services.cluster
+    specs, _ = await _completed(context, replace(request, prune=False), requested, is_trial=True)
+    cluster = context.services.cluster
     differences(cluster, request.app, specs, prune=False)
     seat_for(cluster, pool_of(cluster), request.app, specs)
     return specs
 
 
-async def _errands(call: Call, request: DeployRequest, requested: Iterable[WorkloadSpec]) -> list[PullTask]:
+async def _errands(
+    context: Context, request: DeployRequest, requested: Iterable[WorkloadSpec]
+) -> list[PullTask]:
     """Return the images that nodes fetch before a deployment; refuse what the deployment would."""
-    cluster = call.services.cluster
-    specs, _ = await _completed(call, request, requested, is_trial=True)
+    cluster = context.services.cluster
+    specs, _ = await _completed(context, request, requested, is_trial=True)
     diffs = differences(cluster, request.app, specs, prune=request.prune)
     seat = seat_for(cluster, pool_of(cluster), request.app, specs) if _changes(diffs) else None
-    errands = errands_of(call.services, diffs, None if seat is None else seat.node, pull=bool(request.pull))
+    errands = errands_of(
+        context.services, diffs, None if seat is None else seat.node, pull=bool(request.pull)
+    )
     return [errand for errand in errands if errand.anew or not request.dry_run]
 
 
 async def _completed(
-    call: Call, request: DeployRequest, requested: Iterable[WorkloadSpec], *, is_trial: bool
+    context: Context,
+    request: DeployRequest,
+    requested: Iterable[WorkloadSpec],
+    replicas: Mapping[str, int] | None = None,
+    *,
+    is_trial: bool,
 ) -> Fitted:
     """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
-    store, publishing = call.services.store, call.services.publishing
-    named = in_application(call.services.cluster, request.app, requested, request.app_volumes or ())
-    storable = await for_coordinators(call.services, await permitted(call, named))
-    allowed = file_volumes.for_agents(call.services.cluster.whole, request.app, storable)
-    volume_users.refuse_apart(call.services.cluster, allowed)
+    reader, publishing = context.reader, context.services.publishing
+    named = in_application(context.services.cluster, request.app, requested, request.app_volumes or ())
+    if replicas:
+        named = [replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)) for spec in named]
+    storable = await for_coordinators(context.services, await permitted(context, named))
+    allowed = file_volumes.for_agents(context.services.cluster.whole, request.app, storable)
+    volume_users.refuse_apart(context.services.cluster, allowed)
     volume_users.refuse_unshared(
-        call.services.cluster, allowed, () if request.prune else request.app_volumes or ()
+        context.services.cluster, allowed, () if request.prune else request.app_volumes or ()
     )
-    renewed, now_ms = request.new_secrets or () if is_trial else (), call.services.clock.wall_ms()
-    specs = [await with_secrets(store, await with_image(store, spec), renewed, now_ms) for spec in allowed]
+    renewed, now_ms = request.new_secrets or () if is_trial else (), context.services.clock.wall_ms()
+    specs = [await with_secrets(reader, await with_image(reader, spec), renewed, now_ms) for spec in allowed]
     # Those that end with this deployment give up their ports.
-    diffs = differences(call.services.cluster, request.app, specs, prune=True) if request.prune else ()
+    diffs = differences(context.services.cluster, request.app, specs, prune=True) if request.prune else ()
     ending = [replace(diff.spec, ports=()) for diff in diffs if diff.change is Change.REMOVE]
     publishing.refuse_taken([*specs, *ending])
     publishing.refuse_shared(specs)
-    specs = list(pull_rules.carried(call.services.cluster, request.app, specs, _every(request)))
+    specs = list(pull_rules.carried(context.services.cluster, request.app, specs, _every(request)))
     if request.compose and request.app:
-        return fitted(call.services.cluster, request.app, specs, request.compose)
+        return fitted(context.services.cluster, request.app, specs, request.compose)
     return Fitted(specs)
 
 
@@ -256,9 +304,8 @@ def _specs(request: DeployRequest, ids: list[str]) -> list[WorkloadSpec]:
     return specs
 
 
-def _command(
-    call: Call, request: DeployRequest, diffs: Iterable[Difference], ids: dict[str, str], sealer: Sealer
-) -> Deploy:
+def _command(context: Context, plan: Plan, sealer: Sealer) -> Deploy:
+    request, diffs, ids = plan.request, plan.diffs, plan.ids
     submit, update, stop = list[Asked](), list[Asked](), list[str]()
     steer, adjust = list[Steer](), list[Adjust]()
     for diff in diffs:
@@ -268,7 +315,7 @@ def _command(
         if diff.change in {Change.CREATE, Change.REPLACE}:
             submit.append(sealer.asked(ids[diff.spec.name], diff.spec))
         elif diff.change is Change.UPDATE and diff.row is not None:
-            wait = wait_of(diff.spec.update, call.services.clock.wall_ms())
+            wait = wait_of(diff.spec.update, context.services.clock.wall_ms())
             new_version = sealer.asked(diff.row.workload_id, diff.spec)
             update.append(replace(new_version, **wait._asdict()) if wait is not None else new_version)
         elif diff.change is Change.SCALE and diff.row is not None and _only_scales(diff.row, stored):
@@ -276,15 +323,15 @@ def _command(
         elif diff.change in {Change.SCALE, Change.ADJUST} and diff.row is not None:
             adjust.append(Adjust(diff.row.workload_id, diff.row.version, stored))
     return Deploy(
-        at_ms=call.services.clock.wall_ms(),
-        actor=call.actor,
-        key=call.key,
-        intent=call.intent(secret=any(map(all_env, request.workloads))),
+        at_ms=context.services.clock.wall_ms(),
+        actor=context.actor,
+        key=context.key,
+        intent=context.intent(request, secret=any(map(all_env, request.workloads))),
         app=request.app,
         submit=tuple(submit),
         update=tuple(update),
         stop=tuple(stop),
-        steer=tuple(steer),
+        steer=(*steer, *plan.steer),
         adjust=tuple(adjust),
     )
 
@@ -303,9 +350,9 @@ def steer_of(row: WorkloadRecord, rollout: Rollout, version: int | None = None) 
 
 
 def _deployment_view(
-    call: Call, request: DeployRequest, diffs: Sequence[Difference], ids: dict[str, str]
+    context: Context, request: DeployRequest, diffs: Sequence[Difference], ids: dict[str, str]
 ) -> DeploymentView:
-    cluster, trial = call.services.cluster, None
+    cluster, trial = context.services.cluster, None
     if request.dry_run:
         pool = pool_of(cluster)
         trial = Trial(pool, seat_for(cluster, pool, request.app, [diff.spec for diff in diffs]))
@@ -317,19 +364,21 @@ def _deployment_view(
     split = why_split(cluster, rows_of(cluster, request.app)) if request.app else ""
     return DeploymentView(
         app=request.app,
-        items=tuple(_change_view(call, diff, ids, trial) for diff in diffs),
+        items=tuple(_change_view(context, diff, ids, trial) for diff in diffs),
         dry_run=request.dry_run,
         warnings=tuple(filter(None, (*backups, spread, split, *files, *(() if request.prune else others)))),
     )
 
 
-async def _dry_run_view(call: Call, request: DeployRequest, diffs: Sequence[Difference]) -> DeploymentView:
+async def _dry_run_view(
+    context: Context, request: DeployRequest, diffs: Sequence[Difference]
+) -> DeploymentView:
     """Return the changes of a dry run, with the published ports that would not open."""
-    view = _deployment_view(call, request, diffs, {})
+    view = _deployment_view(context, request, diffs, {})
     items = [
         item
         if item.change in {Change.GONE, Change.REMOVE}
-        else replace(item, unserved=await call.services.publishing.unavailable(diff.spec))
+        else replace(item, unserved=await context.services.publishing.unavailable(diff.spec))
         for item, diff in zip(view.items, diffs, strict=True)
     ]
     return replace(view, items=tuple(items))
@@ -342,16 +391,20 @@ class Trial(NamedTuple):
     seat: AppPlacement | None
 
 
-def _change_view(call: Call, diff: Difference, ids: dict[str, str], trial: Trial | None) -> ChangeView:
+def _change_view(context: Context, diff: Difference, ids: dict[str, str], trial: Trial | None) -> ChangeView:
     """Return the change of one workload; with a ``trial``, also the nodes for its new replicas."""
     is_new = diff.change in {Change.CREATE, Change.REPLACE}
     workload_id = ids.get(diff.spec.name, "") if is_new else "" if diff.row is None else diff.row.workload_id
-    cluster = call.services.cluster
+    cluster = context.services.cluster
     row = cluster.workloads.get(workload_id)
     next_version = None if row is None else cluster.next_version(workload_id)
-    places, reason = ({}, "") if trial is None or not _starts_replicas(diff) else _places(call, diff, trial)
+    places, reason = (
+        ({}, "") if trial is None or not _starts_replicas(diff) else _places(context, diff, trial)
+    )
     order = "the new copy begins first" if starts_first(diff.spec) else "the old copy ends first"
-    wait = wait_of(diff.spec.update, call.services.clock.wall_ms()) if diff.change is Change.UPDATE else None
+    wait = (
+        wait_of(diff.spec.update, context.services.clock.wall_ms()) if diff.change is Change.UPDATE else None
+    )
     return ChangeView(
         name=shown_name(cluster, diff.spec),
         change=diff.change,
@@ -368,15 +421,15 @@ def _starts_replicas(diff: Difference) -> bool:
     return diff.change in {*NEW, Change.SCALE}
 
 
-def _places(call: Call, diff: Difference, trial: Trial) -> tuple[dict[str, int], str]:
+def _places(context: Context, diff: Difference, trial: Trial) -> tuple[dict[str, int], str]:
     """Return the number of new replicas for each node, and why the other replicas would wait."""
     if diff.spec.mode is Mode.DAEMON:
-        names = _fitting_nodes(call.services.cluster, demand_of(diff.spec))
+        names = _fitting_nodes(context.services.cluster, demand_of(diff.spec))
         return dict.fromkeys(names, 1), "" if names else "no node fits"
     is_scaled = diff.change is Change.SCALE and diff.row is not None
     new_replicas = min(diff.spec.replicas - (diff.row.wanted if is_scaled and diff.row else 0), _SHOWN)
     row = diff.row or WorkloadRecord("", diff.spec, 0, "", stopping=False, pending_reason="")
-    return _placed(call.services.cluster, replace(row, spec=diff.spec), new_replicas, trial)
+    return _placed(context.services.cluster, replace(row, spec=diff.spec), new_replicas, trial)
 
 
 def _fitting_nodes(cluster: ClusterState, demand: Demand) -> list[str]:

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from swarmlet.coordinator.control.call import Services
+from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.sealing import copies
 from swarmlet.coordinator.sealing.environment import close
 from swarmlet.coordinator.sealing.values import DataKeys

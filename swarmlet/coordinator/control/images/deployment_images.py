@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.call import Call, Services
+from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.images.image_survey import Outcome, PullTask, Survey, nodes_of
@@ -120,9 +120,9 @@ def _hint(outcome: Outcome) -> str:
     )
 
 
-async def note(call: Call, app: str, specs: Iterable[tuple[WorkloadRecord, WorkloadSpec]]) -> None:
+async def note(context: Context, app: str, specs: Iterable[tuple[WorkloadRecord, WorkloadSpec]]) -> None:
     """Store what is known about the tags of versions that run, where that is news; no replica notices it."""
-    cluster, adjust = call.services.cluster, list[Adjust]()
+    cluster, adjust = context.services.cluster, list[Adjust]()
     for row, spec in specs:
         now = cluster.workloads.get(row.workload_id)
         if (
@@ -134,7 +134,5 @@ async def note(call: Call, app: str, specs: Iterable[tuple[WorkloadRecord, Workl
             same = replace(now.spec, pulled=spec.pulled, replicas=now.wanted)
             adjust.append(Adjust(row.workload_id, row.version, same))
     if adjust:
-        at_ms = call.services.clock.wall_ms()
-        await call.services.state_writer.apply(
-            Deploy(at_ms=at_ms, actor=call.actor, app=app, adjust=tuple(adjust))
-        )
+        at_ms = context.services.clock.wall_ms()
+        await context.writer.apply(Deploy(at_ms=at_ms, actor=context.actor, app=app, adjust=tuple(adjust)))

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.call import Services
+from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.control.images.pull_rules import latest_spec
 from swarmlet.coordinator.nodes.image_requests import FetchedImage, fetch_image
 from swarmlet.coordinator.state.cluster_state import ClusterState

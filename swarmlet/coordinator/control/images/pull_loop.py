@@ -15,9 +15,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.access.roles import Access, Role
-from swarmlet.coordinator.control.call import Call, Services
-from swarmlet.coordinator.control.deployments.deploy import enact
+from swarmlet.coordinator.control.access.roles import Role
+from swarmlet.coordinator.control.context import Context, Services
+from swarmlet.coordinator.control.deployments.deploy import Plan, enact
 from swarmlet.coordinator.control.deployments.differences import differences
 from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.images.deployment_images import NEW, errand_for, note
@@ -25,7 +25,6 @@ from swarmlet.coordinator.control.images.image_survey import Outcome, Survey, ca
 from swarmlet.coordinator.host.zones import shifts_of
 from swarmlet.coordinator.nodes.image_requests import tidy_images
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.errors import SwarmletError
 from swarmlet.model.cron import next_run
 from swarmlet.model.pulls import Pulled
@@ -131,14 +130,14 @@ class PullLoop:
             else:
                 notes.append((now, self._after(now, outcome, now_ms)))
             self._report(now, outcome.trouble)
-        request = DeployRequest(workloads=(), app=app)
-        call = Call(self._services, Access(ACTOR, ACTOR, Role.OPERATOR), "", {}, {}, request)
-        await note(call, app, notes)
+        context = Context.of_coordinator(self._services, Role.OPERATOR)
+        await note(context, app, notes)
         diffs = [diff for diff in differences(cluster, app, changed, prune=False) if diff.change in NEW]
         if diffs:
             logger.info("new images", extra={"workloads": ", ".join(diff.spec.name for diff in diffs)})
             found = [outcome.finding for outcome in outcomes if outcome.finding]
-            await enact(call, request, diffs, {diff.spec.name: secrets.token_hex(8) for diff in diffs}, found)
+            ids = {diff.spec.name: secrets.token_hex(8) for diff in diffs}
+            await enact(context, Plan(DeployRequest(workloads=(), app=app), diffs, ids, found))
 
     def _report(self, row: WorkloadRecord, trouble: str) -> None:
         """Add a failed pull to the events, unless it repeats the failure of the same time of the schedule."""

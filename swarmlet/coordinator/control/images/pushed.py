@@ -1,4 +1,4 @@
-"""Handlers for images, which users push after the images' content (``control/contents.py``)."""
+"""Names, lists and removes images, which users push after their content (``control/contents.py``)."""
 
 from __future__ import annotations
 
@@ -10,9 +10,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.coordinator.content import Content
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context, Reader
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import PushImage, RemoveImage
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.oci import MOST_BYTES, is_image_name, other_tags, read_manifest, read_platform, short_name
@@ -29,28 +28,27 @@ _NO_PULL: Final = "cannot be pulled"
 _TAGS_SHOWN: Final = 3
 
 
-async def images(call: Call) -> ImageList:
-    """``GET /v1/images``: the pushed images."""
-    records = await call.services.store.read(queries.images)
+async def listing(context: Context) -> ImageList:
+    """List the pushed images."""
+    records = await context.reader.read(queries.images)
     return ImageList(items=tuple(_view(record, records) for record in records if record.current))
 
 
-async def push(call: Call) -> ImageView:
-    """``POST /v1/images``: give a name to an image whose whole content is here."""
-    request: ImageRequest = call.body
+async def push(context: Context, request: ImageRequest) -> ImageView:
+    """Give a name to an image whose whole content is here."""
     name = short_name(request.name)
     if not is_image_name(name):
         detail = f"an image cannot be called {request.name!r}"
         raise invalid_request(detail, "docker tag IMAGE web, and push web")
-    content = call.services.content
+    content = context.services.content
     sizes, platforms = await asyncio.to_thread(_parts, content, request.digest, name)
-    if call.services.group is not None:
-        await call.services.group.files.spread(sizes)
-    await call.services.state_writer.apply(
+    if context.services.group is not None:
+        await context.services.group.files.spread(sizes)
+    await context.writer.apply(
         PushImage(
-            at_ms=call.services.clock.wall_ms(),
-            actor=call.actor,
-            key=call.key,
+            at_ms=context.services.clock.wall_ms(),
+            actor=context.actor,
+            key=context.key,
             name=name,
             digest=request.digest,
             size=sizes[request.digest],
@@ -58,40 +56,40 @@ async def push(call: Call) -> ImageView:
             content=sizes,
         )
     )
-    return await _image_named(call, name)
+    return await _image_named(context, name)
 
 
-async def remove(call: Call) -> ImageView:
-    """``DELETE /v1/images/{name}``: remove an image that no workload needs."""
-    name = short_name(call.params["name"])
-    view = await _image_named(call, name)
-    await call.services.state_writer.apply(
-        RemoveImage(at_ms=call.services.clock.wall_ms(), actor=call.actor, key=call.key, name=name)
+async def remove(context: Context, name: str) -> ImageView:
+    """Remove an image that no workload needs."""
+    name = short_name(name)
+    view = await _image_named(context, name)
+    await context.writer.apply(
+        RemoveImage(at_ms=context.services.clock.wall_ms(), actor=context.actor, key=context.key, name=name)
     )
     return view
 
 
-async def with_image(store: Store, spec: WorkloadSpec) -> WorkloadSpec:
+async def with_image(reader: Reader, spec: WorkloadSpec) -> WorkloadSpec:
     """Return a specification with the pushed images that its names of images refer to now, if any."""
     steps = [
-        replace(step, pushed=await _pushed(store, step.image) or step.pushed) for step in spec.before or ()
+        replace(step, pushed=await _pushed(reader, step.image) or step.pushed) for step in spec.before or ()
     ]
-    pushed = await _pushed(store, spec.image) or spec.pushed
+    pushed = await _pushed(reader, spec.image) or spec.pushed
     return replace(spec, pushed=pushed, before=tuple(steps) or spec.before)
 
 
-async def _pushed(store: Store, name: str | None) -> Pushed | None:
-    image = None if name is None else await store.read(queries.image, short_name(name))
+async def _pushed(reader: Reader, name: str | None) -> Pushed | None:
+    image = None if name is None else await reader.read(queries.image, short_name(name))
     return None if image is None else Pushed(image.digest, image.size, image.platforms)
 
 
-async def with_other_tags(store: Store, view: WorkloadView) -> WorkloadView:
+async def with_other_tags(reader: Reader, view: WorkloadView) -> WorkloadView:
     """Return a workload's view; if no node can pull the image, its reason names the tags that were pushed."""
     spec = view.spec
     if spec.image is None or spec.pushed is not None or _NO_PULL not in view.reason:
         return view
     tags = other_tags(
-        spec.image, (record.name for record in await store.read(queries.images) if record.current)
+        spec.image, (record.name for record in await reader.read(queries.images) if record.current)
     )
     if not tags:
         return view
@@ -99,8 +97,8 @@ async def with_other_tags(store: Store, view: WorkloadView) -> WorkloadView:
     return replace(view, reason=reason, remedy=f"stop it, and name the tag:  stratoswarm run {tags[0]}")
 
 
-async def _image_named(call: Call, name: str) -> ImageView:
-    records = await call.services.store.read(queries.images)
+async def _image_named(context: Context, name: str) -> ImageView:
+    records = await context.reader.read(queries.images)
     for record in records:
         if record.name == name and record.current:
             return _view(record, records)

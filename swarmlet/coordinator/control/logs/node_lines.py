@@ -1,12 +1,11 @@
-"""Handler of the log of a node's agent."""
+"""Streams the log of a node's agent."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator
 
 from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.call import Call
-from swarmlet.coordinator.control.logs.replica_text import range_of
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.log_collector import LogCollector, place_of
 from swarmlet.coordinator.nodes.relay import BrokenStreamError
 from swarmlet.coordinator.views.kept_lines import KeptSource, kept_lines
@@ -16,21 +15,21 @@ from swarmlet.model.lines import AGENT, Range, Reader, Seen, UnreadableError, en
 from swarmlet.model.records import NodeRecord
 
 
-async def lines(call: Call) -> AsyncGenerator[bytes, None]:
-    """``GET /v1/nodes/{ref}/lines``: the latest log of the agent, by lines (``model/lines.py``)."""
-    collecting, requested = call.services.collecting, range_of(call)
-    node = await lookup.node(call)
+async def lines(context: Context, ref: str, requested: Range) -> AsyncGenerator[bytes, None]:
+    """Return the latest log of a node's agent, by lines (``model/lines.py``)."""
+    collecting = context.services.collecting
+    node = await lookup.node(context, ref)
     if collecting is not None and collecting.logbook.find(place_of(node.node_uid)) is not None:
-        return _kept_and_new(call, node, collecting, requested)
-    node = await lookup.member(call)
-    if node.node_uid in call.services.cluster.features and not _sends_lines(call, node):
+        return _kept_and_new(context, node, collecting, requested)
+    node = await lookup.member(context, ref)
+    if node.node_uid in context.services.cluster.features and not _sends_lines(context, node):
         detail = f"its agent is too old for it: update swarmlet on {node.name}"
         raise error(Code.NODE_UNREACHABLE, node=node.name, detail=detail)
-    return _lines(call, node, requested, Seen())
+    return _lines(context, node, requested, Seen())
 
 
 async def _kept_and_new(
-    call: Call, node: NodeRecord, collecting: LogCollector, requested: Range
+    context: Context, node: NodeRecord, collecting: LogCollector, requested: Range
 ) -> AsyncGenerator[bytes, None]:
     """Yield the lines that the coordinator keeps, and then the newer ones."""
     seen = Seen()
@@ -39,18 +38,20 @@ async def _kept_and_new(
     if requested.follow:
         seen.expect_repeats()
         since_ms = max(requested.since_ms or 0, seen.newest_ms)
-        async for part in _lines(call, node, Range(follow=True, since_ms=since_ms), seen):
+        async for part in _lines(context, node, Range(follow=True, since_ms=since_ms), seen):
             yield part
 
 
-def _sends_lines(call: Call, node: NodeRecord) -> bool:
-    return LINES in call.services.cluster.features[node.node_uid]
+def _sends_lines(context: Context, node: NodeRecord) -> bool:
+    return LINES in context.services.cluster.features[node.node_uid]
 
 
-async def _lines(call: Call, node: NodeRecord, requested: Range, seen: Seen) -> AsyncGenerator[bytes, None]:
+async def _lines(
+    context: Context, node: NodeRecord, requested: Range, seen: Seen
+) -> AsyncGenerator[bytes, None]:
     reader = Reader()
     try:
-        with call.services.members.output(node.node_uid, AGENT, requested) as stream:
+        with context.services.members.output(node.node_uid, AGENT, requested) as stream:
             async for chunk in stream.read():
                 if batch := b"".join(encode(line) for line in reader.feed(chunk) if seen.is_new(line)):
                     yield batch

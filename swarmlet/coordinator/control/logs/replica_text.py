@@ -1,11 +1,11 @@
-"""Handler of a replica's output: text as it arrives from the node, also unfinished lines."""
+"""Streams a replica's output: text as it arrives from the node, also unfinished lines."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterable, Mapping
 
 from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.nodes.relay import GONE, BrokenStreamError
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.lines import Range
@@ -17,23 +17,18 @@ MOST_LINES = 1_000_000
 LATEST_MS = 1 << 53
 
 
-def range_of(call: Call) -> Range:
-    """Return the requested part of an output."""
-    tail, since_ms = call.number("tail", 0, MOST_LINES), call.number("since", 0, LATEST_MS)
-    return Range(call.flag("follow"), tail, since_ms)
-
-
-async def logs(call: Call) -> AsyncGenerator[bytes, None]:
-    """``GET /v1/workloads/{ref}/logs``: the output of a replica's newest assignment, or of an earlier one."""
-    row = lookup.workload(call)
-    latest = call.services.cluster.latest(row.workload_id)
-    replica, wanted = call.number("replica", 0, max((*row.numbers, *latest), default=0)), range_of(call)
-    if not call.flag("previous"):
+async def text(
+    context: Context, ref: str, replica: int | None, wanted: Range, *, previous: bool
+) -> AsyncGenerator[bytes, None]:
+    """Return the output of a replica's newest assignment, or with ``previous`` of an earlier one."""
+    row = lookup.workload(context, ref)
+    latest = context.services.cluster.latest(row.workload_id)
+    if not previous:
         record = latest.get(min(row.numbers, default=0) if replica is None else replica)
         if record is None and not row.stopping:
-            raise missing(call, row)
-        return _output(call, row, record, wanted)
-    record = earlier_one(row, call.services.cluster.of_workload(row.workload_id), latest, replica)
+            raise missing(context, row)
+        return _output(context, row, record, wanted)
+    record = earlier_one(row, context.services.cluster.of_workload(row.workload_id), latest, replica)
     if record is None:
         restarted = any(known.restarts for known in latest.values())
         detail = (
@@ -42,7 +37,7 @@ async def logs(call: Call) -> AsyncGenerator[bytes, None]:
             else f"nothing of {row.spec.name} has run and ended that the cluster still knows"
         )
         raise invalid_request(detail, f"stratoswarm logs {row.spec.name}")
-    return _output(call, row, record, wanted._replace(follow=False))
+    return _output(context, row, record, wanted._replace(follow=False))
 
 
 def earlier_one(
@@ -79,25 +74,25 @@ def earlier_one(
     return max(failed or ended, key=evidence, default=None)
 
 
-def missing(call: Call, row: WorkloadRecord) -> SwarmletError:
+def missing(context: Context, row: WorkloadRecord) -> SwarmletError:
     """Return the error of a workload that runs nowhere yet."""
-    detail = call.services.planning.explained(row).pending_reason or "it has no node yet"
+    detail = context.services.planning.explained(row).pending_reason or "it has no node yet"
     return error(Code.NO_NODE_FITS, workload=row.spec.name, reasons=detail)
 
 
 async def _output(
-    call: Call, row: WorkloadRecord, record: AssignmentRecord | None, wanted: Range
+    context: Context, row: WorkloadRecord, record: AssignmentRecord | None, wanted: Range
 ) -> AsyncGenerator[bytes, None]:
     if record is None:
         return  # it was stopped before it had a node
     try:
-        opened = call.services.members.output(record.node_uid, record.assignment_id, wanted, lines=False)
+        opened = context.services.members.output(record.node_uid, record.assignment_id, wanted, lines=False)
         with opened as stream:
             async for chunk in stream.read():
                 yield chunk
     except BrokenStreamError as broken:
         if broken.code not in GONE or has_run(record):
-            raise unreadable(call, row, record, broken) from broken
+            raise unreadable(context, row, record, broken) from broken
 
 
 def has_run(record: AssignmentRecord) -> bool:
@@ -107,10 +102,10 @@ def has_run(record: AssignmentRecord) -> bool:
 
 
 def unreadable(
-    call: Call, row: WorkloadRecord, record: AssignmentRecord, broken: BrokenStreamError
+    context: Context, row: WorkloadRecord, record: AssignmentRecord, broken: BrokenStreamError
 ) -> SwarmletError:
     """Return the error of a replica whose output a node does not send."""
-    node = call.services.cluster.nodes.get(record.node_uid)
+    node = context.services.cluster.nodes.get(record.node_uid)
     name = record.node_uid if node is None else node.name
     if broken.code in GONE and record.state in TERMINAL:
         return error(Code.OUTPUT_GONE, workload=row.spec.name, node=name)

@@ -1,4 +1,4 @@
-"""Handler that streams the output of all replicas of a workload, line by line, from their nodes."""
+"""Streams the output of all replicas of a workload, line by line, from their nodes."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from heapq import heappop, heappush
 from typing import NamedTuple
 
 from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.call import Call
-from swarmlet.coordinator.control.logs.replica_text import LATEST_MS, has_run, missing, range_of, unreadable
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.logs.replica_text import has_run, missing, unreadable
 from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.log_collector import LogCollector
 from swarmlet.coordinator.nodes.relay import GONE, BrokenStreamError
@@ -53,12 +53,14 @@ class _NodeSource(NamedTuple):
     plain: bool
 
 
-async def lines(call: Call) -> AsyncGenerator[bytes, None]:
-    """``GET /v1/workloads/{ref}/lines``: output of all replicas, or one, with times (``model/lines.py``)."""
-    chunks = _in_parts(call)
-    if call.flag("parts"):
+async def lines(
+    context: Context, ref: str, replica: int | None, wanted: Range, *, parts: bool = False
+) -> AsyncGenerator[bytes, None]:
+    """Return the lines (``model/lines.py``) of all replicas or one; with ``parts`` also unfinished ones."""
+    chunks = _in_parts(context, ref, replica, wanted)
+    if parts:
         return chunks
-    return _joined(chunks, Joiner() if range_of(call).follow else OrderedJoiner())
+    return _joined(chunks, Joiner() if wanted.follow else OrderedJoiner())
 
 
 async def _joined(chunks: AsyncGenerator[bytes, None], joiner: Joiner) -> AsyncGenerator[bytes, None]:
@@ -73,70 +75,74 @@ async def _joined(chunks: AsyncGenerator[bytes, None], joiner: Joiner) -> AsyncG
         yield rest
 
 
-def _in_parts(call: Call) -> AsyncGenerator[bytes, None]:
-    collecting = call.services.collecting
+def _in_parts(context: Context, ref: str, replica: int | None, wanted: Range) -> AsyncGenerator[bytes, None]:
+    collecting = context.services.collecting
     try:
-        row = lookup.workload(call)
+        row = lookup.workload(context, ref)
     except NotFoundError:
-        forgotten = None if collecting is None else collecting.logbook.find(call.params["ref"])
+        forgotten = None if collecting is None else collecting.logbook.find(ref)
         if collecting is None or forgotten is None:
             raise
-        kept = KeptSource(collecting, forgotten[0], call.number("replica", 0, LATEST_MS))
-        return kept_lines(kept, range_of(call), Seen())
-    latest = call.services.cluster.latest(row.workload_id)
-    replica = call.number("replica", 0, max((*row.numbers, *latest), default=0))
+        kept = KeptSource(collecting, forgotten[0], replica)
+        return kept_lines(kept, wanted, Seen())
+    latest = context.services.cluster.latest(row.workload_id)
     if not latest and not row.stopping:
-        raise missing(call, row)
+        raise missing(context, row)
     if row.spec.logs is None or collecting is None:
-        return _Reading(call, row, replica, range_of(call)).run()
-    return _kept_and_new(call, row, replica, collecting)
+        return _Reading(context, row, replica, wanted).run()
+    return _kept_and_new(context, row, replica, wanted, collecting)
 
 
 async def _kept_and_new(
-    call: Call, row: WorkloadRecord, replica: int | None, collecting: LogCollector
+    context: Context, row: WorkloadRecord, replica: int | None, requested: Range, collecting: LogCollector
 ) -> AsyncGenerator[bytes, None]:
     """Yield the lines that the coordinator keeps, and then the newer ones.
 
     A follower with ``since=0`` wants the whole output, and reads it from the disk until the end.
     """
-    requested, seen = range_of(call), Seen()
+    seen = Seen()
     silent: set[str] = set()
     unanswered = None if requested.follow else silent  # with ``follow``, the nodes are read next
     is_whole = requested == Range(follow=True, since_ms=0)
-    kept = KeptSource(collecting, row.workload_id, replica, lambda: is_whole and not _is_over(call, row))
+    kept = KeptSource(collecting, row.workload_id, replica, lambda: is_whole and not _is_over(context, row))
     async for part in kept_lines(kept, requested, seen, unanswered):
         yield part
     if requested.follow:
         since_ms = max(requested.since_ms or 0, seen.newest_ms - _BACK_MS)
-        async for part in _Reading(call, row, replica, Range(follow=True, since_ms=since_ms), seen).run():
+        async for part in _Reading(context, row, replica, Range(follow=True, since_ms=since_ms), seen).run():
             yield part
-    elif text := not_here_yet(call.services.cluster, row.workload_id, replica, silent):
-        yield encode(_aside(call, text))
+    elif text := not_here_yet(context.services.cluster, row.workload_id, replica, silent):
+        yield encode(_aside(context, text))
 
 
-def _is_over(call: Call, row: WorkloadRecord) -> bool:
-    cluster = call.services.cluster
+def _is_over(context: Context, row: WorkloadRecord) -> bool:
+    cluster = context.services.cluster
     current = cluster.workloads.get(row.workload_id)
     if current is not None and cluster.whole.replicas(row.workload_id).seeking:
         return False
     return current is None or state_of(current, cluster.latest(row.workload_id), cluster.nodes) in FINISHED
 
 
-def _aside(call: Call, text: str) -> Line:
-    return Line(NOBODY, call.services.clock.wall_ms(), LineKind.ASIDE, text.encode())
+def _aside(context: Context, text: str) -> Line:
+    return Line(NOBODY, context.services.clock.wall_ms(), LineKind.ASIDE, text.encode())
 
 
 class _Reading:
     """One reader of a workload's output."""
 
     def __init__(
-        self, call: Call, row: WorkloadRecord, replica: int | None, wanted: Range, taken: Seen | None = None
+        self,
+        context: Context,
+        row: WorkloadRecord,
+        replica: int | None,
+        wanted: Range,
+        taken: Seen | None = None,
     ) -> None:
         """Read the lines that are ``wanted``, except those in ``taken``."""
         self._is_continued = taken is not None
         self._seen_before = taken or Seen()
-        self._call = call
-        self._cluster = call.services.cluster
+        self._context = context
+        self._cluster = context.services.cluster
         self._row = row
         self._replica = replica
         self._wanted = wanted
@@ -157,7 +163,7 @@ class _Reading:
         follow = self._wanted.follow
         try:
             self._open(self._records(), is_start=True)
-            while self._tasks or (follow and (not _is_over(self._call, self._row) or self._unread())):
+            while self._tasks or (follow and (not _is_over(self._context, self._row) or self._unread())):
                 if batch := self._batch():
                     yield batch
                 for source in [key for key, task in self._tasks.items() if task.done()]:
@@ -221,7 +227,7 @@ class _Reading:
             self._broken.pop(source.node_uid, None)
         except BrokenStreamError as broken:
             if broken.code not in GONE and source.node_uid not in self._broken:
-                self._broken[source.node_uid] = failure = unreadable(self._call, self._row, record, broken)
+                self._broken[source.node_uid] = failure = unreadable(self._context, self._row, record, broken)
                 if self._wanted.follow:
                     self._remark(failure.what)
             if self._wanted.follow:
@@ -243,7 +249,7 @@ class _Reading:
         if not is_start:  # later sources are read without ``tail``
             since_ms = max(wanted.since_ms or 0, seen.newest_ms - _BACK_MS)
             wanted = Range(wanted.follow, None, since_ms)
-        with self._call.services.members.output(source.node_uid, source.name, wanted) as stream:
+        with self._context.services.members.output(source.node_uid, source.name, wanted) as stream:
             async for chunk in stream.read():
                 batch: list[Line] = []
                 for line in reader.feed(chunk):
@@ -267,11 +273,13 @@ class _Reading:
         wanted, rest = self._wanted._replace(since_ms=None), b""
 
         def line(text: bytes, *, ended: bool) -> Line:
-            at_ms = self._call.services.clock.wall_ms() if wanted.follow else 0
+            at_ms = self._context.services.clock.wall_ms() if wanted.follow else 0
             kind = LineKind.OUT if ended else LineKind.OUT_PART
             return Line(f"{record.replica}.{record.epoch}", at_ms, kind, text)
 
-        with self._call.services.members.output(source.node_uid, source.name, wanted, lines=False) as stream:
+        with self._context.services.members.output(
+            source.node_uid, source.name, wanted, lines=False
+        ) as stream:
             self._with_output.add(record.assignment_id)
             async for chunk in stream.read():
                 pieces, rest = split(rest + chunk)
@@ -303,7 +311,7 @@ class _Reading:
     # ---- missing output
 
     def _remark(self, text: str) -> None:
-        self._merge.put("", [_aside(self._call, text)])
+        self._merge.put("", [_aside(self._context, text)])
 
     def _name(self, source: _NodeSource) -> str:
         node = self._cluster.nodes.get(source.node_uid)
@@ -323,7 +331,7 @@ class _Reading:
             and record.state in TERMINAL and has_run(record)
         ]  # fmt: skip
         reasons = [
-            unreadable(self._call, self._row, record, BrokenStreamError("", Code.OUTPUT_GONE))
+            unreadable(self._context, self._row, record, BrokenStreamError("", Code.OUTPUT_GONE))
             for record in gone
         ]
         if not self._with_output and (failures := [*self._broken.values(), *reasons]):
@@ -338,7 +346,7 @@ class _Reading:
             for record, failure in zip(gone, reasons, strict=True)
         ]
         broken = () if self._wanted.follow else self._broken.values()
-        return b"".join(map(encode, (*lost, *(_aside(self._call, failure.what) for failure in broken))))
+        return b"".join(map(encode, (*lost, *(_aside(self._context, failure.what) for failure in broken))))
 
 
 class Merge:

@@ -6,16 +6,16 @@ import asyncio
 import contextlib
 import enum
 from collections.abc import AsyncGenerator, AsyncIterator, Collection
-from dataclasses import replace
 from typing import Final
 
 import msgspec
 from aiohttp import web
 
-from swarmlet.coordinator.control import exec_stream
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.workloads import streams
 from swarmlet.coordinator.host.tasks import wait_for_first
 from swarmlet.coordinator.http.sockets import Connection
+from swarmlet.coordinator.kube.pods import Located
 from swarmlet.coordinator.kube.protocol.status import sentence_of
 from swarmlet.coordinator.kube.streams import spdy_frames as spdy
 from swarmlet.coordinator.kube.streams.connections import (
@@ -114,8 +114,8 @@ class _SpdyChannels:
         await asyncio.sleep(CLOSE_S)
 
 
-async def execute(request: web.Request, call: Call) -> web.StreamResponse:
-    """Run the command of a request in the replica that ``call`` names.
+async def execute(request: web.Request, context: Context, container: Located) -> web.StreamResponse:
+    """Run the command of a request in a container.
 
     Raises:
         SwarmletError: The command cannot begin; no answer was sent yet.
@@ -124,20 +124,20 @@ async def execute(request: web.Request, call: Call) -> web.StreamResponse:
     fields = {
         "command": request.query.getall("command", []),
         "terminal": _USUAL_SIZE if Channel.RESIZE in wanted else None,
-        "replica": int(call.query["replica"]),
+        "replica": container.replica,
     }
-    upgrade = await exec_stream.execute(
-        replace(call, body=bodies.read(ExecRequest, msgspec.json.encode(fields)))
+    upgrade = await streams.execute(
+        context, container.row.workload_id, bodies.read(ExecRequest, msgspec.json.encode(fields))
     )
     async with on_node(upgrade) as node, upgraded(request, protocol) as line:
         if Channel.STDIN not in wanted:
             await send_or_drop(node, parts.packed(Part.INPUT))
-        await _converse(request, line, _parts_from(node), node, call.services.stopping)
+        await _converse(request, line, _parts_from(node), node, context.services.stopping)
     return line.response
 
 
-async def attach(request: web.Request, call: Call) -> web.StreamResponse:
-    """Show the output of the replica that ``call`` names, from now on.
+async def attach(request: web.Request, context: Context, container: Located) -> web.StreamResponse:
+    """Show the output of a container, from now on.
 
     Raises:
         SwarmletError: ``SWL-608`` for a client that wants to type: replicas have no input.
@@ -147,12 +147,12 @@ async def attach(request: web.Request, call: Call) -> web.StreamResponse:
         raise invalid_request("a replica has no input to attach to", "kubectl exec -it POD -- sh")
 
     async def output() -> AsyncGenerator[tuple[Part, bytes], None]:
-        async with contextlib.aclosing(new_output(call)) as texts:
+        async with contextlib.aclosing(new_output(context, container)) as texts:
             async for text in texts:
                 yield Part.OUTPUT, text
 
     async with upgraded(request, protocol) as line:
-        await _converse(request, line, output(), None, call.services.stopping)
+        await _converse(request, line, output(), None, context.services.stopping)
     return line.response
 
 

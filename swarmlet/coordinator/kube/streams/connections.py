@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from aiohttp import WSMsgType, web
 
-from swarmlet.coordinator.control.node_streams import Upgrade
+from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.http.sockets import Connection
 from swarmlet.errors import invalid_request

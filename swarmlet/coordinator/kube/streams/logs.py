@@ -4,40 +4,40 @@ from __future__ import annotations
 
 import contextlib
 from collections import deque
-from collections.abc import AsyncGenerator, Collection, Mapping
-from dataclasses import replace
+from collections.abc import AsyncGenerator, Collection
 from datetime import UTC, datetime
 from typing import Final
 
 from aiohttp import web
 
 from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.logs import replica_text, workload_lines
 from swarmlet.coordinator.host.tasks import wait_for_first
+from swarmlet.coordinator.http.call import Query
+from swarmlet.coordinator.kube.pods import Located
 from swarmlet.coordinator.kube.protocol.status import sentence_of
 from swarmlet.errors import SwarmletError, invalid_request
-from swarmlet.model.lines import PARTS, Line, LineKind, Reader, beginning_of
+from swarmlet.model.lines import PARTS, Line, LineKind, Range, Reader, beginning_of
 
 ENDED_BY_STOP: Final = "the coordinator stops or hands over, and the pod runs on; run the command again"
 _MOST: Final = 1 << 40
 _REMARKS: Final = frozenset({LineKind.NOTE, LineKind.ASIDE})
 
 
-def own_query(call: Call, query: Mapping[str, str]) -> dict[str, str]:
-    """Return the parameters of today's routes for those of Kubernetes; raises ``SWL-608`` for bad ones."""
-    asked = replace(call, query=query)
-    own = {"replica": call.query["replica"], "follow": str(asked.flag("follow"))}
+def _range_of(query: Query, now_ms: int) -> Range:
+    """Return the part of the output that a query of Kubernetes names; raises ``SWL-608`` for a bad one."""
+    follow, tail, since_ms = query.flag("follow"), None, None
     if query.get("tailLines", "-1") != "-1":
-        own["tail"] = str(asked.number("tailLines", 0, replica_text.MOST_LINES))
-    if (seconds := asked.number("sinceSeconds", 1, _MOST)) is not None:
-        own["since"] = str(max(0, call.services.clock.wall_ms() - seconds * 1000))
+        tail = query.number("tailLines", 0, replica_text.MOST_LINES)
+    if (seconds := query.number("sinceSeconds", 1, _MOST)) is not None:
+        since_ms = max(0, now_ms - seconds * 1000)
     if "sinceTime" in query:
         try:
-            own["since"] = str(max(0, int(datetime.fromisoformat(query["sinceTime"]).timestamp() * 1000)))
+            since_ms = max(0, int(datetime.fromisoformat(query["sinceTime"]).timestamp() * 1000))
         except (ValueError, OverflowError):
             raise invalid_request("sinceTime is no time", "--since-time 2026-01-31T12:00:00Z") from None
-    return own
+    return Range(follow, tail, since_ms)
 
 
 class Formatter:
@@ -82,65 +82,73 @@ class Formatter:
         return f"{at:%Y-%m-%dT%H:%M:%S}.{at_ms % 1000:03}000000Z ".encode()
 
 
-async def _texts(call: Call, formatter: Formatter) -> AsyncGenerator[bytes, None]:
+async def _lines(context: Context, container: Located, wanted: Range) -> AsyncGenerator[bytes, None]:
+    return await workload_lines.lines(context, container.row.workload_id, container.replica, wanted)
+
+
+async def _texts(
+    context: Context, container: Located, wanted: Range, formatter: Formatter
+) -> AsyncGenerator[bytes, None]:
     reader = Reader()
-    async with contextlib.aclosing(await workload_lines.lines(call)) as chunks:
+    async with contextlib.aclosing(await _lines(context, container, wanted)) as chunks:
         async for chunk in chunks:
             if text := b"".join(map(formatter.text, reader.feed(chunk))):
                 yield text
 
 
-async def _last_texts(call: Call, formatter: Formatter) -> AsyncGenerator[bytes, None]:
+async def _last_texts(
+    context: Context, container: Located, wanted: Range, formatter: Formatter
+) -> AsyncGenerator[bytes, None]:
     """Yield the ``tail`` of a step's output, and what follows; a node would count the lines of others too."""
-    query = dict(call.query)
-    last, reader, newest_ms = deque[bytes](maxlen=int(query.pop("tail"))), Reader(), 0
-    so_far = replace(call, query=query | {"follow": "false"})
-    async with contextlib.aclosing(await workload_lines.lines(so_far)) as chunks:
+    last, reader, newest_ms = deque[bytes](maxlen=wanted.tail), Reader(), 0
+    async with contextlib.aclosing(
+        await _lines(context, container, Range(since_ms=wanted.since_ms))
+    ) as chunks:
         async for chunk in chunks:
             for line in reader.feed(chunk):
                 newest_ms = max(newest_ms, line.at_ms)
                 last.extend(filter(None, [formatter.text(line)]))
     if last:
         yield b"".join(last)
-    if call.flag("follow"):
-        later = replace(call, query=query | ({"since": str(newest_ms + 1)} if newest_ms else {}))
-        async with contextlib.aclosing(_texts(later, formatter)) as texts:
+    if wanted.follow:
+        later = Range(follow=True, since_ms=newest_ms + 1 if newest_ms else wanted.since_ms)
+        async with contextlib.aclosing(_texts(context, container, later, formatter)) as texts:
             async for text in texts:
                 yield text
 
 
-def new_output(call: Call) -> AsyncGenerator[bytes, None]:
-    """Yield what the replica that ``call`` names writes from now on."""
-    query = {"replica": call.query["replica"], "follow": "true", "tail": "0"}
-    return _texts(replace(call, query=query), Formatter())
+def new_output(context: Context, container: Located) -> AsyncGenerator[bytes, None]:
+    """Yield what a container writes from now on."""
+    return _texts(context, container, Range(follow=True, tail=0), Formatter())
 
 
-async def logs(request: web.Request, call: Call) -> web.StreamResponse:
-    """Answer with the output of the replica that ``call`` names; a later failure is its last line.
+async def logs(request: web.Request, context: Context, container: Located) -> web.StreamResponse:
+    """Answer with the output of a container; a later failure is its last line.
 
     Raises:
         SwarmletError: The output cannot be read; no answer was sent yet.
     """
-    asked, query = replace(call, query=request.query), own_query(call, request.query)
-    row, container = lookup.workload(call), request.query.get("container", "")
+    asked = Query(request.query)
+    wanted = _range_of(asked, context.now_ms())
+    row, name = lookup.workload(context, container.row.workload_id), asked.get("container", "")
     steps = [step.name for step in row.spec.before or ()]
-    formatter = Formatter(steps, container, timestamps=asked.flag("timestamps"))
+    formatter = Formatter(steps, name, timestamps=asked.flag("timestamps"))
     room = asked.number("limitBytes", 1, _MOST)
-    newest = call.services.cluster.latest(row.workload_id).get(int(query["replica"]))
+    newest = context.services.cluster.latest(row.workload_id).get(container.replica)
     # The output of a replica that started again on its node has its earlier runs.
     if asked.flag("previous") and not (newest and newest.restarts):
-        texts = await replica_text.logs(replace(call, query={**query, "previous": "true"}))
-    elif container in steps and "tail" in query:
-        texts = _last_texts(replace(call, query=query), formatter)
+        texts = await replica_text.text(context, row.workload_id, container.replica, wanted, previous=True)
+    elif name in steps and wanted.tail is not None:
+        texts = _last_texts(context, container, wanted, formatter)
     else:
-        texts = _texts(replace(call, query=query), formatter)
+        texts = _texts(context, container, wanted, formatter)
     response = web.StreamResponse(headers={"Content-Type": "text/plain; charset=utf-8"})
     response.enable_chunked_encoding()
     problem = ENDED_BY_STOP
 
     async def send(room: int) -> None:
         nonlocal problem
-        if asked.flag("follow"):
+        if wanted.follow:
             await response.prepare(request)  # clients wait for the head only for some seconds
         async for text in texts:
             await response.prepare(request)
@@ -151,14 +159,14 @@ async def logs(request: web.Request, call: Call) -> web.StreamResponse:
 
     try:
         async with contextlib.aclosing(texts):
-            await wait_for_first(send(room or _MOST), call.services.stopping.wait())
+            await wait_for_first(send(room or _MOST), context.services.stopping.wait())
     except SwarmletError as failure:
         if not response.prepared:
             raise
         problem = sentence_of(failure)
     await response.prepare(request)
     if problem and request.transport is not None:
-        await response.write(formatter.remark(problem, call.services.clock.wall_ms()))
+        await response.write(formatter.remark(problem, context.services.clock.wall_ms()))
         request.transport.close()  # without the last chunk, kubectl ends with an error
     else:
         await response.write_eof()

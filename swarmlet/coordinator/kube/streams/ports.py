@@ -9,16 +9,18 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable
-from dataclasses import replace
 from functools import partial
 from typing import Final
 
 from aiohttp import web
 
-from swarmlet.coordinator.control import node_streams
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.workloads import streams
+from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.host.tasks import cancel_all, wait_for_first
+from swarmlet.coordinator.http.call import Query
 from swarmlet.coordinator.http.sockets import Connection
+from swarmlet.coordinator.kube.pods import Located
 from swarmlet.coordinator.kube.protocol.status import sentence_of
 from swarmlet.coordinator.kube.streams import spdy_frames as spdy
 from swarmlet.coordinator.kube.streams.connections import (
@@ -40,6 +42,9 @@ _MOST_PORTS: Final = 127
 #: Pieces that wait for one replica; with more, all connections of the client wait.
 _WAITING: Final = 8
 
+#: Opens a stream to the port of the replica that a client has named.
+Connect = Callable[[str], Awaitable[Upgrade]]
+
 
 class _Forward:
     """One connection to a port of the replica, and the client's bytes that wait for it."""
@@ -53,11 +58,10 @@ class _Forward:
         if not self._is_over:
             await self._waiting.put(data)
 
-    async def run(self, call: Call, port: str, send: Callable[[bytes], Awaitable[None]]) -> str:
+    async def run(self, connect: Connect, port: str, send: Callable[[bytes], Awaitable[None]]) -> str:
         """Pass bytes on in both directions until the replica ends them; return the error, if any."""
         try:
-            upgrade = await node_streams.port(replace(call, query={**call.query, "port": port}))
-            async with on_node(upgrade) as node:
+            async with on_node(await connect(port)) as node:
                 await wait_for_first(self._pass_input(node), _pass_output(node, send))
         except SwarmletError as failure:
             return sentence_of(failure)
@@ -85,8 +89,8 @@ async def _pass_output(node: Connection, send: Callable[[bytes], Awaitable[None]
 class _SpdyForwards:
     """The connections of one kubectl."""
 
-    def __init__(self, call: Call, line: ClientLine) -> None:
-        self._call = call
+    def __init__(self, connect: Connect, line: ClientLine) -> None:
+        self._connect = connect
         self._line = line
         #: The stream for errors of each connection whose stream for bytes has not come yet.
         self._error_streams: dict[str, int] = {}
@@ -141,7 +145,7 @@ class _SpdyForwards:
         try:
             if len(self._tasks) <= _MOST_CONNECTIONS:
                 failure = await self._forwards[opened.stream].run(
-                    self._call, opened.headers.get("port", ""), send
+                    self._connect, opened.headers.get("port", ""), send
                 )
             else:
                 failure = f"more than {_MOST_CONNECTIONS} connections at a time: publish the port instead"
@@ -152,7 +156,7 @@ class _SpdyForwards:
                 await self._line.send(b"".join(spdy.data_frame(*end, is_last=True) for end in ends))
 
 
-async def _forward_channels(call: Call, line: ClientLine, ports: list[int]) -> None:
+async def _forward_channels(connect: Connect, line: ClientLine, ports: list[int]) -> None:
     """Serve one connection to each port on two channels, which each begin with the port."""
     forwards = {2 * index: _Forward() for index in range(len(ports))}
 
@@ -162,7 +166,7 @@ async def _forward_channels(call: Call, line: ClientLine, ports: list[int]) -> N
     async def serve(channel: int, port: int) -> None:
         for number in (channel, channel + 1):
             await send(number, port.to_bytes(2, "little"))
-        if failure := await forwards[channel].run(call, str(port), partial(send, channel)):
+        if failure := await forwards[channel].run(connect, str(port), partial(send, channel)):
             await send(channel + 1, failure.encode())
 
     async def receive() -> None:
@@ -182,16 +186,21 @@ def _ports_of(request: web.Request) -> list[int]:
     return ports
 
 
-async def forward(request: web.Request, call: Call) -> web.StreamResponse:
-    """Forward a client's connections to the replica that ``call`` names.
+async def forward(request: web.Request, context: Context, container: Located) -> web.StreamResponse:
+    """Forward a client's connections to a container.
 
     Raises:
         SwarmletError: The request is malformed; no answer was sent yet.
     """
     protocol = agreed_protocol(request, (_TUNNEL, _CHANNELS), (_OVER_SPDY,))
     ports = _ports_of(request) if protocol == _CHANNELS else []
+
+    async def connect(port: str) -> Upgrade:
+        number = Query(port=port).number("port", 1, 65535)
+        return await streams.port(context, container.row.workload_id, number, container.replica)
+
     async with upgraded(request, protocol) as line:
-        serving = _forward_channels(call, line, ports) if ports else _SpdyForwards(call, line).run()
+        serving = _forward_channels(connect, line, ports) if ports else _SpdyForwards(connect, line).run()
         with contextlib.suppress(ValueError):  # the client does not keep the protocol
-            await wait_for_first(serving, call.services.stopping.wait())
+            await wait_for_first(serving, context.services.stopping.wait())
     return line.response

@@ -3,26 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from dataclasses import replace
 from functools import partial
 
 from aiohttp import web
 
 from swarmlet.coordinator.control.access.roles import Role
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.kube.call import KubeCall, KubeRoute
-from swarmlet.coordinator.kube.pods import locate
+from swarmlet.coordinator.kube.pods import Located, locate
 from swarmlet.coordinator.kube.streams import commands, logs, ports
 
-Stream = Callable[[web.Request, Call], Awaitable[web.StreamResponse]]
+Stream = Callable[[web.Request, Context, Located], Awaitable[web.StreamResponse]]
 
 
 async def _of_replica(stream: Stream, kube: KubeCall) -> web.StreamResponse:
     container = await locate(kube, kube.request.query.get("container", ""))
-    call = replace(
-        kube.call, params={"ref": container.row.workload_id}, query={"replica": str(container.replica)}
-    )
-    return await stream(kube.request, call)
+    return await stream(kube.request, kube.context, container)
 
 
 def _enter(subresource: str, stream: Stream) -> KubeRoute:

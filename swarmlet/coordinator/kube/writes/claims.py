@@ -18,8 +18,8 @@ from swarmlet.coordinator.kube.writes import handlers
 async def delete_claim(kube: KubeCall) -> web.Response:
     """``DELETE``: remove a claim that was applied."""
     key = mirror.key_for(kube.resource, kube.namespace, kube.name)
-    command = dig(await mirror.find(kube.call, key), "metadata", "annotations", DESTROY)
-    if command and key not in await records_of(kube.call):
+    command = dig(await mirror.find(kube.context, key), "metadata", "annotations", DESTROY)
+    if command and key not in await records_of(kube.context):
         message = f"kubectl destroys no data: once no pod uses {key.name},  {command}  destroys it"
         raise StatusError(HTTPStatus.METHOD_NOT_ALLOWED, message)
     return await handlers.delete(kube)

@@ -64,10 +64,10 @@ async def _change(
     kube: KubeCall, key: Key, stage: Callable[[ObjectChange], Awaitable[None]], body: object = None
 ) -> ObjectChange:
     """Stage a change and apply it; begin again if the scheduler changed the same workload meanwhile."""
-    async with lock_of(kube.call):
+    async with lock_of(kube.context):
         for tries_left in reversed(range(TRIES)):
             options = body if kube.request.method == "DELETE" else None
-            change = await ObjectChange.begin(kube.call, key, body, is_dry_run=is_dry_run(kube, options))
+            change = await ObjectChange.begin(kube.context, key, body, is_dry_run=is_dry_run(kube, options))
             try:
                 await stage(change)
             except (UsageError, WorkError, NotFoundError) as refusal:
@@ -89,10 +89,10 @@ def _manager(kube: KubeCall) -> str:
 
 async def _answer(kube: KubeCall, change: ObjectChange, body: object) -> web.Response:
     status = HTTPStatus.CREATED if change.live is None or not kube.name else HTTPStatus.OK
-    shown = redaction.shown(change.result, kube.call.role) | {"apiVersion": kube.resource.api_version}
+    shown = redaction.shown(change.result, kube.context.role) | {"apiVersion": kube.resource.api_version}
     if kube.resource.kind != "Secret":
         return json_response(shown, status, change.warnings)
-    (secret,), warnings = await secret_values.revealed(kube.call, [shown], secret_values.sent_values(body))
+    (secret,), warnings = await secret_values.revealed(kube.context, [shown], secret_values.sent_values(body))
     return json_response(secret, status, (*change.warnings, *warnings))
 
 
@@ -149,7 +149,9 @@ async def patch(kube: KubeCall) -> web.Response:
     async def stage_patch(change: ObjectChange) -> None:
         base = _existing(kube, change)
         # Operations can copy and test values, so they get what the sender may see.
-        target = redaction.shown(base, kube.call.role) if kube.request.content_type == _JSON_PATCH else base
+        target = (
+            redaction.shown(base, kube.context.role) if kube.request.content_type == _JSON_PATCH else base
+        )
         if kube.resource.kind == "Secret" and "data" in base:
             target = target | {"data": dict.fromkeys(base["data"], secret_values.SEALED)}
         result = patched(kube, target, body)
@@ -208,7 +210,7 @@ async def deleted(kube: KubeCall, options: object) -> tuple[str, list[str]]:
     try:
         change = await _change(kube, _key(kube), stage, options)
     except StatusError as refusal:
-        if refusal.code == HTTPStatus.NOT_FOUND and went_with_namespace(kube.call, _key(kube)):
+        if refusal.code == HTTPStatus.NOT_FOUND and went_with_namespace(kube.context, _key(kube)):
             return "", []
         raise
     return (change.live or {})["metadata"]["uid"], change.warnings
@@ -251,7 +253,7 @@ def _scale_of(owner: Object) -> Object:
 
 async def read_scale(kube: KubeCall) -> web.Response:
     """``GET .../scale``."""
-    return json_response(_scale_of(await mirror.require(kube.call, _key(kube))))
+    return json_response(_scale_of(await mirror.require(kube.context, _key(kube))))
 
 
 async def scale(kube: KubeCall) -> web.Response:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from http import HTTPStatus
 from typing import Any, Final, Self
 
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.kube import mirror, redaction, secret_values
 from swarmlet.coordinator.kube.conversion import SCALED
 from swarmlet.coordinator.kube.owners import Owner
@@ -38,12 +38,12 @@ _SHOWN_AS: Final = {
 }
 
 
-async def check_preconditions(call: Call, key: Key, live: Object, metadata: Mapping[str, Any]) -> None:
+async def check_preconditions(context: Context, key: Key, live: Object, metadata: Mapping[str, Any]) -> None:
     """Raise a conflict if ``metadata`` is that of another object, or of an earlier form of this one."""
     uid, version = metadata.get("uid"), metadata.get("resourceVersion")
     is_current = not version or version == live["metadata"]["resourceVersion"]
     if (uid and uid != live["metadata"]["uid"]) or not (
-        is_current or not await mirror.has_changed_since(call, key, str(version))
+        is_current or not await mirror.has_changed_since(context, key, str(version))
     ):
         failure = error(Code.OBJECT_CHANGED, name=str(key))
         raise StatusError(HTTPStatus.CONFLICT, sentence_of(failure))
@@ -66,22 +66,22 @@ class ObjectChange:
         live: Object | None,
         rows: Sequence[WorkloadRecord],
     ) -> None:
-        self._staging, self._call, self._key, self._stored = staging, staging.call, key, stored
+        self._staging, self._context, self._key, self._stored = staging, staging.context, key, stored
         self.live, self.rows = live, rows
         self.result: Object = {}
         record = stored.get(key)
-        state = RecordState.GONE if record is None else state_of(record, self._call.services.cluster)
+        state = RecordState.GONE if record is None else state_of(record, self._context.services.cluster)
         self._record = record if state is RecordState.CURRENT else None
 
     @classmethod
-    async def begin(cls, call: Call, key: Key, body: object, *, is_dry_run: bool) -> Self:
+    async def begin(cls, context: Context, key: Key, body: object, *, is_dry_run: bool) -> Self:
         """Read an object, its record and its workloads; ``body`` is that of the request."""
-        stored = dict(await records_of(call))
-        live, owner = await mirror.find(call, key), (await mirror.owners_of(call)).by_key.get(key)
-        staging = Staging(call, is_dry_run=is_dry_run)
+        stored = dict(await records_of(context))
+        live, owner = await mirror.find(context, key), (await mirror.owners_of(context)).by_key.get(key)
+        staging = Staging(context, is_dry_run=is_dry_run)
         staging.sent = frozenset(kept_values.texts_in(body))
         for name, text in secret_values.sent_values(body).items() if key.kind == "Secret" else ():
-            if not text and await secret_values.has_value(call, key, stored.get(key), name):
+            if not text and await secret_values.has_value(context, key, stored.get(key), name):
                 staging.warnings.append(f"{name} is empty, which keeps its value: remove the key to end that")
         return cls(staging, key, stored, live, owner.rows if owner else ())
 
@@ -114,13 +114,13 @@ class ObjectChange:
     async def check(self, metadata: Mapping[str, Any]) -> None:
         """Raise a conflict if ``metadata`` is not that of the object as it is."""
         if self.live is not None:
-            await check_preconditions(self._call, self._key, self.live, metadata)
+            await check_preconditions(self._context, self._key, self.live, metadata)
 
     # ---- changes
 
     async def adopt(self) -> None:
         """Give a new object the workloads of other origin that have its name, and show as another kind."""
-        owners = (await mirror.owners_of(self._call)).by_key
+        owners = (await mirror.owners_of(self._context)).by_key
         for kind in () if self.live else _SHOWN_AS.get(self._key.kind, ()):
             owner = owners.get(self._key._replace(kind=kind))
             if owner is not None and not owner.is_current:
@@ -162,7 +162,7 @@ class ObjectChange:
         """Stage the return to an earlier pod template, with the values that the sender does not see."""
         wanted = with_services(template_in(bodies.manifest_of(self._key, body)))
         for revision, earlier in await self._revisions(body):
-            if with_services(template_in(redaction.shown(earlier, self._call.role))) != wanted:
+            if with_services(template_in(redaction.shown(earlier, self._context.role))) != wanted:
                 continue
             rollout = self.rows[0].rollout
             if self.is_unmanaged and revision == (rollout.good or rollout.previous) and not self.rows[1:]:
@@ -173,7 +173,7 @@ class ObjectChange:
 
     async def _put_earlier(self, earlier: Object, manager: str) -> None:
         """Stage a template that ran with its values before, unless its ConfigMaps may have changed since."""
-        access, before = self._call.access, bodies.manifest_of(self._key, self.base())
+        access, before = self._context.access, bodies.manifest_of(self._key, self.base())
         returning = kept_values.values_in(earlier) - kept_values.values_in(before)
         if returning and kept_values.uses_config(earlier) and not kept_values.may_read(access):
             raise kept_values.refusal(access, self._key, "its variables")
@@ -183,7 +183,7 @@ class ObjectChange:
         """Return the object with each of its earlier templates, the newest first."""
         kind = "ReplicaSet" if self._key.kind == "Deployment" else "ControllerRevision"
         revisions = _templates(
-            self.live or {}, await mirror.objects_of(self._call, kind, self._key.namespace)
+            self.live or {}, await mirror.objects_of(self._context, kind, self._key.namespace)
         )
         return [
             (number, bodies.manifest_of(self._key, body | {"spec": body["spec"] | {"template": template}}))
@@ -201,14 +201,14 @@ class ObjectChange:
             sentence = "it is made from a template: change spec.template of its workload, by  kubectl edit"
             field = "spec" if manifest.get("spec") != before.get("spec") else "metadata"
             raise bodies.invalid(key, [Remark(field, sentence)])
-        if key.kind in WORKLOAD_KINDS and not (has_run or kept_values.may_read(self._call.access)):
+        if key.kind in WORKLOAD_KINDS and not (has_run or kept_values.may_read(self._context.access)):
             self._check_kept(before, manifest, is_edit=self.is_unmanaged and not is_whole)
         if self.is_unmanaged and not is_whole:
             await WorkloadEdit(staging, key, self.rows, self._referable()).edit(before, manifest)
             if manifest["metadata"] != before["metadata"]:
                 note_metadata(staging, key, manifest, self.rows, self._stored.get(key))
-        elif scope := self._call.access.scope:
-            raise error(Code.OUTSIDE_THE_SCOPE, user=self._call.access.shown, scope=scope)
+        elif scope := self._context.access.scope:
+            raise error(Code.OUTSIDE_THE_SCOPE, user=self._context.access.shown, scope=scope)
         else:
             if self.is_unmanaged:
                 staging.warnings.append(
@@ -222,10 +222,10 @@ class ObjectChange:
 
     def _check_kept(self, before: Object, after: Object, *, is_edit: bool) -> None:
         """Refuse a change that could show sealed values; an edit also keeps some that no object shows."""
-        access, configs = self._call.access, authors.configs_in(self._stored, self._key.namespace)
+        access, configs = self._context.access, authors.configs_in(self._stored, self._key.namespace)
         known = self._staging.sent | authors.known_values(self._record, access)
         part = kept_values.exposing(before, after, configs, known)
-        cluster = self._call.services.cluster
+        cluster = self._context.services.cluster
         for spec in (cluster.whole_spec(row.workload_id, row.rollout.next) for row in self.rows if is_edit):
             gone = kept_values.values_in(before) - kept_values.values_in(after) - known
             if gone & copied_values(spec):
@@ -240,12 +240,12 @@ class ObjectChange:
         if self._key.kind != "Service":
             return
         before = self._record.manifest if self._record else None
-        owners = (await mirror.owners_of(self._call)).by_key.values()
+        owners = (await mirror.owners_of(self._context)).by_key.values()
         selected = [owner for owner in owners if owner.key.namespace == self._key.namespace]
         if any(owner.is_current and _selects(after, owner) for owner in selected):
             after = None
         for owner in (owner for owner in selected if not owner.is_current):
-            view = await mirror.find(self._call, owner.key)
+            view = await mirror.find(self._context, owner.key)
             if view is not None and (_selects(before, owner) or _selects(after, owner)):
                 editing = WorkloadEdit(self._staging, owner.key, owner.rows, {})
                 if await editing.follow(bodies.manifest_of(owner.key, view), self._key, before, after):
@@ -273,12 +273,12 @@ class ObjectChange:
 
     async def commit(self) -> None:
         """Apply what was staged, and read the object again."""
-        access, cluster = self._call.access, self._call.services.cluster
+        access, cluster = self._context.access, self._context.services.cluster
         for spec in () if kept_values.may_read(access) else self._staging.new_versions():
             authors.check_image(cluster, self._stored, spec, access, self._staging.sent)
         await self._staging.commit(self._key, self._stored)
         if not self._staging.is_dry_run:
-            self.result = await mirror.find(self._call, self._key) or self.result
+            self.result = await mirror.find(self._context, self._key) or self.result
 
 
 def _selects(service: Object | None, owner: Owner) -> bool:

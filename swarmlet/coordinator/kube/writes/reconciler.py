@@ -54,7 +54,7 @@ def current_records(staging: Staging, stored: Mapping[Key, Record], namespace: s
     """Return the records of a namespace that still count, and stage the removal of those that are gone."""
     records = {}
     for key, record in stored.items():
-        state = state_of(record, staging.call.services.cluster) if key.namespace == namespace else None
+        state = state_of(record, staging.context.services.cluster) if key.namespace == namespace else None
         if state is RecordState.CURRENT:
             records[key] = record
         elif state is RecordState.GONE:
@@ -66,9 +66,9 @@ async def options_for(
     staging: Staging, namespace: str, records: Iterable[Record], changing: Collection[str]
 ) -> Options:
     """Return the facts around the records of a namespace; workloads with ids in ``changing`` do not count."""
-    others = _unrecorded(staging.call.services.cluster, namespace, records)
+    others = _unrecorded(staging.context.services.cluster, namespace, records)
     is_together = any(row.spec.together and row.spec.app for row in others if row.workload_id not in changing)
-    volumes = _stored_volumes(staging.call.services.cluster, namespace)
+    volumes = _stored_volumes(staging.context.services.cluster, namespace)
     return Options(
         await staging.stored_secrets(), running_together=[namespace] * is_together, volumes=volumes
     )
@@ -104,7 +104,7 @@ class Reconciler:
 
     def __init__(self, staging: Staging, stored: Mapping[Key, Record], subject: Key) -> None:
         self._staging, self._stored, self._subject = staging, stored, subject
-        self._cluster = staging.call.services.cluster
+        self._cluster = staging.context.services.cluster
         self._before = current_records(staging, stored, subject.namespace)
         self._records = dict(self._before)
         self._members: dict[Key, _Member] = {}
@@ -122,7 +122,7 @@ class Reconciler:
         if action := next(unrendered(manifest), None):
             raise invalid(key, [action])
         before = self._records.get(key)
-        now_ms = min([row.created_ms for row in rows], default=staging.call.services.clock.wall_ms())
+        now_ms = min([row.created_ms for row in rows], default=staging.context.services.clock.wall_ms())
         fingerprints = staging.fingerprints("", {row.spec.own_name for row in rows}, rows)
         record = before or Record(manifest={}, created_ms=now_ms, generation=0, fingerprints=fingerprints)
         self._records[key] = record.with_manifest(manifest)

@@ -7,12 +7,12 @@ from collections.abc import Mapping, Sequence
 from http import HTTPStatus
 
 from swarmlet.coordinator.control.access.roles import Role
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.kube.protocol.status import StatusError
 from swarmlet.coordinator.kube.records import Record
 from swarmlet.coordinator.kube.writes.reconciler import Reconciler
 from swarmlet.coordinator.kube.writes.staging import Staging
-from swarmlet.coordinator.state.state_writer import StateWriter
+from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import Code, error
 from swarmlet.manifests.kubernetes.names import DEFAULT, Key, namespace_of, secret_name
 from swarmlet.model.names import few
@@ -21,7 +21,7 @@ from swarmlet.model.records import WorkloadRecord
 _DESTROY = "stratoswarm volume ls  shows it,  stratoswarm volume rm  destroys it"
 _RECENT_MS = 60_000
 #: When objects were deleted with their namespace.
-_taken_along: weakref.WeakKeyDictionary[StateWriter, dict[Key, int]] = weakref.WeakKeyDictionary()
+_taken_along: weakref.WeakKeyDictionary[ClusterState, dict[Key, int]] = weakref.WeakKeyDictionary()
 
 
 async def remove(
@@ -38,7 +38,7 @@ async def remove(
     if key not in stored and not rows:
         message = f"{key} only shows a version of a Deployment: change or delete that"
         raise StatusError(HTTPStatus.METHOD_NOT_ALLOWED, message)
-    cluster = staging.call.services.cluster
+    cluster = staging.context.services.cluster
     # Earlier runs of a task have its name too.
     runs = (
         cluster.workloads[item] for row in rows for item in cluster.names.of(row.spec.app, row.spec.own_name)
@@ -48,26 +48,26 @@ async def remove(
         staging.warnings.append(f"the data of {key.name} stays on its node, if it has any: {_DESTROY}")
     if key.kind == "Secret":
         await _remove_secrets(staging, key, stored[key])
-    if not staging.call.access.scope:
+    if not staging.context.access.scope:
         await Reconciler(staging, stored, key).remove()
 
 
-def went_with_namespace(call: Call, key: Key) -> bool:
+def went_with_namespace(context: Context, key: Key) -> bool:
     """Return whether a missing object was just deleted with its namespace.
 
     Kubernetes empties a namespace slowly, so ``kubectl delete -f`` still finds the objects that follow it.
     """
-    return key in _recent(call)
+    return key in _recent(context)
 
 
-def _recent(call: Call) -> dict[Key, int]:
-    oldest_ms = call.services.clock.wall_ms() - _RECENT_MS
-    deleted = _taken_along.get(call.services.state_writer, {})
+def _recent(context: Context) -> dict[Key, int]:
+    oldest_ms = context.services.clock.wall_ms() - _RECENT_MS
+    deleted = _taken_along.get(context.services.cluster, {})
     return {key: at_ms for key, at_ms in deleted.items() if at_ms > oldest_ms}
 
 
 async def _remove_namespace(staging: Staging, stored: Mapping[Key, Record], name: str) -> None:
-    access = staging.call.access
+    access = staging.context.access
     if name == DEFAULT:
         raise StatusError(HTTPStatus.FORBIDDEN, "the namespace default stays: delete the objects in it")
     if access.scope:
@@ -75,13 +75,13 @@ async def _remove_namespace(staging: Staging, stored: Mapping[Key, Record], name
     keys = [key for key in stored if key.namespace == name]
     if any(key.kind == "Secret" for key in keys) and (refusal := access.refusal(Role.ADMIN)):
         raise refusal
-    workloads = staging.call.services.cluster.workloads.values()
+    workloads = staging.context.services.cluster.workloads.values()
     rows = [row for row in workloads if not row.stopping and namespace_of(row.spec.app) == name]
     await _stop(staging, rows)
-    services = staging.call.services
+    services = staging.context.services
     if not staging.is_dry_run:
         deleted = dict.fromkeys(keys, services.clock.wall_ms())
-        _taken_along[services.state_writer] = _recent(staging.call) | deleted
+        _taken_along[services.cluster] = _recent(staging.context) | deleted
     for key in keys:
         staging.records[key] = None
         if key.kind == "Secret":

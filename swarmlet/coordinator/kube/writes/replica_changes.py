@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import dataclasses
+from dataclasses import replace
 from http import HTTPStatus
 from typing import Any
 
 import msgspec
 from aiohttp import web
 
-from swarmlet.coordinator.control import changes
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control import nodes
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.kube import mirror
 from swarmlet.coordinator.kube.call import KubeCall, json_response
 from swarmlet.coordinator.kube.pods import find_pod
@@ -28,7 +28,7 @@ from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.parts import Remark
 from swarmlet.model.membership import Availability
 from swarmlet.model.records import AssignmentRecord
-from swarmlet.model.requests import AvailabilityRequest, LabelsRequest
+from swarmlet.model.requests import LabelsRequest
 
 
 async def delete_pod(kube: KubeCall) -> web.Response:
@@ -44,16 +44,16 @@ async def evict(kube: KubeCall) -> web.Response:
 
 
 async def _end(kube: KubeCall, options: Any) -> tuple[str, list[str]]:
-    is_bare = Key("Pod", kube.namespace, kube.name) in (await mirror.owners_of(kube.call)).by_key
+    is_bare = Key("Pod", kube.namespace, kube.name) in (await mirror.owners_of(kube.context)).by_key
     return await (handlers.deleted if is_bare else _restart_pod)(kube, options)
 
 
 async def _restart_pod(kube: KubeCall, options: Any) -> tuple[str, list[str]]:
     """Stop the replicas of a pod, which the scheduler then starts anew; return its uid and warnings."""
-    call, key = kube.call, Key("Pod", kube.namespace, kube.name)
-    shown, pod = await mirror.require(kube.call, key), await find_pod(kube)
+    context, key = kube.context, Key("Pod", kube.namespace, kube.name)
+    shown, pod = await mirror.require(kube.context, key), await find_pod(kube)
     if isinstance(options, dict) and isinstance(options.get("preconditions"), dict):
-        await check_preconditions(call, key, shown, options["preconditions"])
+        await check_preconditions(context, key, shown, options["preconditions"])
     records = [record for record in map(pod.assignment_of, pod.owner.rows) if record and is_live(record)]
     if not records:
         message = f"{key} has no replica that runs: change, restart or delete {pod.owner.key}"
@@ -62,43 +62,37 @@ async def _restart_pod(kube: KubeCall, options: Any) -> tuple[str, list[str]]:
     running, uid = [record for record in records if not record.stop], shown["metadata"]["uid"]
     if handlers.is_dry_run(kube, options) or not running:
         return uid, []
-    node = call.services.cluster.nodes.get(running[0].node_uid)
-    if node and node.availability is not Availability.ACTIVE and _is_pinned(call, running[0]):
-        await _drain(call, node.node_uid)
+    node = context.services.cluster.nodes.get(running[0].node_uid)
+    if node and node.availability is not Availability.ACTIVE and _is_pinned(context, running[0]):
+        await _drain(context, node.node_uid)
         return uid, [f"{kube.name} cannot leave alone, so all work leaves {node.name}"]
-    stop, now_ms = tuple(record.assignment_id for record in running), call.services.clock.wall_ms()
-    await call.services.state_writer.apply(PlanAssignments(at_ms=now_ms, actor=call.actor, stop=stop))
+    stop, now_ms = tuple(record.assignment_id for record in running), context.services.clock.wall_ms()
+    await context.writer.apply(PlanAssignments(at_ms=now_ms, actor=context.actor, stop=stop))
     return uid, []
 
 
-def _is_pinned(call: Call, record: AssignmentRecord) -> bool:
+def _is_pinned(context: Context, record: AssignmentRecord) -> bool:
     """Return whether its data or its application keeps a replica on its node."""
-    cluster = call.services.cluster
+    cluster = context.services.cluster
     row = cluster.workloads[record.workload_id]
     return bool(row.spec.together) or home_of(cluster, row, record.replica) is not None
 
 
-async def _drain(call: Call, node_uid: str) -> None:
+async def _drain(context: Context, node_uid: str) -> None:
     try:
-        await changes.set_availability(
-            _on_node(call, node_uid, AvailabilityRequest(availability=Availability.DRAINING))
-        )
+        await nodes.set_availability(replace(context, key=""), node_uid, Availability.DRAINING)
     except SwarmletError as refusal:
         if refusal.code != Code.VOLUME_LEFT_BEHIND:
             raise
         raise StatusError(HTTPStatus.CONFLICT, sentence_of(refusal)) from None
 
 
-def _on_node(call: Call, reference: str, request: object) -> Call:
-    return dataclasses.replace(call, key="", params={"ref": reference}, body=request)
-
-
 async def change_node(kube: KubeCall) -> web.Response:
     """``PUT`` and ``PATCH`` of a node: set its labels, and whether it takes new work."""
     key, sent = mirror.key_for(kube.resource, "", kube.name), await handlers.body_of(kube)
-    live = await mirror.require(kube.call, key)
+    live = await mirror.require(kube.context, key)
     wanted = sent if kube.request.method == "PUT" else handlers.patched(kube, live, sent)
-    await check_preconditions(kube.call, key, live, bodies.metadata_of(wanted))
+    await check_preconditions(kube.context, key, live, bodies.metadata_of(wanted))
     before, after = bodies.manifest_of(key, live), bodies.manifest_of(key, wanted)
     old, new = (item["metadata"].get("labels", {}) for item in (before, after))
     labels = {name: new.get(name) for name in old | new if old.get(name) != new.get(name)}
@@ -107,14 +101,13 @@ async def change_node(kube: KubeCall) -> web.Response:
     was_cordoned, is_cordoned = (bool(item.get("spec", {}).get("unschedulable")) for item in (before, after))
     if handlers.is_dry_run(kube):
         return json_response(wanted)
+    context = replace(kube.context, key="")  # a key stands for one command
     if request is not None:
-        await changes.label_node(_on_node(kube.call, kube.name, request))
+        await nodes.label(context, kube.name, request.labels)
     if was_cordoned != is_cordoned:
         availability = Availability.CORDONED if is_cordoned else Availability.ACTIVE
-        await changes.set_availability(
-            _on_node(kube.call, kube.name, AvailabilityRequest(availability=availability))
-        )
-    return json_response(await mirror.require(kube.call, key))
+        await nodes.set_availability(context, kube.name, availability)
+    return json_response(await mirror.require(kube.context, key))
 
 
 def _refuse_other_changes(key: Key, before: Object, after: Object, labels: Object) -> None:

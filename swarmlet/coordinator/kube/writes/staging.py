@@ -1,32 +1,32 @@
-"""Collects the commands of the admin API's handlers, so that one command applies them with the records.
+"""Collects the commands of operations, so that one command applies them with the records.
 
-A handler gets the sender's rights and services, and checks as ever. Only its writer is another one.
+An operation gets the sender's rights and services, and checks as ever. Only its writer and reader are others.
 """
 
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 from collections.abc import Awaitable, Collection, Iterable, Iterator, Mapping
-from typing import Any, Final, cast
+from typing import Any, Final
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control import changes, scaling, secrets
-from swarmlet.coordinator.control.call import Call, Nothing
+from swarmlet.coordinator.control import secrets
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.control.deployments.differences import Difference
+from swarmlet.coordinator.control.workloads import scaling, submissions
 from swarmlet.coordinator.kube.records import Record, fingerprint_of, sealed
 from swarmlet.coordinator.kube.views.values import template_in
 from swarmlet.coordinator.kube.writes.authors import check_configs, with_authors
 from swarmlet.coordinator.scheduling.updates.rollout import go_back
+from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.sealing.copies import filled
 from swarmlet.coordinator.sealing.environment import whole_spec
-from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store import objects, queries
-from swarmlet.coordinator.store.results import Result
-from swarmlet.coordinator.store.sqlite import Store
+from swarmlet.coordinator.store.commands import AnyCommand
+from swarmlet.coordinator.store.results import LostRaceError, Result
 from swarmlet.coordinator.store.work_commands import (
-    Asked,
     ChangeObjects,
     Deploy,
     ObjectStep,
@@ -38,18 +38,16 @@ from swarmlet.errors import Code, SwarmletError
 from swarmlet.manifests import body
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
-from swarmlet.model.deployment_view import DeploymentView
+from swarmlet.model.deployment_view import Change, DeploymentView
 from swarmlet.model.records import SecretRecord, VersionRecord, WorkloadRecord
-from swarmlet.model.requests import DeployRequest, ScaleRequest, SecretRequest, SteerRequest, UpdateAction
+from swarmlet.model.requests import DeployRequest, ScaleRequest, SecretRequest, UpdateAction
 from swarmlet.model.rollout import sized
 from swarmlet.model.spec import Mode
 from swarmlet.model.steps import all_env, with_env
 from swarmlet.model.workload import WorkloadSpec
 
-#: Refusals of a commit after another change of the same workloads, so that the change is staged again.
-_RACES: Final = frozenset(
-    {Code.WORKLOAD_NOT_FOUND, Code.NAME_TAKEN, Code.OBJECT_CHANGED, Code.REQUEST_REFUSED}
-)
+#: Further refusals of a commit that another change of the same workloads can cause.
+_RACES: Final = frozenset({Code.WORKLOAD_NOT_FOUND, Code.NAME_TAKEN, Code.OBJECT_CHANGED})
 #: Most earlier pod templates of an object.
 _TEMPLATES: Final = 4
 
@@ -63,8 +61,9 @@ class Staging:
         sent: The texts in the sender's request.
     """
 
-    def __init__(self, call: Call, *, is_dry_run: bool) -> None:
-        self.call, self.is_dry_run = call, is_dry_run
+    def __init__(self, context: Context, *, is_dry_run: bool) -> None:
+        self.context, self.is_dry_run = context, is_dry_run
+        self._staged = Context(context.services, context.access, reader=self, writer=self)
         self.records: dict[Key, Record | None] = {}
         self.warnings: list[str] = []
         self.sent: frozenset[str] = frozenset()
@@ -72,10 +71,12 @@ class Staging:
         self._secrets: dict[str, SetSecret] = {}
         self._reverted: dict[str, int] = {}
 
-    # ---- what handlers use instead of the writer and the store
+    # ---- the writer and the reader of operations
 
-    async def apply(self, command: ObjectStep) -> Result:
+    async def apply(self, command: AnyCommand) -> Result:
         """Keep a command for later."""
+        if not isinstance(command, ObjectStep):
+            raise TypeError(f"{type(command).__name__} cannot be a step of a change")
         self._steps.append(replace(command, intent=""))
         if isinstance(command, SetSecret):
             self._secrets[command.name] = replace(command, intent="", update=True)
@@ -87,25 +88,19 @@ class Staging:
             step = self._secrets[given[0]]
             record = SecretRecord(step.name, step.version, step.value, step.actor)
             return record if query is queries.secret else (record,)
-        return await self.call.services.store.read(query, *given, **options)
-
-    def _call(self, request: object, params: Mapping[str, str], **services: Any) -> Call:
-        staged = dataclasses.replace(
-            self.call.services, state_writer=cast("StateWriter", self), store=cast("Store", self), **services
-        )
-        return Call(staged, self.call.access, "", params, {}, request)
+        return await self.context.reader.read(query, *given, **options)
 
     # ---- steps
 
     async def set_secret(self, name: str, value: bytes) -> int:
         """Set a secret and return its version; its workloads get it at the end, unless they have it."""
-        view = await secrets.put(self._call(SecretRequest(value=value, update=False), {"name": name}))
+        view = await secrets.put(self._staged, name, SecretRequest(value=value, update=False))
         return view.set_ms
 
     async def remove_secret(self, name: str) -> None:
         """Remove a secret, or warn that workloads still need it; those that this change stops do not."""
-        services = self.call.services
-        versions = await services.store.read(queries.secrets, name)
+        services = self.context.services
+        versions = await self.context.reader.read(queries.secrets, name)
         stops = (step.workload_id for step in self._steps if isinstance(step, StopWorkload))
         stopped = {services.cluster.workloads[item].spec.name for item in stops}
         if users := sorted({user for version in versions for user in version.used_by} - stopped):
@@ -114,49 +109,40 @@ class Staging:
                 f"  stratoswarm secret rm {name}  removes it afterwards"
             )
         elif versions:
-            await secrets.remove(self._call(Nothing(), {"name": name}))
+            await secrets.remove(self._staged, name)
 
     async def stored_secrets(self) -> frozenset[str]:
         """Return the names of the secrets, with those of this change."""
-        stored = () if self.call.access.scope else await self.call.services.store.read(queries.secrets)
+        stored = () if self.context.access.scope else await self.context.reader.read(queries.secrets)
         return frozenset(record.name for record in stored).union(self._secrets)
 
     async def stop(self, row: WorkloadRecord) -> None:
         """Stop a workload."""
-        await changes.stop(self._call(Nothing(), {"ref": row.workload_id}))
+        await submissions.stop(self._staged, row.workload_id)
 
     async def scale(self, row: WorkloadRecord, replicas: int) -> None:
         """Set the number of a workload's replicas; a sidecar follows its main workload by itself."""
         if row.spec.sidecar_of:
             return
         request = body.read(ScaleRequest, b'{"replicas": %d}' % replicas)
-        await scaling.scale(self._call(request, {"ref": row.workload_id}))
+        await scaling.scale(self._staged, row.workload_id, request.replicas)
 
     async def restart(self, row: WorkloadRecord, replicas: int | None = None) -> None:
         """Exchange the replicas of a workload; ``replicas`` is the number to which this change scales it."""
-        await scaling.restart(self._call(Nothing(), {"ref": row.workload_id}))
-        if replicas is not None:
-            step = cast("Deploy", self._steps.pop())
-            update = (replace(part, spec=replace(part.spec, replicas=replicas)) for part in step.update)
-            self._steps.append(replace(step, update=tuple(update)))
+        await scaling.restart(self._staged, row.workload_id, replicas)
 
     async def revert(self, row: WorkloadRecord) -> None:
         """Let a workload go back to its version before."""
-        await scaling.steer(self._call(SteerRequest(action=UpdateAction.REVERT), {"ref": row.workload_id}))
+        await scaling.steer(self._staged, row.workload_id, UpdateAction.REVERT)
 
     async def deploy_unchanged(self, request: DeployRequest) -> DeploymentView:
         """Deploy a request as ``POST /v1/deployments`` does; the cluster has its files."""
-        first = len(self._steps)
-        view = await deploy.deploy(self._call(request, {}))
-        # The last step may note a registry's answer in workloads as they were before the steps ahead of it.
-        steps, changed = list[Deploy](), set[str]()
-        for step in cast("list[Deploy]", self._steps[first:]):
-            steps.append(
-                replace(step, adjust=tuple(part for part in step.adjust if part.workload_id not in changed))
-            )
-            changed |= {part.workload_id for part in step.adjust} | {part.workload_id for part in step.steer}
-        self._steps[first:] = [step for step in steps if _has_changes(step)]
-        return view
+        plan = await deploy.planned(self._staged, request)
+        # A registry's answer would be noted in these workloads as they were before the change.
+        adjusted = {diff.spec.name for diff in plan.diffs if diff.change in {Change.ADJUST, Change.SCALE}}
+        found = [finding for finding in plan.found if finding.name not in adjusted]
+        await deploy.enact(self._staged, plan._replace(found=found))
+        return await deploy.view_of(self._staged, plan)
 
     async def deploy(
         self,
@@ -173,54 +159,36 @@ class Staging:
             replicas: Numbers of replicas by own names, which may be 0 unlike those of a request.
             untouched: Own names of workloads that stay as they are; others share their volumes.
         """
-        services, first = self.call.services, len(self._steps)
         for digest, content in () if self.is_dry_run else contents.items():
-            await asyncio.to_thread(services.content.add, digest, 0, len(content), [content])
-
-        def allowed(spec: WorkloadSpec) -> WorkloadSpec:
-            return services.allowed(replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)))
-
+            await asyncio.to_thread(self.context.services.content.add, digest, 0, len(content), [content])
         trial = replace(request, dry_run=self.is_dry_run, found=())
-        view = await deploy.deploy(self._call(trial, {}, allowed=allowed))
-        steps = [self._without(cast("Deploy", step), untouched) for step in self._steps[first:]]
-        back = [part for step in steps for part in step.update if self._is_good_version(part)]
-        steps = [self._without(step, [part.spec.own_name for part in back]) for step in steps]
-        if back:
-            steps[-1] = replace(steps[-1], steer=(*steps[-1].steer, *map(self._revert_for, back)))
-        self._steps[first:] = [step for step in steps if _has_changes(step)]
-        return view
+        plan = await deploy.planned(self._staged, trial, replicas)
+        diffs, reverts = list[Difference](), list[Steer]()
+        for diff in (diff for diff in plan.diffs if diff.spec.own_name not in untouched):
+            if diff.change is Change.UPDATE and diff.row and self._is_revert(diff.row, diff.spec):
+                reverts.append(self._revert_for(diff.row, diff.spec))
+            else:
+                diffs.append(diff)
+        await deploy.enact(self._staged, plan._replace(diffs=diffs, steer=tuple(reverts)))
+        return await deploy.view_of(self._staged, plan)
 
-    def _is_good_version(self, asked: Asked) -> bool:
+    def _is_revert(self, row: WorkloadRecord, spec: WorkloadSpec) -> bool:
         """Return whether an update asks for the version that replicas still run during an unfinished one."""
-        cluster, keys = self.call.services.cluster, self.call.services.keys
-        row = cluster.workloads[asked.workload_id]
-        if row.rollout.good in {None, row.version} or row.rollout.next or asked.opens_ms:
+        is_waiting = row.rollout.next or wait_of(spec.update, self.context.now_ms())
+        if self.is_dry_run or row.rollout.good in {None, row.version} or is_waiting:
             return False
-        good = cluster.whole_spec(row.workload_id, row.rollout.good)
-        spec = whole_spec(keys, VersionRecord(asked.workload_id, 0, asked.spec, asked.env))
+        good = self.context.services.cluster.whole_spec(row.workload_id, row.rollout.good)
         return replace(spec, replicas=good.replicas, pulled=good.pulled) == good
 
-    def _revert_for(self, asked: Asked) -> Steer:
+    def _revert_for(self, row: WorkloadRecord, spec: WorkloadSpec) -> Steer:
         """Return the revert that stands for an update, and leaves the replicas of the good version alone."""
-        row = self.call.services.cluster.workloads[asked.workload_id]
-        step = go_back(row, self.call.services.clock.wall_ms())
+        step = go_back(row, self.context.now_ms())
         # With its failure,  kubectl rollout status  would take the revert for the update that failed.
         rollout = replace(step.rollout or row.rollout, failed=None, reason="")
-        if asked.spec.mode is not Mode.DAEMON:
-            rollout = sized(rollout, row.numbers, asked.spec.replicas)
+        if spec.mode is not Mode.DAEMON:
+            rollout = sized(rollout, row.numbers, spec.replicas)
         self._reverted[row.workload_id] = step.version
         return deploy.steer_of(row, rollout, step.version)
-
-    def _without(self, step: Deploy, names: Collection[str]) -> Deploy:
-        rows = self.call.services.cluster.workloads
-        return replace(
-            step,
-            submit=tuple(part for part in step.submit if part.spec.own_name not in names),
-            update=tuple(part for part in step.update if part.spec.own_name not in names),
-            adjust=tuple(part for part in step.adjust if part.spec.own_name not in names),
-            steer=tuple(part for part in step.steer if rows[part.workload_id].spec.own_name not in names),
-            stop=tuple(item for item in step.stop if rows[item].spec.own_name not in names),
-        )
 
     # ---- the result
 
@@ -232,7 +200,7 @@ class Staging:
 
     def new_versions(self) -> Iterator[WorkloadSpec]:
         """Yield the workloads that this change creates or updates, with their environments."""
-        keys = self.call.services.keys
+        keys = self.context.services.keys
         for step in (step for step in self._steps if isinstance(step, Deploy)):
             for asked in (*step.submit, *step.update):
                 yield whole_spec(keys, VersionRecord(asked.workload_id, 0, asked.spec, asked.env))
@@ -249,7 +217,7 @@ class Staging:
         self, app: str, names: Collection[str], rows: Iterable[WorkloadRecord]
     ) -> dict[str, str]:
         """Return the fingerprints of workloads by own ``names`` after the change; ``rows`` are today's."""
-        cluster, keys = self.call.services.cluster, self.call.services.keys
+        cluster, keys = self.context.services.cluster, self.context.services.keys
         specs: dict[str, tuple[str, WorkloadSpec]] = {}
         for row in (row for row in rows if row.spec.own_name in names):
             version = self._reverted.get(row.workload_id, row.rollout.next)
@@ -270,7 +238,7 @@ class Staging:
         Raises:
             SwarmletError: Any refusal of a step, which leaves everything as it was; ``SWL-719``, ``SWL-736``.
         """
-        services, access = self.call.services, self.call.access
+        services, access = self.context.services, self.context.access
         for key, record in self.records.items():
             if record is not None and key.kind in WORKLOAD_KINDS:
                 self.records[key] = with_authors(record, stored.get(key), access, self.sent)
@@ -286,16 +254,16 @@ class Staging:
         )
         if self.is_dry_run:
             return
-        if not changed and (len(steps) < 2 or self.call.access.scope):
+        if not changed and (len(steps) < 2 or self.context.access.scope):
             for step in steps:  # every coordinator knows these commands, and a section checks them
-                await services.state_writer.apply(step)
+                await self.context.writer.apply(step)
             return
         if services.group is not None:
             await services.group.prepare(objects.FORM, ())
         now_ms = services.clock.wall_ms()
-        await services.state_writer.apply(
+        await self.context.writer.apply(
             ChangeObjects(
-                at_ms=now_ms, actor=self.call.actor, name=str(subject), objects=changed, steps=steps
+                at_ms=now_ms, actor=self.context.actor, name=str(subject), objects=changed, steps=steps
             )
         )
 
@@ -305,11 +273,7 @@ async def is_committed(commit: Awaitable[None], *, may_retry: bool) -> bool:
     try:
         await commit
     except SwarmletError as refusal:
-        if refusal.code not in _RACES or not may_retry:
+        if not (may_retry and (isinstance(refusal, LostRaceError) or refusal.code in _RACES)):
             raise
         return False
     return True
-
-
-def _has_changes(step: Deploy) -> bool:
-    return any((step.submit, step.update, step.adjust, step.steer, step.stop))

@@ -36,7 +36,7 @@ def note_metadata(
     staging: Staging, key: Key, manifest: Object, rows: Sequence[WorkloadRecord], earlier: Record | None
 ) -> None:
     """Stage a record with the labels and annotations of an object; ``earlier`` is the one that it has."""
-    if staging.call.access.scope:
+    if staging.context.access.scope:
         sentence = "whoever may use a part of the cluster cannot store labels or annotations: leave them"
         raise invalid(key, [Remark("metadata", sentence)])
     fingerprints = {row.workload_id: "" for row in rows}
@@ -104,7 +104,7 @@ class WorkloadEdit:
         self._staging.warnings += (str(remark) for remark in new.warnings if remark not in old.warnings)
         if (old.workloads, old.is_idle) == (new.workloads, new.is_idle):
             return False
-        specs = _with_partners(self._staging.call.services.cluster, self._app, self._rows.values())
+        specs = _with_partners(self._staging.context.services.cluster, self._app, self._rows.values())
         requests = {
             item.name: replace(item, replicas=item.replicas or 1) for item in deployment_of(specs).workloads
         }

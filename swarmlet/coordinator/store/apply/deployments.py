@@ -14,8 +14,9 @@ from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.apply.rollouts import become, keep, steer
 from swarmlet.coordinator.store.apply.workloads import check_needs, stop, submit
 from swarmlet.coordinator.store.effects import Effects
+from swarmlet.coordinator.store.results import lost_race
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, SteerWorkload
-from swarmlet.errors import Code, error, invalid_request
+from swarmlet.errors import Code, error
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, begun, sized, waiting_rollout
@@ -74,7 +75,7 @@ def _adjust(db: sqlite3.Connection, adjustment: Adjust, at_ms: int, effects: Eff
         raise error(Code.WORKLOAD_NOT_FOUND, name=adjustment.spec.name)
     if workload.version != adjustment.version:
         detail = f"{adjustment.spec.name} became another version at the same moment"
-        raise invalid_request(detail, "try again")
+        raise lost_race(detail)
     rollout = workload.rollout
     if adjustment.spec.mode is not Mode.DAEMON and adjustment.spec.replicas != workload.wanted:
         rollout = sized(rollout, workload.numbers, adjustment.spec.replicas)

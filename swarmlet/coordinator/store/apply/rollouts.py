@@ -9,6 +9,7 @@ import sqlite3
 
 from swarmlet.coordinator.store import queries, rows
 from swarmlet.coordinator.store.effects import Effects
+from swarmlet.coordinator.store.results import lost_race
 from swarmlet.coordinator.store.work_commands import Steer
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.records import AssignmentRecord, VersionRecord, WorkloadRecord
@@ -23,7 +24,7 @@ def steer(db: sqlite3.Connection, command: Steer, effects: Effects) -> None:
         raise error(Code.WORKLOAD_NOT_FOUND, name=command.workload_id)
     if command.rollout.revision != workload.rollout.revision + 1:
         detail = f"the replicas of {workload.spec.name} changed at the same moment"
-        raise invalid_request(detail, "try again")
+        raise lost_race(detail)
     wanted = VersionRecord(workload.workload_id, workload.version, workload.spec, workload.env)
     if command.version != workload.version:
         stored = queries.version(db, command.workload_id, command.version)

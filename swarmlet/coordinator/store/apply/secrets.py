@@ -9,8 +9,9 @@ from msgspec.structs import replace
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.apply.deployments import update
 from swarmlet.coordinator.store.effects import Effects
+from swarmlet.coordinator.store.results import lost_race
 from swarmlet.coordinator.store.work_commands import Asked, RemoveSecret, SetSecret
-from swarmlet.errors import Code, error, invalid_request
+from swarmlet.errors import Code, error
 from swarmlet.model.spec import Secret
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
@@ -25,7 +26,7 @@ def set_secret(db: sqlite3.Connection, command: SetSecret, effects: Effects) -> 
         )
     elif (current.version, current.value) != (command.version, command.value):
         detail = f"the secret {command.name} was changed at the same moment"
-        raise invalid_request(detail, "try again")
+        raise lost_race(detail)
     if command.update:
         _update_users(db, Secret(command.name, command.version), command.at_ms, effects)
     drop_unused(db, command.name)

@@ -13,6 +13,7 @@ from swarmlet.coordinator.store.apply.removal import end
 from swarmlet.coordinator.store.apply.rollouts import ask_to_stop, steer
 from swarmlet.coordinator.store.command import Command
 from swarmlet.coordinator.store.effects import Effects
+from swarmlet.coordinator.store.results import lost_race
 from swarmlet.coordinator.store.work_commands import (
     Asked,
     Place,
@@ -80,10 +81,10 @@ def check_needs(db: sqlite3.Connection, spec: WorkloadSpec) -> None:
     for name, image in pushed_images(spec).items():
         row = db.execute("SELECT 1 FROM image WHERE digest = ?", (image.digest,)).fetchone()
         if row is None:
-            raise invalid_request(f"the image {name} was removed at the same moment", "try again")
+            raise lost_race(f"the image {name} was removed at the same moment")
     for item in spec.secrets:
         if queries.secret(db, item.name, item.version or None) is None:
-            raise invalid_request(f"the secret {item.name} was changed at the same moment", "try again")
+            raise lost_race(f"the secret {item.name} was changed at the same moment")
 
 
 def stop_workload(db: sqlite3.Connection, command: StopWorkload, effects: Effects) -> None:

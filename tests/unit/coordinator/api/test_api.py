@@ -18,8 +18,9 @@ from swarmlet.coordinator.api import server
 from swarmlet.coordinator.api.routes import ROUTES, SAFE, Route
 from swarmlet.coordinator.content import Content
 from swarmlet.coordinator.control.access.roles import Role, role_of
-from swarmlet.coordinator.control.call import Nothing, Services
+from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.http import visitors
+from swarmlet.coordinator.http.call import Nothing
 from swarmlet.coordinator.joining.pairing import PairingService
 from swarmlet.coordinator.joining.pairings import Pairings
 from swarmlet.coordinator.nodes.dispatcher import wanted
@@ -116,6 +117,7 @@ def services_of(parts, nodes: Nodes, mesh: QuietMesh) -> Services:
         store=parts.store,
         cluster=parts.cluster,
         state_writer=parts.state_writer,
+        on_changed=parts.state_writer.on_changed,
         planning=parts.planning,
         members=nodes,
         mint=mint,

@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.coordinator.kube import pending_objects
+from swarmlet.coordinator import pending_objects
 from swarmlet.coordinator.kube.protocol.resources import BY_KIND
 from swarmlet.coordinator.kube.writes import delayed_start
 from swarmlet.coordinator.store import objects, queries

@@ -2,32 +2,34 @@
 
 from __future__ import annotations
 
-from swarmlet.coordinator.control.call import Call
+from typing import Any
+
+from swarmlet.coordinator.http.call import Call, Nothing
 from swarmlet.coordinator.store import objects
 from swarmlet.model.deployment_view import DeploymentView
-from swarmlet.model.objects import ObjectList
+from swarmlet.model.objects import ObjectList, ObjectsRequest
 
 
-async def stored(call: Call) -> ObjectList:
+async def stored(call: Call[Any]) -> ObjectList:
     """``GET /v1/namespaces/{name}/objects``: the objects that pods can use; with ``prune`` what it leaves."""
-    if not await call.services.store.read(objects.has_any, call.params["name"]):
+    if not await call.context.reader.read(objects.has_any, call.params["name"]):
         return ObjectList()
     from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - most clusters never need it
 
-    return await deploys.usable(call, call.params["name"], prune=call.flag("prune"))
+    return await deploys.usable(call.context, call.params["name"], prune=call.query.flag("prune"))
 
 
-async def deploy(call: Call) -> DeploymentView:
+async def deploy(call: Call[ObjectsRequest]) -> DeploymentView:
     """``POST /v1/namespaces/{name}/objects``: store objects and deploy their workloads, all or none."""
     from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - as above
 
-    return await deploys.deploy(call, call.params["name"], call.body)
+    return await deploys.deploy(call.context, call.params["name"], call.body)
 
 
-async def prune(call: Call) -> ObjectList:
+async def prune(call: Call[Nothing]) -> ObjectList:
     """``DELETE /v1/namespaces/{name}/objects``: remove what ``--prune`` would; return what pods can use."""
-    if await call.services.store.read(objects.has_any, call.params["name"]):
+    if await call.context.reader.read(objects.has_any, call.params["name"]):
         from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - as above
 
-        await deploys.prune(call, call.params["name"])
+        await deploys.prune(call.context, call.params["name"])
     return await stored(call)

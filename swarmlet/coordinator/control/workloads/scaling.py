@@ -1,4 +1,4 @@
-"""Handlers that change the number of replicas of a workload, its update, and the nodes of its replicas."""
+"""Changes the number of replicas of a workload, its update, and the nodes of its replicas."""
 
 from __future__ import annotations
 
@@ -6,11 +6,12 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control import batches, lookup, volumes
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control import lookup, volumes
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.deploy import TRIES, steer_of
-from swarmlet.coordinator.control.reads import show_workload
 from swarmlet.coordinator.control.secrets import with_secrets
+from swarmlet.coordinator.control.workloads.status import show_workload
+from swarmlet.coordinator.control.workloads.submissions import run_again
 from swarmlet.coordinator.feasibility.facts import demand_of, facts_of
 from swarmlet.coordinator.feasibility.filters import refuse
 from swarmlet.coordinator.scheduling.rebalance import crowded_out, moving
@@ -20,8 +21,9 @@ from swarmlet.coordinator.scheduling.updates.update_window import begin, give_up
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, stays
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
+from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignments, SteerWorkload
-from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.features import TRIGGERS
 from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.requests import (
@@ -37,93 +39,96 @@ from swarmlet.model.workload import AssignmentState, ends_by_itself
 
 
 async def _apply_decision(
-    call: Call, decide: Callable[[WorkloadRecord], tuple[Rollout, int]], row: WorkloadRecord
+    context: Context,
+    decide: Callable[[WorkloadRecord], tuple[Rollout, int]],
+    row: WorkloadRecord,
+    intent: str,
 ) -> WorkloadView:
     """Apply a decision about a workload's replicas; repeat it if the scheduler changed them meanwhile."""
-    cluster = call.services.cluster
+    cluster = context.services.cluster
     for tries_left in reversed(range(TRIES)):
         row = cluster.workloads.get(row.workload_id, row)
         rollout, version = decide(row)
         command = SteerWorkload(
-            at_ms=call.services.clock.wall_ms(),
-            actor=call.actor,
-            key=call.key,
-            intent=call.intent(),
+            at_ms=context.services.clock.wall_ms(),
+            actor=context.actor,
+            key=context.key,
+            intent=intent,
             steer=steer_of(row, rollout, version),
         )
         try:
-            await call.services.state_writer.apply(command)
-        except SwarmletError as refusal:
-            if refusal.code != Code.REQUEST_REFUSED or not tries_left:
+            await context.writer.apply(command)
+        except LostRaceError:
+            if not tries_left:
                 raise
             continue
         break
-    return show_workload(call, cluster.workloads[row.workload_id])
+    return show_workload(context, cluster.workloads[row.workload_id])
 
 
-def _changeable(call: Call, action: str) -> WorkloadRecord:
+def _changeable(context: Context, ref: str, action: str) -> WorkloadRecord:
     """Return the requested workload, if its replicas can be exchanged."""
-    row = lookup.workload(call)
+    row = lookup.workload(context, ref)
     if row.stopping:
         raise error(Code.WORKLOAD_NOT_FOUND, name=f"{row.spec.name} any more: it was stopped")
     if ends_by_itself(row.spec):
-        name = shown_name(call.services.cluster, row.spec)
+        name = shown_name(context.services.cluster, row.spec)
         hint = f"stratoswarm trigger {name}  runs it again once it has ended"
         raise invalid_request(f"{row.spec.name} runs to its end and cannot be {action}", hint)
     return row
 
 
-async def scale(call: Call) -> WorkloadView:
-    """``POST /v1/workloads/{ref}/scale``: set the number of replicas; those that stay are not touched."""
-    request: ScaleRequest = call.body
-    row = _changeable(call, "scaled")
+async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
+    """Set the number of replicas; those that stay are not touched."""
+    row = _changeable(context, ref, "scaled")
     if row.spec.mode in {Mode.DAEMON, Mode.SINGLETON, Mode.CRON}:
         limit = "one on every node that fits" if row.spec.mode is Mode.DAEMON else "never more than one"
         raise invalid_request(f"{row.spec.name} has {limit}", "stratoswarm stop ends it")
-    if main := main_of(call.services.cluster, row):
-        name = shown_name(call.services.cluster, main.spec)
+    if main := main_of(context.services.cluster, row):
+        name = shown_name(context.services.cluster, main.spec)
         detail = f"{row.spec.own_name} is a sidecar, with a replica beside each of {name}"
-        raise invalid_request(detail, f"stratoswarm scale {name}={request.replicas}")
+        raise invalid_request(detail, f"stratoswarm scale {name}={replicas}")
+    intent = context.intent(ScaleRequest(replicas=replicas))
     return await _apply_decision(
-        call, lambda row: (sized(row.rollout, row.numbers, request.replicas), row.version), row
+        context, lambda row: (sized(row.rollout, row.numbers, replicas), row.version), row, intent
     )
 
 
-async def restart(call: Call) -> WorkloadView:
-    """``POST /v1/workloads/{ref}/restart``: exchange every replica for a new one of the same kind."""
-    row = _changeable(call, "restarted")
-    latest, next_version = call.services.cluster.latest(row.workload_id), row.rollout.next
+async def restart(context: Context, ref: str, replicas: int | None = None) -> WorkloadView:
+    """Exchange every replica for a new one of the same kind; ``replicas`` sets their number too."""
+    row = _changeable(context, ref, "restarted")
+    latest, next_version = context.services.cluster.latest(row.workload_id), row.rollout.next
     if row.spec.keeps_volumes and any(record.version == next_version for record in latest.values()):
         raise invalid_request(
             f"replicas of {row.spec.name} have version {next_version} already, and their volumes with them",
             f"stratoswarm update resume {row.spec.name}  exchanges the others now",
         )
-    env = call.services.cluster.version(row.workload_id).env
+    env = context.services.cluster.version(row.workload_id).env
+    wanted = row.wanted if replicas is None else replicas
     # A user with a scope gives a workload no secret, and takes none from it.
-    spec = row.spec if call.access.scope else await with_secrets(call.services.store, row.spec)
-    await call.services.state_writer.apply(
+    spec = row.spec if context.access.scope else await with_secrets(context.reader, row.spec)
+    await context.writer.apply(
         Deploy(
-            at_ms=call.services.clock.wall_ms(),
-            actor=call.actor,
-            key=call.key,
+            at_ms=context.services.clock.wall_ms(),
+            actor=context.actor,
+            key=context.key,
             app=row.spec.app,
-            update=(Asked(row.workload_id, replace(spec, replicas=row.wanted), env, at_once=True),),
+            update=(Asked(row.workload_id, replace(spec, replicas=wanted), env, at_once=True),),
         )
     )
-    return show_workload(call, call.services.cluster.workloads[row.workload_id])
+    return show_workload(context, context.services.cluster.workloads[row.workload_id])
 
 
-async def steer(call: Call) -> WorkloadView:
-    """``POST /v1/workloads/{ref}/update``: pause, resume or revert an update."""
-    request: SteerRequest = call.body
-    row = _changeable(call, "updated")
-    now_ms = call.services.clock.wall_ms()
+async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadView:
+    """Pause, resume or revert an update."""
+    row = _changeable(context, ref, "updated")
+    now_ms = context.services.clock.wall_ms()
 
     def decide(row: WorkloadRecord) -> tuple[Rollout, int]:
-        rollout, next_version = row.rollout, call.services.cluster.next_version(row.workload_id)
+        rollout, next_version = row.rollout, context.services.cluster.next_version(row.workload_id)
         if next_version is not None:
-            return _steer_waiting(request.action, row, next_version, now_ms)
-        if request.action is UpdateAction.REVERT:
+            return _steer_waiting(action, row, next_version, now_ms)
+        if action is UpdateAction.REVERT:
             if rollout.good is None and rollout.previous is None:
                 raise invalid_request(
                     f"{row.spec.name} has no earlier version to go back to", "deploy another"
@@ -131,19 +136,19 @@ async def steer(call: Call) -> WorkloadView:
             step = go_back(row, now_ms)
             return step.rollout or rollout, step.version
         under_way = rollout.phase not in {Phase.SETTLED, Phase.PAUSED}
-        if request.action is UpdateAction.PAUSE and under_way:
+        if action is UpdateAction.PAUSE and under_way:
             return replace(rollout, phase=Phase.PAUSED, since_ms=now_ms), row.version
-        if request.action is UpdateAction.RESUME and rollout.phase is Phase.PAUSED:
+        if action is UpdateAction.RESUME and rollout.phase is Phase.PAUSED:
             resumed = replace(
                 rollout, phase=Phase.ROLLING, since_ms=now_ms, failed=None, reason="", at_once=True
             )
             return resumed, row.version
-        state = "is under way" if request.action is UpdateAction.PAUSE else "is paused"
+        state = "is under way" if action is UpdateAction.PAUSE else "is paused"
         raise invalid_request(
             f"no update of {row.spec.name} {state}", f"stratoswarm update status {row.spec.name}"
         )
 
-    return await _apply_decision(call, decide, row)
+    return await _apply_decision(context, decide, row, context.intent(SteerRequest(action=action)))
 
 
 def _steer_waiting(
@@ -159,13 +164,13 @@ def _steer_waiting(
     return step.rollout or row.rollout, step.version
 
 
-async def trigger(call: Call) -> WorkloadView:
-    """``POST /v1/workloads/{ref}/trigger``: run a scheduled workload once, or an ended batch again."""
-    row = lookup.workload(call)
+async def trigger(context: Context, ref: str) -> WorkloadView:
+    """Run a scheduled workload once, or an ended batch again."""
+    row = lookup.workload(context, ref)
     if ends_by_itself(row.spec):
-        return await batches.run_again(call, row)
-    row = _changeable(call, "run out of turn")
-    schedule, cluster = row.spec.schedule, call.services.cluster
+        return await run_again(context, row)
+    row = _changeable(context, ref, "run out of turn")
+    schedule, cluster = row.spec.schedule, context.services.cluster
     if schedule is None:
         detail = f"{row.spec.name} has no schedule: it runs all the time"
         raise invalid_request(detail, f"stratoswarm restart {row.spec.name}")
@@ -181,18 +186,17 @@ async def trigger(call: Call) -> WorkloadView:
 
     def decide(row: WorkloadRecord) -> tuple[Rollout, int]:
         # The name of a run is its second, and a run may have begun in this second already.
-        after_s = max(call.services.clock.wall_ms() // 1000, row.rollout.asked)
+        after_s = max(context.services.clock.wall_ms() // 1000, row.rollout.asked)
         return replace(row.rollout, asked=after_s + 1), row.version
 
-    return await _apply_decision(call, decide, row)
+    return await _apply_decision(context, decide, row, context.intent())
 
 
-async def migrate(call: Call) -> WorkloadView:
-    """``POST /v1/workloads/{ref}/migrate``: move a replica to another node."""
-    request: MigrateRequest = call.body
-    row = _changeable(call, "moved")
-    cluster = call.services.cluster
-    target = lookup.member_named(call, request.node)
+async def migrate(context: Context, ref: str, request: MigrateRequest) -> WorkloadView:
+    """Move a replica to another node."""
+    row = _changeable(context, ref, "moved")
+    cluster = context.services.cluster
+    target = lookup.member_named(context, request.node)
     if row.spec.together:
         detail = (
             f"{row.spec.name} runs on one node with the rest of {row.spec.app}, and cannot leave it alone"
@@ -229,7 +233,7 @@ async def migrate(call: Call) -> WorkloadView:
         pins = {**rollout.pins, replica: target.node_uid}
         return replace(rollout, leaving=leaving, pins=pins, left=left_behind, stuck=""), row.version
 
-    return await _apply_decision(call, decide, row)
+    return await _apply_decision(context, decide, row, context.intent(request))
 
 
 def replica_to_move(row: WorkloadRecord, replica: int | None) -> int:
@@ -248,17 +252,17 @@ def replica_to_move(row: WorkloadRecord, replica: int | None) -> int:
     return replica
 
 
-async def rebalance(call: Call) -> WorkloadView:
-    """``POST /v1/workloads/{ref}/rebalance``: move one replica, if another node suits it better.
+async def rebalance(context: Context, ref: str) -> WorkloadView:
+    """Move one replica, if another node suits it better.
 
     The answer shows the replica: it is asked to stop, or leaves once its new copy is well.
     """
-    row = lookup.workload(call)
-    moved = crowded_out(call.services.cluster, row)
+    row = lookup.workload(context, ref)
+    moved = crowded_out(context.services.cluster, row)
     if moved is not None:
-        now_ms = call.services.clock.wall_ms()
-        stop, steer = moving(call.services.cluster, [moved])
-        await call.services.state_writer.apply(
-            PlanAssignments(at_ms=now_ms, actor=call.actor, key=call.key, stop=stop, steer=steer)
+        now_ms = context.services.clock.wall_ms()
+        stop, steer = moving(context.services.cluster, [moved])
+        await context.writer.apply(
+            PlanAssignments(at_ms=now_ms, actor=context.actor, key=context.key, stop=stop, steer=steer)
         )
-    return show_workload(call, call.services.cluster.workloads[row.workload_id])
+    return show_workload(context, context.services.cluster.workloads[row.workload_id])

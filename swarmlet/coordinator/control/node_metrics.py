@@ -1,4 +1,4 @@
-"""Handlers of a node's measurements: its own metrics now, and the last hour or week."""
+"""Returns a node's measurements: its own metrics now, and the last hour or week."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ import zlib
 from collections.abc import AsyncGenerator
 
 from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.nodes.node_stream import read_answer
-from swarmlet.errors import Code, error, invalid_request
+from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import MetricsTarget
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.usage import HistoryView
@@ -20,16 +20,16 @@ _ANSWER_S = 8.0
 _MOST_BYTES = 256 * 1024
 
 
-async def metrics(call: Call) -> AsyncGenerator[bytes, None]:
-    """``GET /v1/nodes/{ref}/metrics``: the current answer of the node's own ``/metrics``."""
-    return _text(call, await lookup.member(call))
+async def metrics(context: Context, ref: str) -> AsyncGenerator[bytes, None]:
+    """Return the current answer of a node's own ``/metrics``."""
+    return _text(context, await lookup.member(context, ref))
 
 
-async def _text(call: Call, node: NodeRecord) -> AsyncGenerator[bytes, None]:
+async def _text(context: Context, node: NodeRecord) -> AsyncGenerator[bytes, None]:
     try:
         async with (
             asyncio.timeout(_ANSWER_S),
-            call.services.members.open_stream(node.node_uid, MetricsTarget()) as node_stream,
+            context.services.members.open_stream(node.node_uid, MetricsTarget()) as node_stream,
         ):
             packed = await read_answer(node_stream)
     except TimeoutError:
@@ -53,17 +53,11 @@ def _unpacked(packed: bytes, name: str) -> bytes:
     return text
 
 
-_SPANS = ("hour", "week")
-
-
-async def history(call: Call) -> HistoryView:
-    """``GET /v1/nodes/{ref}/history``."""
-    span = call.query.get("span", _SPANS[0])
-    if span not in _SPANS:
-        raise invalid_request(f"span is {span[:40]!r}: it may be hour or week", "span=hour")
-    node, services = await lookup.node(call), call.services
+async def history(context: Context, ref: str, *, week: bool) -> HistoryView:
+    """Return the measurements of the last hour, or of the last ``week``."""
+    node, services = await lookup.node(context, ref), context.services
     boot, wall_ms = services.clock.boot(), services.clock.wall_ms()
-    first, step, values = services.history.of(node.node_uid, boot, week=span == "week")
+    first, step, values = services.history.of(node.node_uid, boot, week=week)
     cpu, memory, temperature, disk, network = zip(*values, strict=True)
     return HistoryView(
         node_uid=node.node_uid,

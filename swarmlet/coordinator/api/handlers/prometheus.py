@@ -11,8 +11,9 @@ from typing import Final
 import msgspec
 
 from swarmlet.coordinator.control import paging
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.control.listing import Listing
+from swarmlet.coordinator.http.call import Call
 from swarmlet.coordinator.views.metrics import SILENT, Disk, Snapshot, Tally, exposition
 from swarmlet.coordinator.views.nodes import is_behind
 from swarmlet.model.records import NodeRecord
@@ -22,11 +23,11 @@ from swarmlet.model.views import ClusterView
 _SLICE = 500
 
 
-async def metrics(call: Call) -> AsyncGenerator[bytes, None]:
+async def metrics(call: Call[None]) -> AsyncGenerator[bytes, None]:
     """``GET /v1/metrics``: the state of nodes and workloads, and the counters of this coordinator."""
-    services, tally = call.services, Tally()
-    await _count_nodes(call, tally)
-    await _count_replicas(call, tally)
+    services, tally = call.context.services, Tally()
+    await _count_nodes(services, tally)
+    await _count_replicas(services, tally)
     view, waiting = await services.overview(), len(services.pairing.pending())
     text = await asyncio.to_thread(_text, view, tally, waiting)
 
@@ -36,8 +37,7 @@ async def metrics(call: Call) -> AsyncGenerator[bytes, None]:
     return once()
 
 
-async def _count_nodes(call: Call, tally: Tally) -> None:
-    services = call.services
+async def _count_nodes(services: Services, tally: Tally) -> None:
     nodes, peers = list(services.cluster.nodes.values()), services.mesh.members()
     for begin in range(0, len(nodes), _SLICE):
         part = nodes[begin : begin + _SLICE]
@@ -52,8 +52,8 @@ async def _count_nodes(call: Call, tally: Tally) -> None:
         await asyncio.sleep(0)
 
 
-async def _count_replicas(call: Call, tally: Tally) -> None:
-    cluster, counted = call.services.cluster, 0
+async def _count_replicas(services: Services, tally: Tally) -> None:
+    cluster, counted = services.cluster, 0
     for row in list(cluster.workloads.values()):
         tally.add_workload(row, cluster.latest(row.workload_id), cluster.nodes)
         counted += 1 + len(row.numbers)
@@ -86,9 +86,9 @@ class Target(msgspec.Struct, frozen=True):
     labels: dict[str, str]
 
 
-async def targets(call: Call) -> Listing[NodeRecord]:
+async def targets(call: Call[None]) -> Listing[NodeRecord]:
     """``GET /v1/targets``: one target for each member, by name."""
-    cluster = call.services.cluster
+    cluster = call.context.services.cluster
     rows = [cluster.nodes[uid] for uid in cluster.roster.uids()]
     return Listing(rows, _shown, None, paging.NODES.cursor)
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 import msgspec
 
 from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.nodes.node_stream import read_answer
 from swarmlet.errors import SwarmletError
 from swarmlet.link.stream_targets import UsageTarget
@@ -23,17 +23,15 @@ _ANSWER_S = 10.0
 _AT_ONCE = 64
 
 
-async def usage(call: Call) -> UsageList:
-    """``GET /v1/usage`` and ``GET /v1/workloads/{ref}/usage``: the current usage of replicas."""
-    cluster = call.services.cluster
-    return await measure(
-        call, [lookup.workload(call)] if "ref" in call.params else cluster.workloads.values()
-    )
+async def usage(context: Context, ref: str | None = None) -> UsageList:
+    """Return the current usage of the replicas of one workload, or of all."""
+    rows = context.services.cluster.workloads.values() if ref is None else [lookup.workload(context, ref)]
+    return await measure(context, rows)
 
 
-async def measure(call: Call, rows: Iterable[WorkloadRecord]) -> UsageList:
+async def measure(context: Context, rows: Iterable[WorkloadRecord]) -> UsageList:
     """Return the current usage of the replicas of some workloads, which their nodes are asked for."""
-    cluster = call.services.cluster
+    cluster = context.services.cluster
     places: defaultdict[str, list[AssignmentRecord]] = defaultdict(list)
     for row in rows:
         for record in cluster.latest(row.workload_id).values():
@@ -50,7 +48,7 @@ async def measure(call: Call, rows: Iterable[WorkloadRecord]) -> UsageList:
             async with (
                 turns,
                 asyncio.timeout(_ANSWER_S),
-                call.services.members.open_stream(node_uid, UsageTarget()) as node_stream,
+                context.services.members.open_stream(node_uid, UsageTarget()) as node_stream,
             ):
                 node_usage = msgspec.msgpack.decode(await read_answer(node_stream), type=NodeUsage)
         except SwarmletError as failure:

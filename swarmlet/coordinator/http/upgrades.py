@@ -1,58 +1,17 @@
-"""Handlers that join the caller's connection with a stream on a node: after the answer only bytes follow."""
+"""Joins the caller's connection with a stream on a node: after the answer only bytes follow."""
 
 from __future__ import annotations
 
 import asyncio
 import select
-from contextlib import AbstractAsyncContextManager
-from typing import NamedTuple
 
 from aiohttp import web
 
-from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.host.tasks import cancel_all
-from swarmlet.coordinator.nodes.node_stream import Carrier
-from swarmlet.coordinator.state.replicas import is_well
-from swarmlet.errors import Code, error
-from swarmlet.link.stream_targets import PortTarget
-from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 
 #: The protocol of the connection after the upgrade, as its head names it.
 PROTOCOL = "swarmlet-stream"
-
-
-class Upgrade(NamedTuple):
-    """An answer whose connection carries bytes from then on."""
-
-    node_stream: AbstractAsyncContextManager[Carrier]
-    #: Whether the stream ends at once when the caller disconnects.
-    ends_with_caller: bool = False
-
-
-async def port(call: Call) -> Upgrade:
-    """``GET /v1/workloads/{ref}/port``: connect to a port of a replica, its own one without ``port``."""
-    row = lookup.workload(call)
-    record = replica_of(call, row)
-    target = PortTarget(record.assignment_id, call.number("port", 1, 65535))
-    return Upgrade(call.services.members.open_stream(record.node_uid, target))
-
-
-def replica_of(call: Call, row: WorkloadRecord) -> AssignmentRecord:
-    """Return the requested replica, or the first that is well.
-
-    Raises:
-        SwarmletError: ``SWL-520``: none runs.
-    """
-    cluster = call.services.cluster
-    latest = cluster.latest(row.workload_id)
-    number = call.number("replica", 0, max((*row.numbers, *latest), default=0))
-    candidates = latest if number is None else {number: latest[number]} if number in latest else {}
-    for _, record in sorted(candidates.items()):
-        if is_well(record, row.spec, cluster.nodes.get(record.node_uid)):
-            return record
-    subject = "no replica" if number is None else f"replica {number} is not there, or not one that"
-    raise error(Code.NONE_RUNS, workload=row.spec.name, detail=f"{subject} runs and is well")
 
 
 async def wait_closed(descriptor: int) -> None:

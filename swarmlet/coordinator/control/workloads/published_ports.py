@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.call import Services
+from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.port_proxy import forwarded_ports, place_of
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.workload_status import WorkloadStatus

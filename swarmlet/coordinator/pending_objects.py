@@ -11,10 +11,9 @@ from typing import Final
 
 import msgspec
 
-from swarmlet.coordinator.control.access.roles import Access, Role
-from swarmlet.coordinator.control.call import Call, Services
+from swarmlet.coordinator.control.access.roles import Role
+from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.store import objects
-from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.work_commands import SetSecret
@@ -40,7 +39,7 @@ async def run(services: Services) -> None:
         if isinstance(command, SetSecret):
             is_due.set()
 
-    services.state_writer.on_changed(note)
+    services.on_changed(note)
     while True:
         try:
             await _resume(services)
@@ -60,8 +59,7 @@ async def _resume(services: Services) -> None:
         from swarmlet.coordinator.kube.writes import delayed_start  # noqa: PLC0415 - most clusters never need it
 
         await _await_nodes(services)
-        call = Call(services, Access(ACTOR, ACTOR, Role.ADMIN), "", {}, {}, None)
-        await delayed_start.resume(call, namespaces)
+        await delayed_start.resume(Context.of_coordinator(services, Role.ADMIN), namespaces)
 
 
 async def _await_nodes(services: Services) -> None:

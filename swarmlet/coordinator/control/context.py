@@ -1,19 +1,18 @@
-"""One request to the API: the user, the request, and what handlers may use to answer."""
+"""What an operation may use: the services of the coordinator, and the rights of the sender."""
 
 from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, Protocol, TypeVar
 
 import msgspec
 
 from swarmlet.clock import Clock
 from swarmlet.coordinator.content import Content
 from swarmlet.coordinator.control.access.roles import Access, Role
-from swarmlet.coordinator.control.body_tap import Tap
 from swarmlet.coordinator.control.watches import Watches
 from swarmlet.coordinator.joining.minter import Minter
 from swarmlet.coordinator.joining.pairing import PairingService
@@ -25,20 +24,39 @@ from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.history import History
-from swarmlet.coordinator.state.state_writer import StateWriter
+from swarmlet.coordinator.state.state_writer import Listener, StateWriter
+from swarmlet.coordinator.store.command import ACTOR
+from swarmlet.coordinator.store.commands import AnyCommand
+from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.transfers.schedule import Transfers
 from swarmlet.coordinator.updating.node_updates import NodeUpdates
 from swarmlet.coordinator.updating.own_program import OwnProgram
-from swarmlet.errors import invalid_request
-from swarmlet.model.views import ClusterView, View
+from swarmlet.model.views import ClusterView
 from swarmlet.model.workload import WorkloadSpec
 
 if TYPE_CHECKING:
-    from swarmlet.coordinator.peers.group import Group
+    from swarmlet.coordinator.control.group import Group
 
-_YES = frozenset({"true", "1", "yes"})
-_NO = frozenset({"false", "0", "no", ""})
+
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+
+
+class Reader(Protocol):
+    """Reads stored state: the store, the part of it that a user may see, or a change under way."""
+
+    async def read(
+        self, query: Callable[Concatenate[Any, _P], _T], *args: _P.args, **kwargs: _P.kwargs
+    ) -> _T:
+        """Return the result of a function of ``store/queries.py``."""
+
+
+class Writer(Protocol):
+    """Takes commands: it applies them, checks them first, or collects them for one change."""
+
+    async def apply(self, command: AnyCommand) -> Result:
+        """Take a command; raise its refusal."""
 
 
 class Reach(NamedTuple):
@@ -55,12 +73,15 @@ class Reach(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Services:
-    """The services that handlers may use."""
+    """The services that operations may use."""
 
     clock: Clock
+    #: These two are of the whole cluster; operations use the reader and the writer of their context.
     store: Store
-    cluster: ClusterState
     state_writer: StateWriter
+    #: Adds a listener, which is called after each command.
+    on_changed: Callable[[Listener], None]
+    cluster: ClusterState
     planning: SchedulerLoop
     members: Members
     mint: Minter
@@ -104,16 +125,27 @@ class Services:
 
 
 @dataclass(frozen=True, slots=True)
-class Call:
-    """One request that passed authentication, authorisation and the checks of its shape."""
+class Context:
+    """The sender of an operation, whose role was checked, and what the operation may use.
+
+    Attributes:
+        services: The services, of the whole cluster or of the sender's part of it.
+        access: The sender.
+        reader: Reads the store.
+        writer: Takes every command of the operation.
+        key: The idempotency key, made unique to the sender and the route; empty for reads.
+    """
 
     services: Services
     access: Access
-    #: Idempotency key, made unique to the caller and the route; empty for reads.
-    key: str
-    params: Mapping[str, str]
-    query: Mapping[str, str]
-    body: Any
+    reader: Reader
+    writer: Writer
+    key: str = ""
+
+    @classmethod
+    def of_coordinator(cls, services: Services, role: Role) -> Context:
+        """Return the context of an operation that the coordinator begins by itself."""
+        return cls(services, Access(ACTOR, ACTOR, role), services.store, services.state_writer)
 
     @property
     def actor(self) -> str:
@@ -125,52 +157,14 @@ class Call:
         """The role of the sender."""
         return self.access.role
 
-    def intent(self, *, secret: bool = False) -> str:
-        """Return a digest of the body, by which to recognise a repeated request.
+    def now_ms(self) -> int:
+        """Return the cluster's time."""
+        return self.services.clock.wall_ms()
 
-        The digest is recorded, so nobody may find a ``secret`` body by trying which one has this digest.
+    def intent(self, request: msgspec.Struct | None = None, *, secret: bool = False) -> str:
+        """Return a digest of a request, or of one without fields, by which to recognise its repeat.
+
+        The digest is recorded, so nobody may find a ``secret`` request by trying which one has this digest.
         """
-        text = msgspec.json.encode(self.body)
+        text = b"{}" if request is None else msgspec.json.encode(request)
         return self.services.keys.mark(text) if secret else hashlib.sha256(text).hexdigest()
-
-    def flag(self, name: str, *, default: bool = False) -> bool:
-        """Return a yes-or-no query parameter.
-
-        Raises:
-            SwarmletError: ``SWL-608`` for anything else.
-        """
-        text = self.query.get(name)
-        if text is None:
-            return default
-        if text.lower() in _YES | _NO:
-            return text.lower() in _YES
-        raise invalid_request(f"{name} is {text[:40]!r}: it may be true or false", f"{name}=true")
-
-    def number(self, name: str, low: int, high: int) -> int | None:
-        """Return a numeric query parameter, ``None`` when it is not there.
-
-        Raises:
-            SwarmletError: ``SWL-608`` when it is no whole number from ``low`` to ``high``.
-        """
-        text = self.query.get(name)
-        if text is None:
-            return None
-        if text.isascii() and text.isdigit() and len(text) <= 18 and low <= int(text) <= high:
-            return int(text)
-        detail = f"{name} (--{name}) is {text[:40]!r}: it may be a whole number from {low} to {high}"
-        raise invalid_request(detail, f"--{name} {low}")
-
-
-class Incoming(NamedTuple):
-    """A body of any size; ``length`` is from the head of the request, and ``tap`` starts to read the body."""
-
-    tap: Callable[[], Tap]
-    length: int | None
-
-
-class Nothing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The body of a change without parameters: empty, or ``{}``."""
-
-
-#: An answer: a view, or text as it arrives.
-Answer = View | AsyncGenerator[bytes, None]

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from swarmlet.coordinator.control.call import Call
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import excluded
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model.interpreter import Interpreter, is_known
 from swarmlet.model.uploads import InterpreterList, InterpreterView
+from swarmlet.model.workload_requests import SubmitRequest
 
 
-async def interpreters(call: Call) -> InterpreterList:
-    """``POST /v1/interpreters``: the interpreters for which a workload needs its packages."""
-    demand, cluster = demand_of(workload_spec(call.body, "0" * 16)), call.services.cluster
+async def listing(context: Context, request: SubmitRequest) -> InterpreterList:
+    """List the interpreters for which a workload needs its packages."""
+    demand, cluster = demand_of(workload_spec(request, "0" * 16)), context.services.cluster
     names_by_python: dict[Interpreter, list[str]] = {}
     for uid, node in cluster.nodes.items():
         place, python = cluster.groups.find(uid), node.profile.python

@@ -1,0 +1,49 @@
+"""Handlers for the cluster as a whole, its events and its audit log."""
+
+from __future__ import annotations
+
+from swarmlet.coordinator.control import (
+    cluster,
+    events,
+    paging,
+)
+from swarmlet.coordinator.control.listing import Listing
+from swarmlet.coordinator.http.call import Call, Nothing
+from swarmlet.coordinator.mesh.node_events import Happening
+from swarmlet.coordinator.store.audit import AuditRecord
+from swarmlet.model.requests import EventRequest, PairingRequest
+from swarmlet.model.uploads import KeyView
+from swarmlet.model.views import ClusterView, EventList
+
+
+async def status(call: Call[None]) -> ClusterView:
+    """``GET /v1/cluster``."""
+    return await cluster.status(call.context)
+
+
+async def set_pairing(call: Call[PairingRequest]) -> ClusterView:
+    """``POST /v1/cluster/pairing``."""
+    return await cluster.set_pairing(call.context, on=call.body.on)
+
+
+async def rotate_key(call: Call[Nothing]) -> KeyView:
+    """``POST /v1/cluster/key``."""
+    return await cluster.rotate_key(call.context)
+
+
+async def list_events(call: Call[None]) -> Listing[Happening]:
+    """``GET /v1/events``."""
+    limit, after = call.query.number("limit", 1, paging.MOST_RECORDS), call.query.number("after", 0, 2**62)
+    return await events.listing(call.context, limit, after)
+
+
+async def broadcast(call: Call[EventRequest]) -> EventList:
+    """``POST /v1/events``."""
+    return await events.broadcast(call.context, call.body.text)
+
+
+async def audit(call: Call[None]) -> Listing[AuditRecord]:
+    """``GET /v1/audit``."""
+    page, before = call.query.page(paging.RECORDS, paging.MOST_RECORDS), call.query.number("before", 1, 2**62)
+    everything, verify = call.query.flag("all"), call.query.flag("verify", default=True)
+    return await events.audit(call.context, page, before, everything=everything, verify=verify)

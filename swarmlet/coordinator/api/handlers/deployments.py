@@ -1,0 +1,36 @@
+"""Handlers for deployments of several workloads, and for dry runs."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+
+import msgspec
+
+from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.http.call import Call
+from swarmlet.model.deployment_view import DeploymentView
+from swarmlet.model.pulls import FetchLine
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.workload_requests import SubmitRequest
+
+
+async def try_workload(call: Call[SubmitRequest]) -> DeploymentView:
+    """``POST /v1/workloads/dry-run``."""
+    return await deploy.try_workload(call.context, call.body)
+
+
+async def apply(call: Call[DeployRequest]) -> DeploymentView:
+    """``POST /v1/deployments``."""
+    return await deploy.deploy(call.context, call.body)
+
+
+async def fetch_images(call: Call[DeployRequest]) -> AsyncGenerator[bytes, None]:
+    """``POST /v1/deployments/images``."""
+    return _encoded(await deploy.fetch(call.context, call.body))
+
+
+async def _encoded(lines: AsyncGenerator[FetchLine, None]) -> AsyncGenerator[bytes, None]:
+    async with aclosing(lines):
+        async for line in lines:
+            yield msgspec.json.encode(line) + b"\n"

@@ -1,0 +1,1 @@
+"""Submits, stops, scales, shows and enters single workloads."""

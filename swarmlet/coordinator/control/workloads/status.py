@@ -1,0 +1,124 @@
+"""Shows and lists workloads, each with the reason for its state."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control import lookup, paging
+from swarmlet.coordinator.control.access.roles import Role
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.images.pushed import with_other_tags
+from swarmlet.coordinator.control.listing import Listing
+from swarmlet.coordinator.control.paging import RequestedPage
+from swarmlet.coordinator.control.workloads.published_ports import status_of, with_ports
+from swarmlet.coordinator.feasibility.facts import Demand, demand_of
+from swarmlet.coordinator.scheduling.pending_reasons import Prospect, prospect_of
+from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.views.workloads import with_left_out, workload_row, workload_view
+from swarmlet.model.brief import WorkloadRow
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.rollout import Obstacle
+from swarmlet.model.spec import Mode
+from swarmlet.model.views import (
+    PlacementView,
+    WorkloadList,
+    WorkloadState,
+    WorkloadView,
+)
+
+#: Workloads that are encoded without a pause: one may have a thousand replicas, or its own reason to wait.
+_WORKLOADS = 1
+
+
+async def get(context: Context, ref: str) -> WorkloadView:
+    """Return one workload."""
+    return await with_other_tags(context.reader, show_workload(context, lookup.workload(context, ref)))
+
+
+def show_workload(context: Context, row: WorkloadRecord) -> WorkloadView:
+    """Return a workload's view; only administrators see the values of its environment."""
+    services = context.services
+    cluster, row = services.cluster, services.planning.explained(row)
+    prospect = prospect_of(cluster, row) if row.workload_id in cluster.waiting else Prospect(None)
+    if prospect.waits_for is None and row.rollout.obstacle is Obstacle.NO_FIT:
+        prospect = Prospect(None, prospect_of(cluster, row).remedy)
+    placement = services.planning.placement(row.workload_id)
+    view = workload_view(cluster, row, placement, status_of(services, row), prospect)
+    if row.spec.mode is Mode.DAEMON and not row.stopping:
+        view = with_left_out(view, cluster, row)
+    if context.role >= Role.ADMIN:
+        view = replace(view, spec=cluster.whole_spec(row.workload_id, view.version))
+    return with_ports(services, row, view) if row.spec.ports else view
+
+
+async def listing(
+    context: Context, page: RequestedPage, *, brief: bool, hidden: frozenset[WorkloadState]
+) -> Listing[WorkloadRecord]:
+    """List the workloads in no ``hidden`` state, newest first.
+
+    Environments are listed without values: people copy listings, and request values one by one.
+    """
+    return Listing(
+        paging.WORKLOADS.rest(context.services.cluster.workloads.values(), page.after),
+        _shown_workloads(context, brief=brief, hidden=hidden),
+        lambda next_page: WorkloadList(items=(), next=next_page),
+        paging.WORKLOADS.cursor,
+        page.limit,
+        _WORKLOADS,
+    )
+
+
+def _shown_workloads(
+    context: Context, *, brief: bool, hidden: frozenset[WorkloadState]
+) -> Callable[[Sequence[WorkloadRecord]], list[WorkloadRow] | list[WorkloadView]]:
+    cluster = context.services.cluster
+    reasons, is_admin = Reasons(cluster, context.services.planning), context.role >= Role.ADMIN
+
+    def show(part: Sequence[WorkloadRecord]) -> list[WorkloadRow] | list[WorkloadView]:
+        # Current records; a workload that was dropped since the listing began ended long ago.
+        current = (cluster.workloads.get(record.workload_id) for record in part)
+        rows = [reasons.explained(row) for row in current if row is not None]
+        statuses = [(row, status_of(context.services, row)) for row in rows]
+        listed = [(row, status) for row, status in statuses if status.state not in hidden]
+        if brief:
+            return [workload_row(cluster, row, status, is_admin=is_admin) for row, status in listed]
+        return [
+            workload_view(cluster, row, reasons.placement(row), status, is_admin=is_admin)
+            for row, status in listed
+        ]
+
+    return show
+
+
+class Reasons:
+    """The explanations of one listing so far. Each explanation checks every kind of node in the cluster."""
+
+    def __init__(self, cluster: ClusterState, planning: SchedulerLoop) -> None:
+        self._cluster = cluster
+        self._planning = planning
+        self._explained: dict[tuple[Demand, int], WorkloadRecord] = {}
+        self._placements: dict[str, tuple[PlacementView, ...]] = {}
+
+    def explained(self, row: WorkloadRecord) -> WorkloadRecord:
+        """Return a workload's row with the reason why it waits now, if it waits."""
+        if not self._is_shared(row):
+            return self._planning.explained(row)
+        demand = demand_of(row.spec), row.spec.replicas
+        if demand not in self._explained:
+            self._explained[demand] = self._planning.explained(row)
+        return replace(row, pending_reason=self._explained[demand].pending_reason)
+
+    def placement(self, row: WorkloadRecord) -> tuple[PlacementView, ...]:
+        """Return why each replica of an explained workload is on its node, or why the replica waits."""
+        if not self._is_shared(row):
+            return self._planning.placement(row.workload_id)
+        first = self._explained[demand_of(row.spec), row.spec.replicas].workload_id
+        if first not in self._placements:
+            self._placements[first] = self._planning.placement(first)
+        return self._placements[first]
+
+    def _is_shared(self, row: WorkloadRecord) -> bool:
+        return row.workload_id in self._cluster.waiting and not self._cluster.latest(row.workload_id)

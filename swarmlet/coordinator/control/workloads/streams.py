@@ -1,0 +1,118 @@
+"""Opens streams into a replica: to a port, a command or its files. The last two are recorded first."""
+
+from __future__ import annotations
+
+from contextlib import AbstractAsyncContextManager
+from typing import NamedTuple
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.nodes.node_stream import Carrier
+from swarmlet.coordinator.state.replicas import HEARD_OF, is_well
+from swarmlet.coordinator.store.work_commands import EnterReplica
+from swarmlet.errors import Code, error
+from swarmlet.link.stream_targets import CommandTarget, FilesTarget, PortTarget
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.requests import ExecRequest, FilesRequest
+from swarmlet.model.workload import AssignmentState
+
+
+class Upgrade(NamedTuple):
+    """A stream on a node, with which the caller's connection is joined."""
+
+    node_stream: AbstractAsyncContextManager[Carrier]
+    #: Whether the stream ends at once when the caller disconnects.
+    ends_with_caller: bool = False
+
+
+async def port(context: Context, ref: str, number: int | None, replica: int | None) -> Upgrade:
+    """Connect to a port of a replica; by default to its own port, and to the first replica that is well."""
+    row = lookup.workload(context, ref)
+    record = _well_replica(context, row, replica)
+    target = PortTarget(record.assignment_id, number)
+    return Upgrade(context.services.members.open_stream(record.node_uid, target))
+
+
+def _well_replica(context: Context, row: WorkloadRecord, number: int | None) -> AssignmentRecord:
+    """Return the requested replica, or the first that is well.
+
+    Raises:
+        SwarmletError: ``SWL-520``: none runs.
+    """
+    cluster = context.services.cluster
+    latest = cluster.latest(row.workload_id)
+    candidates = latest if number is None else {number: latest[number]} if number in latest else {}
+    for _, record in sorted(candidates.items()):
+        if is_well(record, row.spec, cluster.nodes.get(record.node_uid)):
+            return record
+    subject = "no replica" if number is None else f"replica {number} is not there, or not one that"
+    raise error(Code.NONE_RUNS, workload=row.spec.name, detail=f"{subject} runs and is well")
+
+
+async def execute(context: Context, ref: str, request: ExecRequest) -> Upgrade:
+    """Run a command inside a replica, by ``model/parts.py``."""
+    row = lookup.workload(context, ref)
+    record = running(context, row, request.replica)
+    # A command line may hold a secret: its first word and its length say enough.
+    await _record_entry(context, record, row.spec.name, request.command[0], len(request.command))
+    size = None if request.terminal is None else (request.terminal[0], request.terminal[1])
+    target = CommandTarget(record.assignment_id, request.command, size)
+    return Upgrade(context.services.members.open_stream(record.node_uid, target), ends_with_caller=True)
+
+
+async def files(context: Context, ref: str, request: FilesRequest) -> Upgrade:
+    """Copy files into a replica or out of it, as archives."""
+    row = lookup.workload(context, ref)
+    record = running(context, row, request.replica)
+    await _record_entry(
+        context, record, row.spec.name, f"cp {'to' if request.into else 'from'} {request.path}"
+    )
+    target = FilesTarget(record.assignment_id, request.path, request.into)
+    return Upgrade(context.services.members.open_stream(record.node_uid, target), ends_with_caller=True)
+
+
+async def _record_entry(
+    context: Context, record: AssignmentRecord, name: str, program: str, words: int = 0
+) -> None:
+    """Record who enters a replica, before the user enters it."""
+    node = context.services.cluster.nodes.get(record.node_uid)
+    command = EnterReplica(
+        at_ms=context.services.clock.wall_ms(),
+        actor=context.actor,
+        workload_id=record.workload_id,
+        name=name,
+        replica=record.replica,
+        node=record.node_uid if node is None else node.name,
+        program=program[:255],
+        words=words,
+    )
+    await context.writer.apply(command)
+
+
+def running(context: Context, row: WorkloadRecord, number: int | None) -> AssignmentRecord:
+    """Return a replica that runs, healthy or not: the one with this number, or the first.
+
+    Raises:
+        SwarmletError: ``SWL-520``: none runs.
+    """
+    cluster = context.services.cluster
+    latest = cluster.latest(row.workload_id)
+    candidates = latest if number is None else {number: latest[number]} if number in latest else {}
+    unreachable = ""
+    for _, record in sorted(candidates.items()):
+        node = cluster.nodes.get(record.node_uid)
+        if record.state is not AssignmentState.RUNNING or record.stop or node is None:
+            continue
+        if node.state in HEARD_OF:
+            return record
+        unreachable = (
+            unreachable or f"replica {record.replica} is on {node.name}, which is {node.state.in_words}"
+        )
+    numbers = f"{row.numbers[0]} to {row.numbers[-1]}" if len(row.numbers) > 1 else "0"
+    unknown = f"there is no replica {number}, only {numbers}"
+    not_running = "no replica of it runs" if number is None else f"replica {number} does not run"
+    raise error(
+        Code.NONE_RUNS,
+        workload=row.spec.name,
+        detail=unreachable or (not_running if number is None or number in latest else unknown),
+    )

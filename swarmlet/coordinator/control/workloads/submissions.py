@@ -1,0 +1,112 @@
+"""Creates a workload, stops it, and runs one again that has ended."""
+
+from __future__ import annotations
+
+import secrets
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.access.permissions import permitted
+from swarmlet.coordinator.control.contents import refuse_missing
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.deployments.stored_specs import sealer_for
+from swarmlet.coordinator.control.images.pushed import with_image
+from swarmlet.coordinator.control.secrets import with_secrets
+from swarmlet.coordinator.control.workloads.status import show_workload
+from swarmlet.coordinator.host import zones
+from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.store.work_commands import StopWorkload, SubmitWorkload
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.manifests.shared_volumes import sharing_faults
+from swarmlet.manifests.validation import workload_spec
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.steps import all_env
+from swarmlet.model.views import (
+    WorkloadView,
+)
+from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload_requests import SubmitRequest
+
+
+async def submit(context: Context, request: SubmitRequest) -> WorkloadView:
+    """Create a workload."""
+    workload_id = secrets.token_hex(8)
+    spec = await submitted_spec(context, request, workload_id)
+    await refuse_missing(context.services, [spec])
+    asked = (await sealer_for(context.services, [spec])).asked(workload_id, spec)
+    result = await context.writer.apply(
+        SubmitWorkload(
+            at_ms=context.now_ms(),
+            actor=context.actor,
+            key=context.key,
+            intent=context.intent(request, secret=bool(all_env(spec))),
+            workload_id=workload_id,
+            spec=asked.spec,
+            env=asked.env,
+        )
+    )
+    # A repeated request returns the workload of the first one.
+    row = context.services.cluster.workloads.get(result.workloads[0])
+    if row is None:
+        raise error(Code.WORKLOAD_NOT_FOUND, name=result.workloads[0])
+    return show_workload(context, row)
+
+
+async def submitted_spec(context: Context, request: SubmitRequest, workload_id: str) -> WorkloadSpec:
+    """Return the workload of a request with what the cluster adds to it, or raise its refusal."""
+    for fault in sharing_faults((request,), ""):
+        raise invalid_request(fault.detail, "stratoswarm deploy FILE")
+    (allowed,) = await permitted(context, [workload_spec(request, workload_id)])
+    spec = await with_secrets(context.reader, await with_image(context.reader, allowed))
+    zones.refuse_unknown([spec])
+    context.services.publishing.refuse_taken([spec])
+    context.services.publishing.refuse_shared([spec])
+    return spec
+
+
+async def stop(context: Context, ref: str) -> WorkloadView:
+    """Stop a workload; its volumes stay."""
+    row = lookup.workload(context, ref)
+    await context.writer.apply(
+        StopWorkload(
+            at_ms=context.now_ms(), actor=context.actor, key=context.key, workload_id=row.workload_id
+        )
+    )
+    return show_workload(context, context.services.cluster.workloads[row.workload_id])
+
+
+async def run_again(context: Context, row: WorkloadRecord) -> WorkloadView:
+    """Submit an ended workload anew under its name, with today's values of its secrets.
+
+    The earlier run keeps its id, its exit code and its output.
+
+    Raises:
+        SwarmletError: ``SWL-608`` while a workload of its name has not ended; as a submission otherwise.
+    """
+    services = context.services
+    (allowed,) = await permitted(context, [services.cluster.whole_spec(row.workload_id)], is_repeated=True)
+    spec = await with_secrets(context.reader, allowed)
+    services.publishing.refuse_taken([spec])
+    await refuse_missing(services, [spec])
+    asked = (await sealer_for(services, [spec])).asked(secrets.token_hex(8), spec)
+    command = SubmitWorkload(
+        at_ms=services.clock.wall_ms(),
+        actor=context.actor,
+        key=context.key,
+        intent=f"again:{spec.name}",
+        workload_id=asked.workload_id,
+        spec=asked.spec,
+        env=asked.env,
+    )
+    try:
+        result = await context.writer.apply(command)
+    except SwarmletError as refusal:
+        if refusal.code != Code.NAME_TAKEN:
+            raise
+        name = shown_name(services.cluster, spec)
+        detail = f"{name} has not ended, and two runs never go on at a time"
+        raise invalid_request(detail, f"stratoswarm logs -f {name}") from None
+    # A repeated request returns the workload of the first one.
+    new = services.cluster.workloads.get(result.workloads[0])
+    if new is None:
+        raise error(Code.WORKLOAD_NOT_FOUND, name=result.workloads[0])
+    return show_workload(context, new)
