@@ -5,7 +5,7 @@ VENV := .venv/bin
 export PYTHON
 
 .DEFAULT_GOAL := all
-.PHONY: all setup demo test test-rust test-python lint format docs bench sim explore storm storm-coordinators proof-programs proof-boot proof-today proof-packages proof-life proof-ports proof-kubectl proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
+.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-today proof-packages proof-life proof-ports proof-kubectl proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
 
 all: lint test ## Everything CI runs: lint, then all tests
 
@@ -31,8 +31,11 @@ format: setup ## Format Python and Rust
 	$(VENV)/ruff check --fix .
 	cargo fmt --all
 
-docs: setup ## Write the generated documents (operations, errors)
+docs: setup ## Write the generated documents (commands, settings, errors, the deploy file's schema)
 	$(VENV)/python scripts/docs.py
+
+site: setup ## Build the manual into build/site; a broken link fails it
+	$(VENV)/mkdocs build --strict
 
 bench: ## Measure, with peers in the same run; writes docs/benchmarks.md
 	@SWARMLET_PROFILE=release scripts/setup.sh

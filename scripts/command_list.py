@@ -18,6 +18,16 @@ agent on a device.
 Every command takes `--help`, `--quiet` (`-q`, prints only data and errors), `--no-color` and `--debug`.
 Commands for a cluster also take `--context NAME` (one of `stratoswarm context ls`), `--data-dir DIR` and
 `--config FILE`. [Settings](operations.md) are options of `up`, `cluster start`, `join` and `run`.
+
+## Completion
+The Tab key completes commands, options and their values after you add one line to the shell's start file.
+For the agent write `swarmlet` in its place.
+
+| file | line |
+|---|---|
+| `~/.bashrc` | `source <(stratoswarm completion bash)` |
+| `~/.zshrc`, behind `compinit` | `source <(stratoswarm completion zsh)` |
+| `~/.config/fish/config.fish` | `stratoswarm completion fish \\| source` |
 """
 
 

@@ -1,4 +1,4 @@
-"""Write generated documents: settings, errors, files of ``deploy/``. ``--check`` says which are stale."""
+"""Write generated documents: references, a schema, files of ``deploy/``. ``--check`` says which are stale."""
 
 from __future__ import annotations
 
@@ -6,16 +6,29 @@ import sys
 from pathlib import Path
 
 import command_list
+import deploy_schema
 import manifest_tables
 
 from swarmlet.cli.output import recipes
 from swarmlet.config.document import operations
 from swarmlet.coordinator.api.routes import ROUTES, Route
 from swarmlet.coordinator.http.call import Nothing
-from swarmlet.errors import CATALOGUE
+from swarmlet.errors import CATALOGUE, Code, Exit
 from swarmlet.manifests import body
 
 ROOT = Path(__file__).parent.parent
+EXITS = {
+    Exit.DONE: "done",
+    Exit.FAILED: "failed",
+    Exit.USAGE: "the command, a file or a setting is wrong",
+    Exit.UNREACHABLE: "the other side cannot be reached",
+    Exit.REFUSED: "the other side refused",
+    Exit.NOT_FOUND: "there is no such thing",
+    Exit.NO_NODE_FITS: "no node fits",
+    Exit.TIMED_OUT: "the time to wait ran out",
+    Exit.DOCTOR: "`swarmlet doctor` found a problem",
+    Exit.INTERRUPTED: "interrupted by Ctrl-C",
+}
 
 
 def errors() -> str:
@@ -24,13 +37,26 @@ def errors() -> str:
         "# Errors",
         "",
         "Made from `swarmlet/errors.py` by `make docs`. Every failure has one code, the same in CLI, API and",
-        "logs, and says what failed, what stayed unchanged and what to do next.",
+        "logs, and says what failed, what stayed unchanged and what to do next. Python programs",
+        "find the names in `swarmlet.errors`.",
         "",
-        "| code | exit | what | unchanged | next |",
-        "|---|---|---|---|---|",
+        "| exit code | meaning |",
+        "|---|---|",
+        *(f"| {int(code)} | {EXITS[code]} |" for code in Exit),
+        "",
+        "| code | name | exit | what | unchanged | next |",
+        "|---|---|---|---|---|---|",
     ]
+    names = {code: name for name, code in vars(Code).items() if name.isupper()}
     for code, entry in CATALOGUE.items():
-        cells = [code, str(int(entry.exit_code)), entry.what, entry.unchanged, entry.next]
+        cells = [
+            code,
+            f"`Code.{names[code]}`",
+            str(int(entry.exit_code)),
+            entry.what,
+            entry.unchanged,
+            entry.next,
+        ]
         lines.append(f"| {' | '.join(_cell(cell) for cell in cells)} |")
     return "\n".join(lines) + "\n"
 
@@ -71,9 +97,19 @@ def api() -> str:
     return text
 
 
+def decisions() -> str:
+    """Return ``docs/adr/README.md``: its text, then a link to each decision."""
+    folder = ROOT / "docs/adr"
+    head = (folder / "README.md").read_text().partition("\n\n")[0].rstrip("\n")
+    titles = {page.name: page.read_text().partition("\n")[0] for page in sorted(folder.glob("0*.md"))}
+    return f"{head}\n\n" + "".join(f"- [{title[2:]}]({name})\n" for name, title in titles.items())
+
+
 DOCUMENTS = {
+    "docs/adr/README.md": decisions,
     "docs/api.md": api,
     "docs/commands.md": command_list.page,
+    "docs/deploy.schema.json": lambda: deploy_schema.text((ROOT / "docs/deploying.md").read_text()),
     "docs/errors.md": errors,
     "docs/kubectl.md": lambda: manifest_tables.page((ROOT / "docs/kubectl.md").read_text()),
     "docs/operations.md": operations,

@@ -10,6 +10,7 @@ step 'ruff' ruff check --quiet .
 step 'mypy' mypy
 step 'stubs' python -m mypy.stubtest swarmlet._native --allowlist .stubtest-allowlist --ignore-disjoint-bases
 step 'import contracts' lint-imports
+step 'manual' mkdocs build --strict
 step 'zizmor' zizmor --offline --quiet --no-progress --persona auditor .github
 if command -v actionlint >/dev/null; then
   step 'actionlint' actionlint

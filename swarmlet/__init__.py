@@ -1,7 +1,6 @@
 """Swarmlet: join any device to a StratoSwarm cluster and run work on it.
 
-The life of a node is the folder order: hardware, discovery, tokens, join, identity, link, mesh,
-workloads, report. See ARCHITECTURE.md.
+ARCHITECTURE.md has the tree of this package, and three ways through it.
 """
 
 __version__ = "0.3.0"

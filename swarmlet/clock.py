@@ -1,4 +1,4 @@
-"""The only reader of time.
+"""The clocks of agents and coordinators, which tests can replace.
 
 Timers, leases and back-off run on the boot clock, which counts through suspend and never jumps (C10).
 Cluster time is the last time from the coordinator over the pinned channel plus boot-clock time since. The

@@ -14,7 +14,7 @@ from swarmlet.cli import habits
 from swarmlet.cli.advice import place_of
 from swarmlet.cli.arguments import hide_tokens
 from swarmlet.cli.main import guarded, renderer
-from swarmlet.cli.parser import Parser, add_group, loaded, parse
+from swarmlet.cli.parser import Parser, add_completion, add_group, loaded, parse
 from swarmlet.cli.settings import add_settings
 from swarmlet.config import service_settings
 from swarmlet.config.cluster_settings import SETTINGS
@@ -81,7 +81,7 @@ def build() -> Parser:
         "server.coordinator.add_up",
         "start a cluster on this machine and make the machine its first node",
     )
-    _local(commands, "down", "server.down.add_down", "stop the cluster that  up --detach  started")
+    _local(commands, "down", "server.down.add_down", "stop the cluster of  up --detach  or  up --at-boot")
     _admin(commands, "ui", "admin.ui.add_ui", "open the dashboard in a browser")
     _cluster(commands)
     _nodes(commands)
@@ -172,6 +172,7 @@ def build() -> Parser:
         "admin.audit.add_audit",
         "show who changed what, and check that nobody altered the log",
     )
+    add_completion(commands, parser)
     return parser
 
 

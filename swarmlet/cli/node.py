@@ -12,7 +12,7 @@ from swarmlet.cli import habits
 from swarmlet.cli.advice import place_of
 from swarmlet.cli.arguments import hide_tokens
 from swarmlet.cli.main import guarded, renderer
-from swarmlet.cli.parser import Parser, add_group, loaded, parse
+from swarmlet.cli.parser import Parser, add_completion, add_group, loaded, parse
 from swarmlet.errors import Code, SwarmletError, usage_error
 
 
@@ -82,6 +82,7 @@ def build() -> Parser:
     _command(identity, "show", "look.add_identity_show", "print this device's certificate, never its key")
     config = add_group(commands, "config", "show settings")
     _command(config, "show", "look.add_config_show", "print every setting and where it comes from")
+    add_completion(commands, parser)
     return parser
 
 

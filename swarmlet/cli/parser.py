@@ -353,6 +353,13 @@ def add_group(
     return group.add_subparsers(required=True, metavar="COMMAND", parser_class=Parser)
 
 
+def add_completion(commands: argparse._SubParsersAction[Parser], program: Parser) -> None:
+    """Add the command ``completion`` to a program; its module is loaded when the command is used."""
+    text = "print the script that completes commands and options in a shell"
+    command = commands.add_parser("completion", help=text, description=text)
+    command.later = lambda: loaded("swarmlet.cli.completion.add_completion")(command, program)
+
+
 def add_app(parser: Parser, does: str) -> None:
     """Add ``--app``; ``does`` begins its help."""
     parser.add_argument(

@@ -24,7 +24,7 @@ Work that runs on the node goes on. A service moves only if its new copy may run
 """
 
 _INTRODUCTION = """\
-# Operating a node and a cluster
+# Settings, and what nodes do
 
 `make docs` writes this page from the tables in `swarmlet/config/` and `swarmlet/model/classification.py`: edit those.
 
@@ -185,7 +185,7 @@ If a container fails for lack of rights, `stratoswarm ps` says what helps.
 **A 32-bit system on a 64-bit kernel**, such as the 32-bit Raspberry Pi OS on a Pi 4 or 5, runs only 32-bit images (`linux/arm/v7`). `build:` makes those for it, and
 for a container the constraint `arch` means the engine's. `swarmlet doctor` says if a device is one.
 
-**Images**: the cluster gives the node an image that was [pushed](deploying.md#images-without-a-registry). Any other that it does not have it pulls. If the connection or the registry fails, it tries again after pauses of up to five minutes, and `stratoswarm ps` says why.
+**Images**: the cluster gives the node an image that was [pushed](images.md#images-without-a-registry). Any other that it does not have it pulls. If the connection or the registry fails, it tries again after pauses of up to five minutes, and `stratoswarm ps` says why.
 If the registry does not have the image or refuses it, the workload fails at once.
 
 With Podman install `catatonit` too: without it a program may ignore a stop. Containers go on while their engine restarts (Docker with `live-restore`, Podman always), and `stratoswarm logs` shows what they wrote meanwhile.

@@ -1,4 +1,4 @@
-"""The only reader of the environment and of configuration files. Has no rules: ``resolve.py`` decides."""
+"""Reads the settings from the environment and configuration files. Has no rules: ``resolve.py`` decides."""
 # ruff: noqa: PTH100, PTH110, PTH111, PTH112, PTH123 - pathlib costs milliseconds at every start
 
 from __future__ import annotations

@@ -241,7 +241,7 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     Setting(
         "tls_enabled", parse.truth(), "true",
-        "whether the connection to the cluster is TLS 1.3",
+        "kept for compatibility: the connection to the cluster is always TLS 1.3",
         "leave it on. The agent accepts false only for a coordinator on this machine, and uses TLS there "
         "too: there is no mode without it",
         related="with false the agent refuses every SWARM_CLUSTER that is not loopback",

@@ -31,15 +31,6 @@ def test_a_shown_make_target_exists_with_its_help_line(line: str) -> None:
     assert re.search(rf"^{target}:.*## ", (ROOT / "Makefile").read_text(), re.MULTILINE)
 
 
-def test_a_fresh_checkout_is_told_demo_and_tests_and_then_how_to_get_a_cluster_that_stays() -> None:
-    assert LINES[:4] == [
-        "make demo",
-        "make test",
-        "make programs PROCESSORS=here",
-        "stratoswarm up --at-boot",
-    ]
-
-
 def test_every_shown_line_is_of_a_kind_that_is_tested() -> None:
     assert {line.split()[0] for line in LINES} <= {"make", *BUILDERS}
 

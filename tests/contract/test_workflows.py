@@ -52,7 +52,7 @@ def platforms() -> list[str]:
     return said.stdout.split()
 
 
-# ---- rules
+# ---- rules that zizmor does not check (`make lint`)
 
 
 def test_there_is_a_workflow_for_each_purpose() -> None:
@@ -101,17 +101,6 @@ def test_only_what_publishes_may_write_or_speak_for_the_project() -> None:
     }
     for name in ("push", "publish"):
         assert load("images.yml")["jobs"][name]["if"] == "inputs.publish"
-
-
-def test_no_credential_stays_in_a_checkout() -> None:
-    for name, job in jobs():
-        for step in steps(job):
-            if step.get("uses", "").startswith("actions/checkout@"):
-                assert step["with"]["persist-credentials"] is False, name
-
-
-def test_no_expression_is_pasted_into_a_script() -> None:
-    assert [name for name, script in scripts() if "${{" in script] == []
 
 
 # ---- what they call

@@ -234,7 +234,7 @@ def follows(cluster: Cluster, _device: Machine, line: str) -> None:
 
 
 def adopts(cluster: Cluster, _device: Machine, line: str) -> None:
-    if cluster.site.engine == "docker":  # the manual says that it does not work with Podman
+    if cluster.site.engine == "docker":  # the project runs by  docker compose
         cluster.stop("nextcloud")
         cluster.type("stratoswarm volume rm --yes data")
         cluster.type("cd nextcloud && docker compose up -d")

@@ -331,7 +331,7 @@ def _field(
     if get_origin(kind) is dict:
         return _map(get_args(kind)[1], value, faults)
     if issubclass(kind, msgspec.Struct):
-        short = _SHORT.get(kind) if isinstance(value.content, str) else None
+        short = SHORT.get(kind) if isinstance(value.content, str) else None
         return _struct(kind, value, faults) if short is None else _in_short(short, value, faults)
     text = _text(value, faults)
     if kind is str or value.content is None:
@@ -465,7 +465,7 @@ def _lowered(value: Value | None) -> str:
 
 
 #: What may be written as one text.
-_SHORT: Final[Mapping[type, Callable[[str], msgspec.Struct]]] = {
+SHORT: Final[Mapping[type, Callable[[str], msgspec.Struct]]] = {
     body.limited(Port): published,
     body.limited(Volume): volume_of,
     body.limited(Folder): folder_of,

@@ -33,7 +33,7 @@ def add_deploy(parser: Parser) -> None:
         nargs="*",
         metavar="FILE",
         help="YAML, JSON or TOML, a Compose file, or files and folders with manifests of Kubernetes; - for "
-        "stdin. Several Compose files lie over each other. "
+        "stdin. Later Compose files override earlier ones. "
         "Without a name, the Compose file of this folder",
     )
     parser.add_argument(

@@ -1,0 +1,26 @@
+"""Gives MkDocs the manual in the layout of the repository, so that one link works in both."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from mkdocs.config.defaults import MkDocsConfig
+from mkdocs.structure.files import File, Files
+
+ROOT = Path(__file__).parent.parent
+#: The pages, and the other files that they link to.
+_PATTERNS = ("*.md", "docs/**/*.*", "deploy/README.md", "deploy/prometheus/*")
+
+
+def on_files(files: Files, config: MkDocsConfig) -> Files:
+    """Return the theme's files, and those of the manual at their paths in the repository."""
+    theme = [file for file in files if file.src_dir != config.docs_dir]
+    paths = sorted(path.relative_to(ROOT) for pattern in _PATTERNS for path in ROOT.glob(pattern))
+    own = (File(str(path), str(ROOT), config.site_dir, config.use_directory_urls) for path in paths)
+    return Files([*theme, *own])
+
+
+def on_page_content(html: str, **_others: object) -> str:
+    """Remove the backslash that a table needs before a bar in code, as GitHub does."""
+    return re.sub(r"<td>.*</td>", lambda cell: cell[0].replace("\\|", "|"), html)
