@@ -1,19 +1,29 @@
 """What a shared library says about itself: machine, needed libraries, symbols and their versions.
 
-Values in, values out: no file is opened here. Reads what verify.py judges, not all of ELF.
+Values in, values out: no file is opened here. pyelftools reads the tables that verify.py judges.
 """
 
 from __future__ import annotations
 
-import struct
+import io
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from typing import Any
 
-MACHINES = {3: "i386", 40: "arm", 62: "x86_64", 183: "aarch64", 243: "riscv"}
-_ARM_HARD_FLOAT = 0x400
-_STACK, _INTERPRETER = 0x6474E551, 3
-_EXECUTABLE = 1
-_DYNAMIC_TABLE = {1: "needed", 14: "soname", 15: "rpath", 29: "runpath"}
-_TEXT_RELOCATIONS, _FLAGS, _FLAG_TEXT_RELOCATIONS = 22, 30, 4
+from elftools.common.exceptions import ELFError
+from elftools.construct import ConstructError
+from elftools.elf.constants import E_FLAGS, P_FLAGS
+from elftools.elf.dynamic import DynamicTag
+from elftools.elf.elffile import ELFFile
+from elftools.elf.enums import ENUM_DT_FLAGS
+
+MACHINES = {
+    "EM_386": "i386",
+    "EM_ARM": "arm",
+    "EM_X86_64": "x86_64",
+    "EM_AARCH64": "aarch64",
+    "EM_RISCV": "riscv",
+}
 
 
 class NotElfError(ValueError):
@@ -63,128 +73,45 @@ def read(data: bytes) -> Library:
     if data[4] not in {1, 2} or data[5] != 1:
         raise NotElfError("an ELF file of an unknown class or byte order")
     try:
-        return _Reader(data).library()
-    except (struct.error, IndexError, ValueError) as wrong:
+        return _library(ELFFile(io.BytesIO(data)))
+    except (ELFError, ConstructError, OverflowError, ValueError) as wrong:
         raise NotElfError(f"a damaged ELF file: {wrong}") from wrong
 
 
-@dataclass(frozen=True)
-class _Section:
-    name: str
-    offset: int
-    size: int
-    link: int
-    entries: int
+def _library(file: ELFFile) -> Library:
+    sections = {section["sh_type"]: section for section in file.iter_sections()}
+    segments = {segment["p_type"]: segment for segment in file.iter_segments()}
+    tags = list(sections["SHT_DYNAMIC"].iter_tags()) if "SHT_DYNAMIC" in sections else []
+    loader, stack = segments.get("PT_INTERP"), segments.get("PT_GNU_STACK")
+    return Library(
+        machine=MACHINES.get(file["e_machine"], f"machine {file['e_machine']}"),
+        bits=file.elfclass,
+        hard_float=bool(file["e_flags"] & E_FLAGS.EF_ARM_ABI_FLOAT_HARD),
+        interpreter=None if loader is None else loader.get_interp_name(),
+        needed=_texts(tags, "needed"),
+        search_paths=_texts(tags, "rpath") + _texts(tags, "runpath"),
+        text_relocations=any(map(_relocates_text, tags)),
+        # No such segment: the kernel decides, and on some machines it decides for an executable stack.
+        executable_stack=stack is None or bool(stack["p_flags"] & P_FLAGS.PF_X),
+        symbols=tuple(_symbols(sections)),
+    )
 
 
-class _Reader:
-    """Reads the tables of one file; both word sizes, little endian."""
+def _texts(tags: Iterable[DynamicTag], name: str) -> tuple[str, ...]:
+    return tuple(getattr(tag, name) for tag in tags if tag["d_tag"] == f"DT_{name.upper()}")
 
-    def __init__(self, data: bytes) -> None:
-        self._data = data
-        self._wide = data[4] == 2
-        header = struct.unpack_from("<HHIQQQIHHHHHH" if self._wide else "<HHIIIIIHHHHHH", data, 16)
-        (_, self._machine, _, _, self._segments_at, self._sections_at, self._flags, *rest) = header
-        (_, self._segment_size, self._segment_count, self._section_size, self._section_count, self._names) = (
-            rest
-        )
-        self._sections = self._read_sections()
 
-    def library(self) -> Library:
-        dynamic = self._dynamic()
-        stack_flags = self._segment(_STACK, flags=True)
-        interpreter = self._segment(_INTERPRETER)
-        return Library(
-            machine=MACHINES.get(self._machine, f"machine {self._machine}"),
-            bits=64 if self._wide else 32,
-            hard_float=bool(self._flags & _ARM_HARD_FLOAT),
-            interpreter=None if interpreter is None else self._text(int(interpreter)),
-            needed=tuple(value for key, value in dynamic if key == "needed"),
-            search_paths=tuple(value for key, value in dynamic if key in {"rpath", "runpath"}),
-            text_relocations=any(key == "textrel" for key, _ in dynamic),
-            # No such segment: the kernel decides, and on some machines it decides for an executable stack.
-            executable_stack=stack_flags is None or bool(stack_flags & _EXECUTABLE),
-            symbols=tuple(self._symbols()),
-        )
+def _relocates_text(tag: DynamicTag) -> bool:
+    flags = tag["d_val"] if tag["d_tag"] == "DT_FLAGS" else 0
+    return tag["d_tag"] == "DT_TEXTREL" or bool(flags & ENUM_DT_FLAGS["DF_TEXTREL"])
 
-    def _read_sections(self) -> list[_Section]:
-        layout = "<IIQQQQIIQQ" if self._wide else "<IIIIIIIIII"
-        places = (self._sections_at + index * self._section_size for index in range(self._section_count))
-        rows = [struct.unpack_from(layout, self._data, at) for at in places]
-        if not rows:
-            return []
-        names = rows[self._names][4]
-        return [
-            _Section(self._text(names + name), offset, size, link, entries)
-            for name, _, _, _, offset, size, link, entries, _, _ in rows
-        ]
 
-    def _section(self, name: str) -> _Section | None:
-        return next((one for one in self._sections if one.name == name), None)
-
-    def _segment(self, kind: int, *, flags: bool = False) -> int | None:
-        """Return where the first segment of a kind starts in the file, or its flags."""
-        for index in range(self._segment_count):
-            at = self._segments_at + index * self._segment_size
-            if self._wide:
-                found, mode, offset = struct.unpack_from("<IIQ", self._data, at)
-            else:
-                found, offset, _, _, _, _, mode, _ = struct.unpack_from("<8I", self._data, at)
-            if found == kind:
-                return int(mode if flags else offset)
-        return None
-
-    def _text(self, at: int) -> str:
-        return self._data[at : self._data.index(b"\0", at)].decode("ascii", "replace")
-
-    def _dynamic(self) -> list[tuple[str, str]]:
-        table = self._section(".dynamic")
-        if table is None:
-            return []
-        strings = self._sections[table.link].offset
-        layout = "<QQ" if self._wide else "<II"
-        found = []
-        for tag, value in struct.iter_unpack(layout, self._data[table.offset : table.offset + table.size]):
-            if tag == 0:
-                break
-            if tag in _DYNAMIC_TABLE:
-                found.append((_DYNAMIC_TABLE[tag], self._text(strings + value)))
-            elif tag == _TEXT_RELOCATIONS or (tag == _FLAGS and value & _FLAG_TEXT_RELOCATIONS):
-                found.append(("textrel", ""))
-        return found
-
-    def _symbols(self) -> list[Symbol]:
-        table = self._section(".dynsym")
-        if table is None:
-            return []
-        strings, versions, names = (
-            self._sections[table.link].offset,
-            self._section(".gnu.version"),
-            self._needs(),
-        )
-        layout, found = "<IBBHQQ" if self._wide else "<IIIBBH", []
-        body = self._data[table.offset : table.offset + table.size]
-        for index, entry in enumerate(struct.iter_unpack(layout, body)):
-            section = entry[3] if self._wide else entry[5]
-            version = None
-            if versions is not None:
-                (number,) = struct.unpack_from("<H", self._data, versions.offset + 2 * index)
-                version = names.get(number & 0x7FFF)
-            found.append(Symbol(self._text(strings + entry[0]), section == 0, version))
-        return [symbol for symbol in found if symbol.name]
-
-    def _needs(self) -> dict[int, str]:
-        """Return the symbol versions asked of other libraries, by their number in this file."""
-        table = self._section(".gnu.version_r")
-        if table is None:
-            return {}
-        strings, at, found = self._sections[table.link].offset, table.offset, {}
-        for _ in range(table.entries):
-            _, count, _, aux, following = struct.unpack_from("<HHIII", self._data, at)
-            inner = at + aux
-            for _ in range(count):
-                _, _, number, name, step = struct.unpack_from("<IHHII", self._data, inner)
-                found[number] = self._text(strings + name)
-                inner += step
-            at += following
-        return found
+def _symbols(sections: Mapping[str, Any]) -> Iterator[Symbol]:
+    """Yield the named dynamic symbols, each with the version that it asks of another library."""
+    table, numbers, needs = map(sections.get, ("SHT_DYNSYM", "SHT_GNU_versym", "SHT_GNU_verneed"))
+    libraries = needs.iter_versions() if needs is not None else ()
+    versions = {version["vna_other"]: version.name for _, wanted in libraries for version in wanted}
+    for index, symbol in enumerate(table.iter_symbols() if table is not None else ()):
+        number = numbers.get_symbol(index)["ndx"] if numbers is not None else None
+        if symbol.name:
+            yield Symbol(symbol.name, symbol["st_shndx"] == "SHN_UNDEF", versions.get(number))

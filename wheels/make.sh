@@ -30,4 +30,6 @@ if command -v qemu-aarch64-static >/dev/null && command -v qemu-arm-static >/dev
   for path in $(wheels/interpreters.sh target/pythons); do words+=(--python "$path"); done
 fi
 compgen -G "wheels/swarmlet-*-manylinux_*_$(uname -m).whl" >/dev/null && words+=(--install)
-"$python" wheels/verify.py "${words[@]}"
+"$python" -m pip install --quiet --disable-pip-version-check --upgrade --target target/verify \
+  --require-hashes --requirement .github/requirements/verify.txt
+PYTHONPATH=$PWD/target/verify "$python" wheels/verify.py "${words[@]}"

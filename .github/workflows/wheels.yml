@@ -55,7 +55,9 @@ jobs:
         env:
           ONLY: ${{ matrix.only }}
       - name: Verify the wheel
-        run: python wheels/verify.py out/*.whl
+        run: |
+          python -m pip install --quiet --require-hashes --requirement .github/requirements/verify.txt
+          python wheels/verify.py out/*.whl
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: wheel-${{ matrix.only }}

@@ -152,6 +152,8 @@ def test_every_part_of_a_release_has_its_version() -> None:
 def test_a_tool_has_one_version_everywhere() -> None:
     dev = dict(pin.split("==") for pin in PROJECT["dependency-groups"]["dev"])
     assert CIBUILDWHEEL["before-build"].endswith(f" maturin=={dev['maturin']}")
+    assert CIBUILDWHEEL["test-requires"] == f"pyelftools=={dev['pyelftools']}"
+    assert (PINS / "verify.in").read_text().split() == [CIBUILDWHEEL["test-requires"]]
     assert f"maturin=={dev['maturin']} " in (ROOT / ".github/workflows/wheels.yml").read_text()
 
 

@@ -10,6 +10,15 @@ from dataclasses import dataclass, field
 from typing import Any
 
 MACHINES = {"x86_64": 62, "aarch64": 183, "armv7l": 40}
+#: The type of each section that is no plain data.
+TYPES = {
+    ".dynstr": 3,
+    ".shstrtab": 3,
+    ".dynamic": 6,
+    ".dynsym": 11,
+    ".gnu.version_r": 0x6FFFFFFE,
+    ".gnu.version": 0x6FFFFFFF,
+}
 RIGHT_SYMBOLS = ("PyModule_Create2", "PyList_New")
 
 
@@ -95,8 +104,20 @@ def _laid_out(made: MadeUpLibrary, sections: list[tuple[str, bytes, int, int]], 
         segments.append((3, 4, at))
     body = (made.interpreter or "").encode() + b"\0"
     rows = [bytes(entry)]
-    for title, (_, data, link, entries) in zip(titles, sections, strict=True):
-        row = (title, 1, 0, 0, at + len(body), len(data), link, entries, 0, 0)
+    sizes = {".dynsym": 24 if wide else 16, ".gnu.version": 2}
+    for title, (name, data, link, entries) in zip(titles, sections, strict=True):
+        row = (
+            title,
+            TYPES.get(name, 1),
+            0,
+            0,
+            at + len(body),
+            len(data),
+            link,
+            entries,
+            0,
+            sizes.get(name, 0),
+        )
         rows.append(struct.pack("<IIQQQQIIQQ" if wide else "<10I", *row))
         body += data
     heads = b"".join(
