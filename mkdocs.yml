@@ -6,6 +6,7 @@ hooks: [scripts/site_files.py]
 theme:
   name: readthedocs
   highlightjs: false # it would come from another site
+extra_css: [docs/site.css]
 markdown_extensions:
   - toc: {permalink: true}
 not_in_nav: docs/adr/0*.md

@@ -21,6 +21,11 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
     return Files([*theme, *own])
 
 
+def on_page_markdown(markdown: str, **_others: object) -> str:
+    """Add the empty line that MkDocs needs before a list, and GitHub does not."""
+    return re.sub(r"(?m)^([\w*].*)\n(?=- |1\. )", r"\1\n\n", markdown)
+
+
 def on_page_content(html: str, **_others: object) -> str:
     """Remove the backslash that a table needs before a bar in code, as GitHub does."""
     return re.sub(r"<td>.*</td>", lambda cell: cell[0].replace("\\|", "|"), html)
