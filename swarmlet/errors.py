@@ -49,6 +49,13 @@ class SwarmletError(Exception):
         self.fields = fields
         super().__init__(f"{code}: {self.what}")
 
+    def __reduce__(self) -> tuple[object, ...]:
+        return _restored, (self.code, self.fields)
+
+    @property
+    def __notes__(self) -> list[str]:  # type: ignore[override] # a traceback shows the next step
+        return [f"next: {self.next}"]
+
     @property
     def exit_code(self) -> Exit:
         """The process exit code for this failure."""
@@ -676,6 +683,12 @@ class Code:
         "SWL-512", WorkError, Exit.FAILED,
         "{workload} failed to start: {reason}",
         "nothing else was started", "{hint}; stratoswarm inspect {workload}",
+    )
+    OUTPUT_INCOMPLETE: Final = _entry(
+        "SWL-584", NotFoundError, Exit.NOT_FOUND,
+        "a part of the output of {workload} is gone: {detail}",
+        "the cluster still knows how the workload ended",
+        "stratoswarm logs {workload}  shows the rest; next time let the cluster keep it longer, as by  logs: {{keep: 1d}}",
     )
     OUTPUT_GONE: Final = _entry(
         "SWL-513", NotFoundError, Exit.NOT_FOUND,
@@ -1477,6 +1490,10 @@ def error(code: str, **fields: str) -> SwarmletError:
         fields: The values its texts name.
     """
     return CATALOGUE[code].kind(code, **fields)
+
+
+def _restored(code: str, fields: dict[str, str]) -> SwarmletError:
+    return error(code, **fields)
 
 
 def usage_error(detail: str, hint: str) -> SwarmletError:

@@ -6,8 +6,8 @@ import contextlib
 import re
 import sys
 
-_KINDS = ("swarm_join_", "swarm_user_", "swarm_api_")
-_SECRET = rb"(?i)(?:(?<=swarm_(?:join|user)_)|(?<=swarm_api_))[^\0]+"
+_KINDS = ("swarm_join_", "swarm_user_", "swarm_api_", "swarm_access_")
+_SECRET = rb"(?i)(?:(?<=swarm_(?:join|user)_)|(?<=swarm_api_)|(?<=swarm_access_))[^\0]+"
 #: The fields ``arg_start`` and ``arg_end`` behind the program's name in ``/proc/PID/stat``, proc(5).
 _START, _END = 45, 46
 

@@ -40,9 +40,9 @@ def _run(words: list[str]) -> int:
     try:
         if getattr(args, "local", False):
             return int(args.run(args, render))
-        from swarmlet.cli.admin.contexts import admin_of  # noqa: PLC0415 - loads what speaks HTTP
+        from swarmlet.cli.admin.contexts import api_of  # noqa: PLC0415 - loads what speaks HTTP
 
-        return int(args.run(args, admin_of(args, render.say), render))
+        return int(args.run(args, api_of(args, render.say), render))
     except SwarmletError as failure:
         if args.debug:
             raise
@@ -54,7 +54,7 @@ def _run(words: list[str]) -> int:
             return render.fail(with_roots_service(failure))
         if failure.code != Code.COORDINATOR_NOT_RUNNING or "first" in failure.fields:
             return render.fail(failure)
-        from swarmlet.client.admin_socket import with_end  # noqa: PLC0415 - only when no coordinator answers
+        from swarmlet.cli.server.ended import with_end  # noqa: PLC0415 - only when no coordinator answers
 
         if (ended := with_end(failure, args)) or (place_of(args) and not _has_service()):
             return render.fail(ended or failure)

@@ -1,1 +1,48 @@
-"""Uses a cluster from Python; the command line is built on it."""
+"""Uses a cluster from Python (``docs/library.md``); the command line is built on it.
+
+The names in ``__all__`` are public, and later versions keep them. All modules below are private.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from swarmlet.client.deploy.plan import Plan
+    from swarmlet.client.swarm import Swarm
+    from swarmlet.client.workload import Workload
+    from swarmlet.errors import (
+        Code,
+        NotFoundError,
+        RefusedError,
+        SwarmletError,
+        UnreachableError,
+        UsageError,
+        WorkError,
+    )
+    from swarmlet.model.deployment_view import DeploymentView
+    from swarmlet.model.views import EventView, NodeView, WorkloadView
+
+__all__ = [
+    "Code", "DeploymentView", "EventView", "NodeView", "NotFoundError", "Plan", "RefusedError", "Swarm",
+    "SwarmletError", "UnreachableError", "UsageError", "WorkError", "Workload", "WorkloadView",
+]  # fmt: skip
+
+#: The module of each public name that is no error. A command imports none that it does not need.
+_MODULES = {
+    "DeploymentView": "model.deployment_view",
+    "EventView": "model.views",
+    "NodeView": "model.views",
+    "Plan": "client.deploy.plan",
+    "Swarm": "client.swarm",
+    "Workload": "client.workload",
+    "WorkloadView": "model.views",
+}
+
+if not TYPE_CHECKING:  # type checkers would take every misspelt name for one of these
+
+    def __getattr__(name: str) -> object:
+        if name not in __all__:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module(f"swarmlet.{_MODULES.get(name, 'errors')}"), name)

@@ -39,6 +39,11 @@ class Way(Protocol):
         ...
 
     @property
+    def token(self) -> str:
+        """The token in these fields; empty without one."""
+        ...
+
+    @property
     def context(self) -> Context | None:
         """The check of the coordinator's certificate; ``None`` where the kernel keeps others away."""
         ...
@@ -61,6 +66,7 @@ class Here:
 
     host = "coordinator"
     headers = _NOTHING
+    token = ""
     context = None
 
     def __init__(self, path: str) -> None:
@@ -126,7 +132,7 @@ class There:
     ) -> None:
         self._addresses = [parse_address(endpoint) for endpoint in endpoints]
         self._known, self._moved = frozenset(endpoints), moved
-        self.context = context
+        self.context, self.token = context, token
         self.headers: Mapping[str, str] = {"Authorization": f"Bearer {token}"} if token else _NOTHING
 
     @property
@@ -159,7 +165,7 @@ class There:
                     "it does not answer" if isinstance(failure, TimeoutError) else _reason(failure)
                 )
                 continue
-            self._addresses.sort(key=address.__ne__)
+            self._addresses = sorted(self._addresses, key=address.__ne__)  # other threads read the list
             connection.settimeout(timeout_s)
             return connection
         raise self._away(failures)

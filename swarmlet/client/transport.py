@@ -5,6 +5,7 @@ This module handles transport, errors and idempotency keys; callers know what a 
 
 from __future__ import annotations
 
+import _thread
 import contextlib
 import os
 import socket
@@ -44,6 +45,8 @@ _UNSETTLED = Code.LEADER_CHANGED
 #: The refusal while other coordinators fetch files, which takes as long as their lines need.
 _FETCHING = Code.FILES_ON_THEIR_WAY
 _HUNG_UP = "it hung up"
+_DECODERS: dict[Any, msgspec.json.Decoder[Any]] = {}
+_PREPARING = _thread.allocate_lock()  # threading takes a millisecond to import
 
 
 class Transport:
@@ -370,9 +373,17 @@ def _with_query(path: str, query: dict[str, str]) -> str:
     return f"{path}?{urlencode(query)}" if query else path
 
 
+def _decoder(kind: type[T]) -> msgspec.json.Decoder[T]:
+    # msgspec ends the interpreter if one thread uses a type while another one still prepares it.
+    with _PREPARING:
+        if kind not in _DECODERS:
+            _DECODERS[kind] = msgspec.json.Decoder(kind)
+        return _DECODERS[kind]
+
+
 def _decode(kind: type[T], body: bytes) -> T:
     try:
-        return msgspec.json.decode(body, type=kind)
+        return _decoder(kind).decode(body)
     except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
         raise error(
             Code.INTERNAL, detail=f"the coordinator's answer is not as expected ({failure})"
@@ -381,7 +392,7 @@ def _decode(kind: type[T], body: bytes) -> T:
 
 def _refusal(body: bytes) -> SwarmletError:
     try:
-        refusal = msgspec.json.decode(body, type=ErrorView).error
+        refusal = _decoder(ErrorView).decode(body).error
     except (msgspec.MsgspecError, UnicodeDecodeError):
         return error(Code.INTERNAL, detail="the coordinator refused without a reason")
     if refusal.code not in CATALOGUE:

@@ -90,7 +90,7 @@ def until_over(
 
     item = wait_until(
         fetch,
-        lambda workload: is_over(workload) or _is_hopeless(workload),
+        lambda workload: is_over(workload) or is_hopeless(workload),
         timeout_s=limit_s,
         late=partial(late, limit_s),
         say=reporter.say,
@@ -106,6 +106,13 @@ def is_over(item: WorkloadView) -> bool:
     return item.state in FINISHED or (item.state is WorkloadState.STOPPING and all_ended)
 
 
+def exit_code_of(item: WorkloadView) -> int:
+    """Return the exit code of a workload that has ended; 1 if it did not succeed and has none."""
+    if item.exit_code is not None:
+        return item.exit_code
+    return int(item.state is not WorkloadState.SUCCEEDED)
+
+
 def _is_settled(item: WorkloadView) -> bool:
     # A workload without a reason was not scheduled yet.
     return item.state is not WorkloadState.STARTING and not _is_new(item)
@@ -115,7 +122,7 @@ def _is_new(item: WorkloadView) -> bool:
     return item.state is WorkloadState.PENDING and not item.reason
 
 
-def _is_hopeless(item: WorkloadView) -> bool:
+def is_hopeless(item: WorkloadView) -> bool:
     """Return whether no replica runs, and no node accepts one at present."""
     if item.state is not WorkloadState.PENDING or not item.reason:
         return False
@@ -130,7 +137,7 @@ def _state_reporter(reporter: Reporter) -> Callable[[WorkloadView], None]:
 
     def report(item: WorkloadView) -> None:
         waits = item.state is WorkloadState.PENDING
-        if not _is_settled(item) or waits in reported or _is_hopeless(item):
+        if not _is_settled(item) or waits in reported or is_hopeless(item):
             return
         reported.add(waits)
         reporter.say(_waiting(item) if waits else _placement(item))

@@ -55,7 +55,7 @@ OUTSIDE = frozenset(
 )
 
 #: Variables that choose the cluster of a command, and are no settings of that cluster.
-CHOICES = frozenset({"STRATOSWARM_CONTEXT"})
+CHOICES = frozenset({"STRATOSWARM_CONTEXT", "STRATOSWARM_ACCESS", "STRATOSWARM_ACCESS_FILE"})
 
 
 class Program(NamedTuple, Generic[Settings]):

@@ -21,7 +21,7 @@ _Number = TypeVar("_Number", int, float)
 
 _WHOLE = r"[0-9]{1,18}\Z"
 _DECIMAL = r"[0-9]{1,12}(\.[0-9]{1,9})?\Z"
-_TOKEN = r"(?i)swarm_(?:join|api|user)_[A-Za-z0-9_=+-]{40,}"  # noqa: S105 - what tokens look like
+_TOKEN = r"(?i)swarm_(?:join|api|user|access)_[A-Za-z0-9_=+-]{40,}"  # noqa: S105 - what tokens look like
 _HIDDEN = "(a token, not shown)"
 _WITH_UNIT = r"([0-9]{1,18}(?:\.[0-9]{1,12})?)\s*([A-Za-z]*)\Z"
 #: Units behind a size, in bytes; short ones are decimal, as everywhere in this project.

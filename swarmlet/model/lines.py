@@ -21,6 +21,7 @@ _HEAD: Final = 64
 #: The most bytes of lines that wait behind an unfinished one.
 _HELD: Final = 2 * 1024 * 1024
 _LINE: Final = re.compile(rb"([0-9]{1,9}\.[0-9]{1,18}|-) ([0-9]{1,15}) ([oeOEnsa]) (.*)\Z", re.DOTALL)
+_GAP: Final = re.compile(rb"\A(?:[0-9]+ bytes dropped\Z|the output of .* is gone)")
 _PART: Final = re.compile(rb"\n[^ ]+ [0-9]+ [OE] ")
 
 
@@ -80,6 +81,11 @@ class Line(NamedTuple):
     def replica(self) -> int:
         """The number of the replica; -1 for a line without a replica."""
         return -1 if self.tag == NOBODY else int(self.tag.partition(".")[0])
+
+    @property
+    def is_gap(self) -> bool:
+        """Whether it is a remark that stands for output which is gone."""
+        return self.kind is LineKind.NOTE and _GAP.search(self.text) is not None
 
 
 def beginning_of(step: str) -> str:

@@ -4,6 +4,7 @@
 
     token        swarm_api_ ID _ SECRET        SECRET: 32 random bytes; ID: the beginning of their SHA-256
     invitation   swarm_user_ CONTENT           addresses, pin and code as msgpack, and a checksum
+    access       swarm_access_ CONTENT         the same, with the secret of a token as its code
 
 The cluster stores only the SHA-256 of a secret. So the owner of a found token can be identified, and the
 contents of a database or a log cannot be used to log in. The id is also the checksum of its token. Binary
@@ -25,8 +26,9 @@ from swarmlet.config.text_decoding import DASHES
 
 TOKEN: Final = "swarm_api_"  # noqa: S105 - the prefix of each token
 INVITATION: Final = "swarm_user_"
+ACCESS: Final = "swarm_access_"
 _TOKEN: Final = re.compile(rf"{TOKEN}([0-9a-f]{{12}})_([A-Za-z0-9_-]{{43}})\Z")
-_INVITATION: Final = re.compile(rf"{INVITATION}([A-Za-z0-9_-]{{8,2000}})\Z")
+_CONTENT: Final = r"([A-Za-z0-9_-]{8,2000})"
 _ID: Final = 12
 _CHECKSUM: Final = 4
 #: Most pieces into which a pasted secret may be broken.
@@ -66,10 +68,20 @@ def read_token(text: str) -> bytes | None:
     return digest if match and id_of(digest) == match[1] else None
 
 
-def invitation_text(invitation: Invitation) -> str:
-    """Return an invitation as text."""
+def invitation_text(invitation: Invitation, prefix: str = INVITATION) -> str:
+    """Return an invitation as text, or with the prefix :data:`ACCESS` a line of access."""
     content = msgspec.msgpack.encode(invitation)
-    return INVITATION + _text(content + digest_of(content)[:_CHECKSUM])
+    return prefix + _text(content + digest_of(content)[:_CHECKSUM])
+
+
+def access_text(endpoints: tuple[str, ...], pin: bytes, token: str) -> str:
+    """Return the line of access that has a token, and all that finds and checks its cluster."""
+    return invitation_text(Invitation(endpoints, pin, _bytes(token[len(TOKEN) + _ID + 1 :])), ACCESS)
+
+
+def read_access(text: str) -> Invitation | None:
+    """Return the content of a line of access, also as mails and chats leave it; ``None`` for another text."""
+    return next(filter(None, (read_invitation(typed, ACCESS) for typed in _as_typed(text, ACCESS))), None)
 
 
 def read_pasted_invitation(text: str) -> Invitation | None:
@@ -94,9 +106,9 @@ def _as_typed(text: str, prefix: str) -> Iterator[str]:
         yield from (prefix + joined for joined in accumulate(pieces))
 
 
-def read_invitation(text: str) -> Invitation | None:
+def read_invitation(text: str, prefix: str = INVITATION) -> Invitation | None:
     """Return the content of an invitation; ``None`` for a damaged one or another text."""
-    match = _INVITATION.match(text)
+    match = re.fullmatch(prefix + _CONTENT, text)
     data = _bytes(match[1]) if match else b""
     content, checksum = data[:-_CHECKSUM], data[-_CHECKSUM:]
     if not content or digest_of(content)[:_CHECKSUM] != checksum:

@@ -3,23 +3,19 @@
 from __future__ import annotations
 
 import argparse
-import os
 from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
+from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.cli.words import age
 from swarmlet.client import context_files
-from swarmlet.client.admin_socket import socket_path
 from swarmlet.client.api import Api
+from swarmlet.client.connection import CONTEXT, connect, default_context
 from swarmlet.client.context_files import LOCAL
-from swarmlet.client.endpoints import There
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, SwarmletError
-
-_VARIABLE = "STRATOSWARM_CONTEXT"
 
 
 def add_choice(parser: argparse.ArgumentParser) -> None:
@@ -27,7 +23,7 @@ def add_choice(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--context",
         metavar="NAME",
-        help=f"the cluster to use, as  stratoswarm context ls  shows it ({_VARIABLE} does the same)",
+        help=f"the cluster to use, as  stratoswarm context ls  shows it ({CONTEXT} does the same)",
     )
 
 
@@ -41,26 +37,13 @@ def meant(args: argparse.Namespace) -> str:
         return str(args.context)
     if getattr(args, "data_dir", None) or getattr(args, "config_file", None):
         return LOCAL
-    if name := os.environ.get(_VARIABLE):
-        return name
-    return LOCAL if os.environ.get("STRATOSWARM_DATA_DIR") else context_files.chosen()
+    return default_context()
 
 
-def admin_of(args: argparse.Namespace, say: Callable[[str], None]) -> Api:
-    """Return a client for the cluster that a command is for.
-
-    Raises:
-        SwarmletError: ``SWL-711``: the context cannot be used; ``SWL-301``: the path is no directory.
-    """
+def api_of(args: argparse.Namespace, say: Callable[[str], None]) -> Api:
+    """Return a client for the cluster that a command is for; raises as :func:`connect`."""
     name = meant(args)
-    if name == LOCAL:
-        return Api(socket_path(args), say=say)
-    from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
-
-    context = context_files.read(name)
-    moved = partial(context_files.move, context)
-    way = There(context.facts.endpoints, client_context(context.authority), context.token, moved)
-    return Api(way, say=say, context=name)
+    return connect(name, say, load_cluster_settings(args).config.data_dir if name == LOCAL else None)
 
 
 def add_ls(parser: Parser) -> None:

@@ -14,7 +14,6 @@ from swarmlet.cli.admin import users
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer, from_yaml, to_yaml
 from swarmlet.cli.words import instant
-from swarmlet.client import context_files
 from swarmlet.client.api import Api
 from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.model.people import Granted, PrincipalKind
@@ -96,7 +95,7 @@ def _token(args: argparse.Namespace, api: Api, lasts_s: int) -> tuple[str, str]:
     if not name and api.context:
         me = api.users.me()
         if me.role is not Granted.ADMIN and is_usual:
-            return context_files.read(api.context).token, f"kubectl has your own token ({me.role.value})"
+            return api.way.token, f"kubectl has your own token ({me.role.value})"
         name = me.name
     elif not name and not is_usual:
         raise usage_error("--role, --exec and --on are the rights of a user", "--user NAME")

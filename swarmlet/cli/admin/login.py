@@ -14,6 +14,7 @@ from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client import context_files
 from swarmlet.client.api import Api
+from swarmlet.client.connection import authority_of
 from swarmlet.client.context_files import LOCAL, ContextInfo
 from swarmlet.client.endpoints import There
 from swarmlet.client.inputs import piped_text
@@ -63,7 +64,7 @@ def login(args: argparse.Namespace, render: Renderer) -> Exit:
 def _by_token(args: argparse.Namespace, render: Renderer) -> tuple[str, Granted, ContextInfo]:
     """Store a context with a token that the cluster accepts; return its name, the role and its facts."""
     token, (endpoints, pin) = token_of(args.invitation), server_of(args.server, args.pin)
-    authority = _authority(Invitation(endpoints, pin, b""))
+    authority = authority_of(Invitation(endpoints, pin, b""))
     from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
 
     api = Api(There(endpoints, client_context(authority), token), say=render.say)
@@ -83,7 +84,7 @@ def _by_token(args: argparse.Namespace, render: Renderer) -> tuple[str, Granted,
 def _by_invitation(args: argparse.Namespace, render: Renderer) -> tuple[str, Granted, ContextInfo]:
     """Exchange an invitation for a token and store its context; return as :func:`_by_token`."""
     invitation = _read(args.invitation)
-    authority = _authority(invitation)
+    authority = authority_of(invitation)
     from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
 
     secret = os.urandom(32)
@@ -112,7 +113,7 @@ def admitted(text: str, say: Callable[[str], None], kept: Path) -> tuple[Api, st
     invitation = _read(text)
     from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
 
-    context, mark = client_context(_authority(invitation)), hashlib.sha256(invitation.code).digest()
+    context, mark = client_context(authority_of(invitation)), hashlib.sha256(invitation.code).digest()
     stored = kept.read_bytes() if kept.exists() else b""
     secret = stored[len(mark) :] if stored.startswith(mark) else b""
     if not secret:
@@ -148,26 +149,6 @@ def _read(text: str) -> Invitation:
         detail = "the invitation is not whole: it was cut off or mistyped"
         raise usage_error(detail, "copy all of it, from  swarm_user_  to its end")
     return invitation
-
-
-def _authority(invitation: Invitation) -> str:
-    """Return the certificate (PEM) that the invitation vouches for; empty for one that the system trusts.
-
-    No secret is sent before this check.
-
-    Raises:
-        SwarmletError: ``SWL-712``: another machine answers at that address.
-    """
-    if not invitation.pin:
-        return ""
-    from swarmlet.link.tls import der, unproven_context  # noqa: PLC0415 - loads OpenSSL
-
-    unproven = There(invitation.endpoints, unproven_context())
-    text = b"".join(Api(unproven).cluster.authority()).decode("ascii", "replace")
-    if hashlib.sha256(der(text)).digest() != invitation.pin:
-        detail = "its authority is not the one that the invitation names"
-        raise error(Code.OTHER_AUTHORITY, address=unproven.shown, detail=detail)
-    return text
 
 
 def free_name(cluster: str, authority: str) -> str:

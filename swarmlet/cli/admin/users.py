@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import shlex
+import sys
 
 from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.parser import Parser, add_common, add_output
@@ -23,7 +24,7 @@ from swarmlet.model.people import (
     UserRequest,
     UserView,
 )
-from swarmlet.tokens.access import Invitation, digest_of, invitation_text, token_text
+from swarmlet.tokens.access import Invitation, access_text, digest_of, invitation_text, token_text
 from swarmlet.tokens.durations import length_of_time
 
 #: The names of the roles, as users type them.
@@ -56,6 +57,11 @@ def add_token(parser: Parser) -> None:
     add_common(parser)
     parser.add_argument("name", metavar="NAME", help="what the program is called, also in the audit log")
     add_token_options(parser, "90d")
+    parser.add_argument(
+        "--access",
+        action="store_true",
+        help="print one line for STRATOSWARM_ACCESS instead: the token with the cluster's addresses",
+    )
     parser.set_defaults(run=token)
 
 
@@ -198,12 +204,17 @@ def new_token(api: Api, name: str, lasts_s: int) -> tuple[CredentialView, str]:
 def token(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Create a token for a program and show it, this once."""
     lasts_s = length_of_time(args.expires)
+    if args.access and not api.cluster.get().api:
+        raise error(Code.API_OFF)
     user = known_or_new(api, PrincipalKind.ROBOT, args.name, args.role, enters=args.exec, scope=args.on)
     credential, text = new_token(api, user.name, lasts_s)
-    render.out(text)
+    access = access_text(credential.endpoints, credential.pin, text)
+    render.out(access if args.access else text)
     until = instant(credential.expires_ms)
     render.say(f"{user.name} ({user.role.value}) can use it until {until}; it is not shown again")
-    if credential.endpoints:
+    if credential.endpoints and not args.access:
+        if sys.stdout.isatty():  # a script that captures the token may log all else
+            render.say(f"for Python and commands on another machine:  export STRATOSWARM_ACCESS={access}")
         pin = f" --pin {credential.pin.hex()}" if credential.pin else ""
         servers = shlex.quote(",".join(credential.endpoints))
         render.say("for commands on another machine, as in CI, with the token in the variable TOKEN:")

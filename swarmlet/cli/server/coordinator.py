@@ -18,13 +18,15 @@ from swarmlet.cli.server.up_record import Record, writing
 from swarmlet.cli.services import is_kept, last_line, logout_warning, path_advice, service_of
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.cli.words import instant
-from swarmlet.client.admin_socket import end_of, socket_of
+from swarmlet.client.admin_socket import socket_of
 from swarmlet.client.api import Api
+from swarmlet.client.connection import ACCESS
 from swarmlet.client.context_files import LOCAL
 from swarmlet.clock import SystemClock
 from swarmlet.config import cluster_settings
 from swarmlet.config.load import CLUSTER
 from swarmlet.config.show import taken_flags
+from swarmlet.coordinator.host.ended import read_end
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model import places
 from swarmlet.model.membership import NodeState
@@ -237,7 +239,7 @@ def _refuse_running(record: Record, render: Renderer) -> None:
     try:
         record.check()
     except SwarmletError as failure:
-        if failure.code == Code.ALREADY_RUNNING and (end := end_of(record.directory)):
+        if failure.code == Code.ALREADY_RUNNING and (end := read_end(Path(record.directory))):
             render.say("only the node of this machine runs")
             raise end from None
         if (
@@ -348,7 +350,8 @@ def _welcome(
     on_terminal = sys.stdout.isatty() and not args.no_invitation
     _announce(cluster, api, render, invite=founded and on_terminal)
     if (context := meant(args)) != LOCAL:
-        render.warn(f"commands here are for the context {context}; next: stratoswarm context use {LOCAL}")
+        step = f"unset {ACCESS} {ACCESS}_FILE" if context == ACCESS else f"stratoswarm context use {LOCAL}"
+        render.warn(f"commands here are for the context {context}; next: {step}")
     if not args.no_invitation:
         _say_when_it_ends(args, render)
 
@@ -495,7 +498,7 @@ def _detach(args: argparse.Namespace, directory: str, render: Renderer) -> Exit 
             return Exit.DONE
         for message in (up.WAITS, up.ALONE):
             if message in output:
-                if end := end_of(directory):
+                if end := read_end(Path(directory)):
                     render.warn(f"the coordinator ended because {end.what} ({end.code}); next: {end.next}")
                 render.say(f"{message} (process {child.pid}, log {log})")
                 _say_when_it_ends(args, render)

@@ -5,39 +5,25 @@ from __future__ import annotations
 import argparse
 import contextlib
 import os
-import posixpath
 import re
 import shlex
 import shutil
-import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from pathlib import Path
 
-from swarmlet.cli.admin.workloads.exec_command import PartSender, received
 from swarmlet.cli.output import replicas
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.cli.words import whole
 from swarmlet.client import copy_in
 from swarmlet.client.api import Api
-from swarmlet.client.copy_out import Remarks, fetch, fetch_content
-from swarmlet.client.folder_archive import refuse_special, special
-from swarmlet.client.inputs import descriptor_of, open_input, output_descriptor_of
-from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
-from swarmlet.model import parts
-from swarmlet.model.parts import Part
-from swarmlet.model.requests import FilesRequest
-from swarmlet.workloads.file_copy import as_text
+from swarmlet.client.copy_out import Remarks, fetch_content
+from swarmlet.client.file_copy import Remote, download, refuse_target, upload, usable_sources
+from swarmlet.client.inputs import open_input, output_descriptor_of
+from swarmlet.errors import Code, Exit, SwarmletError, usage_error
 
-#: Bytes of a replica's errors that are kept.
-_MOST_WORDS = 64 * 1024
 #: Links that get a line each.
 _MOST_LINKS = 5
-#: Lines of tar that say nothing about a file, or only of its time.
-_NO_FAULT = re.compile(
-    "Exiting with failure|Error is not recov|error exit delayed|Removing leading|time stamp"
-)
 #: A workload within its application, as ``blog/db``.
 _IN_APP = r"[a-z0-9-]+/[a-z0-9-]+"
 
@@ -65,13 +51,13 @@ def copy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     open_remote = partial(_remote, api, args.replica)
     if destination is not None and sources and not places:
         with _explaining(render, f"{target} may have a part of a file; run the same command again"):
-            upload = _upload_archive if sources == ["-"] else partial(_upload_files, sources)
-            return upload(partial(open_remote, destination, into=True), render)
+            send = _upload_archive if sources == ["-"] else partial(_upload_files, sources)
+            return send(partial(open_remote, destination, into=True), render)
     if destination is None and sources and len(places) == len(sources):
         opens = [partial(open_remote, place, into=False) for place in places]
         if (descriptor := output_descriptor_of(target)) is not None:
             return _download_stream(opens, target, descriptor, render)
-        _refuse_target(target, len(sources))
+        refuse_target(target, len(sources))
         with _explaining(render, f"what is in {target} of it is whole, and the rest is missing"):
             return max(_download(open_source, target, render) for open_source in opens)
     hint = "stratoswarm cp FILE... NAME:PATH, or  stratoswarm cp NAME:PATH FOLDER"
@@ -105,12 +91,6 @@ def _parse_remote(text: str) -> tuple[str, str] | None:
     return name, "~/." if path in {"~", "~/"} else path or "."  # no copy is named ~
 
 
-def _own_name(path: str) -> str:
-    """Return the name that a path gets in a folder; none for ``FOLDER/.``, which stands for the content."""
-    name = posixpath.basename(path.rstrip("/"))
-    return "" if name in {".", ".."} else name
-
-
 def _report(remote: Remote, left_out: Sequence[str], render: Renderer) -> Exit:
     """Name all that was not copied, at both ends."""
     faults = [*left_out, *remote.faults]
@@ -123,130 +103,17 @@ def _report(remote: Remote, left_out: Sequence[str], render: Renderer) -> Exit:
     return render.fail(remote.refused("the lines above say what is missing", here=not remote.faults))
 
 
-class Remote:
-    """One end of a copy, inside a replica. It can be read as a file.
-
-    Attributes:
-        is_folder: Whether the path is a folder that is there.
-        faults: What the replica could not copy, once it has finished.
-    """
-
-    def __init__(self, api: Api, name: str, path: str, replica: int | None, *, into: bool) -> None:
-        """Open ``path`` in the workload ``name``.
-
-        Raises:
-            SwarmletError: It cannot be opened, or there is no such path.
-        """
-        self.path = path
-        self.name = name
-        self.faults: list[str] = []
-        self._into = into
-        request = FilesRequest(path=as_text(path), into=into, replica=replica)
-        self.far, buffered = api.workloads.files(name, request)
-        self._output = self._bytes(received(self.far, buffered, name, api))
-        self._buffer = b""
-        try:
-            while b"\n" not in self._buffer:
-                self._buffer += next(self._output, b"\n")
-            first, _, self._buffer = self._buffer.partition(b"\n")
-            if not first and self.faults:
-                raise self.refused(self.faults[0])
-        except SwarmletError:
-            self.far.close()
-            raise
-        self.is_folder = first == b"folder"
-
-    def _bytes(self, messages: Iterator[tuple[Part, bytes]]) -> Iterator[bytes]:
-        errors = b""
-        for kind, data in messages:
-            if kind is Part.OUTPUT:
-                yield data
-            elif kind is Part.ERRORS:
-                errors = (errors + data)[:_MOST_WORDS]
-            elif kind is Part.EXIT:
-                self._ended(parts.read_exit(data), errors)
-
-    def _ended(self, code: int, errors: bytes) -> None:
-        """Note what the replica left out. tar names a socket, and exits with 0 all the same."""
-        if code in {126, 127}:
-            why = "its image has no sh or no tar, which copying needs"
-            hint = "add them to the image, or bring files at the start:  stratoswarm run --file FILE IMAGE"
-            raise error(Code.COPY_FAILED, workload=self.name, path=self.path, detail=why, hint=hint)
-        lines = [line.removeprefix("tar: ") for line in os.fsdecode(errors).split("\n") if line]
-        self.faults = [line for line in lines if (code and not _NO_FAULT.search(line)) or " ignored" in line]
-        if len(errors) == _MOST_WORDS:
-            self.faults[-1:] = ["more files than can be named here"]
-        elif code and not self.faults:
-            self.faults = [f"exit code {code}"]
-
-    def refused(self, why: str, *, here: bool = False) -> SwarmletError:
-        """Return the error of a failed copy, with advice; ``here`` says that the fault is on this machine."""
-        if here:
-            hint = "mend that on this machine if you need it, and run the same command again"
-        elif why.startswith("there is no folder "):
-            folder = why.removeprefix("there is no folder ")
-            why += f" in {self.name}"
-            hint = f"stratoswarm exec {self.name} -- mkdir -p -- {shlex.quote(folder)}"
-        elif self._into and re.search("(?i)permission denied|read-only", why):
-            place = f"{self.name}:{'/tmp' if self.path == '.' else ''}"  # noqa: S108 - inside the replica
-            hint = f"choose a place that it may write, such as a volume, or  stratoswarm cp FILE {place}"
-        else:
-            place = posixpath.dirname(self.path.rstrip("/")) or ("/" if self.path == "/" else ".")
-            hint = f"stratoswarm exec {self.name} -- ls -la {shlex.quote(place)}  shows what it has there"
-        return error(Code.COPY_FAILED, workload=self.name, path=self.path, detail=why, hint=hint)
-
-    def read(self, size: int = parts.MOST) -> bytes:
-        """Return at most ``size`` bytes; nothing at the end."""
-        if not self._buffer:
-            self._buffer = next(self._output, b"")
-        data, self._buffer = self._buffer[:size], self._buffer[size:]
-        return data
-
-    def finish(self) -> None:
-        """Wait for the end of the copy.
-
-        Raises:
-            SwarmletError: It did not reach its end.
-        """
-        for _ in self._output:
-            pass
-
-
 # ---- out of a replica
-
-
-def _refuse_target(target: str, sources: int) -> None:
-    """Refuse a ``target`` to which so many sources cannot be copied."""
-    path = Path(target)
-    needed = path if sources > 1 or not _own_name(target) else path.parent
-    try:
-        if not needed.is_dir():
-            raise _no_folder(needed)
-        if path.exists() and (kind := special(path.stat().st_mode)):
-            hint = f"write  /dev/stdout > {shlex.quote(target)}  in its place"
-            raise usage_error(f"{target} is neither a file nor a folder, but {kind}", hint)
-    except OSError as failure:
-        detail = f"{target} cannot be written: {(failure.strerror or '').lower()}"
-        raise usage_error(detail, "choose another folder") from None
-
-
-def _no_folder(folder: Path) -> SwarmletError:
-    return usage_error(f"there is no folder {folder} here", f"mkdir -p {shlex.quote(str(folder))}")
 
 
 def _download(open_remote: Callable[[], Remote], target: str, render: Renderer) -> Exit:
     """Copy one file or folder out of a replica, and say what went wrong."""
-    local, remarks = Path(target), Remarks([], [])
+    remarks = Remarks([], [])
     try:
         remote = open_remote()
-        with remote.far:
-            if not remote.is_folder and remote.path.endswith("/"):
-                return render.fail(remote.refused("it is no folder"))
-            if not remote.is_folder and target.endswith("/") and not local.is_dir():
-                return render.fail(_no_folder(local))
-            fetch(local / _own_name(remote.path) if local.is_dir() else local, remote, remarks)
+        download(remote, target, remarks)
     except SwarmletError as failure:
-        if failure.code != Code.COPY_FAILED:
+        if failure.code not in {Code.COPY_FAILED, Code.USAGE}:
             raise
         return render.fail(failure)
     for link in remarks.links[:_MOST_LINKS]:
@@ -285,12 +152,11 @@ def _download_stream(
 
 def _upload_files(sources: Sequence[str], open_remote: Callable[[], Remote], render: Renderer) -> Exit:
     """Copy files and folders into a replica, and say what went wrong."""
-    usable, refusals = _usable(sources)
+    usable, refusals = usable_sources(sources)
     if not usable:
         raise refusals[0]
     remote, left_out = open_remote(), list[str]()
-    with remote.far:
-        _send(copy_in.archive(_named(usable, remote, several=len(sources) > 1), left_out), remote)
+    upload(usable, remote, left_out, several=len(sources) > 1)
     return max([_report(remote, left_out, render), *map(render.fail, refusals)])
 
 
@@ -304,63 +170,5 @@ def _upload_archive(open_remote: Callable[[], Remote], render: Renderer) -> Exit
     with remote.far:
         if not remote.is_folder:
             raise remote.refused(f"there is no folder {remote.path.rstrip('/')}")
-        _send(copy_in.repacked(archive, left_out), remote)
+        remote.unpack(copy_in.repacked(archive, left_out))
     return _report(remote, left_out, render)
-
-
-def _usable(sources: Iterable[str]) -> tuple[list[str], list[SwarmletError]]:
-    """Return the sources that are files or folders, and the refusals of the others."""
-    usable, refusals = [], []
-    for source in sources:
-        try:
-            if source == "-":
-                raise usage_error(
-                    "- stands for a tar archive, which is copied alone", "copy the others first"
-                )
-            if descriptor_of(source) is None:
-                os.stat(source)  # noqa: PTH116 - Path drops the slash of "file/"
-                refuse_special(Path(source))
-            usable.append(source)
-        except (FileNotFoundError, NotADirectoryError):
-            refusals.append(usage_error(f"there is no file {source} here", "look at the path"))
-        except OSError as failure:
-            detail = f"{source} cannot be read: {(failure.strerror or '').lower()}"
-            refusals.append(usage_error(detail, "look at the path"))
-        except SwarmletError as refusal:
-            refusals.append(refusal)
-    return usable, refusals
-
-
-def _named(sources: Sequence[str], remote: Remote, *, several: bool) -> list[tuple[str, str]]:
-    """Return each source with its name in the replica.
-
-    Raises:
-        SwarmletError: The target has to be a folder, and is none.
-    """
-    if remote.is_folder:
-        return [(source, _own_name(source)) for source in sources]
-    if several:
-        detail = f"{remote.path} is no folder in the workload, and there are several files to copy"
-        raise usage_error(detail, "name a folder that is there")
-    name = _own_name(remote.path)
-    if not name or (remote.path.endswith("/") and not Path(sources[0]).is_dir()):
-        raise remote.refused(f"there is no folder {remote.path.rstrip('/')}")
-    return [(sources[0], name)]
-
-
-def _send(archive: Iterable[bytes], remote: Remote) -> None:
-    """Send the pieces of a tar archive to a replica, and wait until it has unpacked them."""
-
-    def send() -> None:
-        line, waiting = PartSender(remote.far), bytearray()
-        for piece in archive:
-            waiting += piece
-            while len(waiting) >= parts.MOST:
-                line.pass_on(bytes(waiting[: parts.MOST]))
-                del waiting[: parts.MOST]
-        if waiting:
-            line.pass_on(bytes(waiting))
-        line.pass_on(b"")
-
-    threading.Thread(target=send, daemon=True).start()
-    remote.finish()

@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import contextlib
 import os
-import queue
 import signal
 import socket
 import sys
@@ -21,12 +20,11 @@ from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.words import whole
 from swarmlet.client.api import Api
-from swarmlet.errors import Code, SwarmletError, error, usage_error
+from swarmlet.client.exec_stream import PIECE, PartSender, received
+from swarmlet.errors import usage_error
 from swarmlet.model import parts
-from swarmlet.model.parts import Part, Parts, Size
+from swarmlet.model.parts import Part, Size
 from swarmlet.model.requests import ExecRequest
-
-_PIECE = 32 * 1024
 
 
 def add_exec(parser: Parser) -> None:
@@ -67,35 +65,6 @@ def execute(args: argparse.Namespace, api: Api, render: Renderer) -> int:
         return watch(connection, buffered, args.workload, api, render)
 
 
-class PartSender:
-    """Sends parts to a command, each of them whole."""
-
-    def __init__(self, connection: socket.socket) -> None:
-        """Send parts from a thread of its own, because a signal's handler must not wait."""
-        self._connection = connection
-        self._waiting: queue.SimpleQueue[bytes] = queue.SimpleQueue()
-        #: Holds back input that arrives faster than the command reads it.
-        self._room = threading.Semaphore(4)
-        threading.Thread(target=self._send, daemon=True).start()
-
-    def send(self, data: bytes) -> None:
-        """Queue a part behind earlier ones, and return at once."""
-        self._waiting.put(data)
-
-    def pass_on(self, data: bytes) -> None:
-        """Send input once there is room for it."""
-        self._room.acquire()
-        self._waiting.put(parts.packed(Part.INPUT, data))
-
-    def _send(self) -> None:
-        with contextlib.suppress(OSError):
-            while True:
-                data = self._waiting.get()
-                self._connection.sendall(data)
-                if data[0] == Part.INPUT:
-                    self._room.release()
-
-
 def watch(connection: socket.socket, buffered: bytes, workload: str, api: Api, render: Renderer) -> int:
     """Print the output of a command and return its exit code; raises as :func:`received`."""
     code = 0
@@ -109,48 +78,10 @@ def watch(connection: socket.socket, buffered: bytes, workload: str, api: Api, r
     return code
 
 
-def received(
-    connection: socket.socket, buffered: bytes, workload: str, api: Api
-) -> Iterator[tuple[Part, bytes]]:
-    """Yield the parts that a command sends, up to its exit code.
-
-    Args:
-        connection: The connection to the command.
-        buffered: The bytes that already arrived over it.
-        workload: The workload in which the command runs.
-        api: Finds out why a connection ended.
-
-    Raises:
-        SwarmletError: The command did not reach its end.
-    """
-    reader = Parts()
-    while True:
-        for kind, data in reader.feed(buffered):
-            if kind is Part.FAILED:
-                raise parts.read_failure(data)
-            yield kind, data
-            if kind is Part.EXIT:
-                return
-        try:
-            buffered = connection.recv(_PIECE)
-        except ConnectionResetError:
-            buffered = b""
-        if not buffered:
-            raise _cut_off(workload, api)
-
-
-def _cut_off(workload: str, api: Api) -> SwarmletError:
-    try:
-        api.workloads.get(workload)
-    except SwarmletError as failure:
-        return failure  # the coordinator itself has gone
-    return error(Code.EXEC_CUT_OFF, workload=workload, detail="the connection to its node ended")
-
-
 def _send_input(line: PartSender) -> None:
     """Send standard input to the command, up to its end."""
     with contextlib.suppress(OSError):
-        while data := os.read(sys.stdin.fileno(), _PIECE):
+        while data := os.read(sys.stdin.fileno(), PIECE):
             line.pass_on(data)
     line.pass_on(b"")
 

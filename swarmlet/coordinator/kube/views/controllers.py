@@ -24,7 +24,7 @@ from swarmlet.model.workload import AssignmentState
 
 #: The annotation of Deployments and ReplicaSets that has their version.
 REVISION: Final = "deployment.kubernetes.io/revision"
-_ROLLING: Final = {"type": "RollingUpdate"}
+_ROLLING: Final[Object] = {"type": "RollingUpdate"}
 #: The fields that clients expect in a ``spec``, where a manifest leaves them out.
 _DEFAULTS: Final[dict[str, Object]] = {
     "Deployment": {"replicas": 1, "strategy": _ROLLING},
@@ -32,8 +32,13 @@ _DEFAULTS: Final[dict[str, Object]] = {
     "DaemonSet": {"updateStrategy": _ROLLING},
     "ReplicaSet": {"replicas": 1},
     "ReplicationController": {"replicas": 1},
-    "Job": {"parallelism": 1, "suspend": False},
+    "Job": {"parallelism": 1, "suspend": False, "backoffLimit": 6},
     "CronJob": {"suspend": False},
+}
+#: The field with the strategy of a kind, and the limits of its rolling update: ``helm --wait`` reads them.
+_STRATEGIES: Final[dict[str, tuple[str, Object]]] = {
+    "Deployment": ("strategy", {"maxSurge": "25%", "maxUnavailable": "25%"}),
+    "DaemonSet": ("updateStrategy", {"maxSurge": 0, "maxUnavailable": 1}),
 }
 
 
@@ -82,6 +87,11 @@ def spec_of(owner: Owner) -> Object:
     """Return the ``spec`` of an object that has pods."""
     kind, applied = owner.key.kind, mapping(owner.manifest, "spec")
     spec = {**_DEFAULTS[kind], **{field: value for field, value in applied.items() if value is not None}}
+    if kind in _STRATEGIES:
+        field, limits = _STRATEGIES[kind]
+        spec[field] = strategy = _ROLLING | mapping(spec, field)
+        if strategy["type"] == _ROLLING["type"]:
+            strategy["rollingUpdate"] = limits | mapping(strategy, "rollingUpdate")
     if not owner.is_current:
         spec |= _described(owner, owner.rows[0])
     if "replicas" in _DEFAULTS[kind] and owner.rows:

@@ -43,8 +43,10 @@ def implied_namespace(name: str, created_ms: int) -> Object:
 def _service(spec: Object, host: str) -> Object:
     ports = [{"protocol": "TCP", "targetPort": port.get("port"), **port} for port in mappings(spec, "ports")]
     is_published = bool(host) and spec.get("type") == "LoadBalancer"
+    # A name leads straight to pods, as that of a headless Service; ``helm --wait`` waits for any address.
+    address = {} if spec.get("clusterIP") or spec.get("type") == "ExternalName" else {"clusterIP": "None"}
     return {
-        "spec": {"type": "ClusterIP", **spec, **({"ports": ports} if ports else {})},
+        "spec": {"type": "ClusterIP", **spec, **address, **({"ports": ports} if ports else {})},
         "status": {"loadBalancer": {"ingress": [{_field_for(host): host}]} if is_published else {}},
     }
 

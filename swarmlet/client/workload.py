@@ -1,0 +1,202 @@
+"""A workload, as programs use it."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Final
+
+from swarmlet.client import file_copy, rollout, wait
+from swarmlet.client.api import Api
+from swarmlet.client.copy_out import Remarks
+from swarmlet.client.exec_stream import PartSender, received
+from swarmlet.client.log_reporter import LogReporter
+from swarmlet.client.log_stream import follow_lines
+from swarmlet.client.polling import wait_until
+from swarmlet.client.transport import query_of
+from swarmlet.errors import Code, error, usage_error
+from swarmlet.model.lines import PARTS, Line, LineKind
+from swarmlet.model.parts import Part, read_exit
+from swarmlet.model.requests import ExecRequest, ScaleRequest
+from swarmlet.model.views import WorkloadView
+
+_OUT: Final = frozenset({LineKind.OUT, LineKind.OUT_PART})
+_ERR: Final = frozenset({LineKind.ERR, LineKind.ERR_PART})
+
+
+class Workload:
+    """One workload. A ``timeout`` is in seconds, raises ``SWL-511``, and stops nothing.
+
+    Attributes:
+        view: All that the cluster told of it last; :meth:`refresh` and every wait renew that.
+    """
+
+    def __init__(self, api: Api, view: WorkloadView) -> None:
+        self._api = api
+        self._reporter = LogReporter()
+        self.view = view
+
+    def __repr__(self) -> str:
+        return f"<Workload {self.name}: {self.view.state}>"
+
+    @property
+    def name(self) -> str:
+        """The name of the workload."""
+        return self.view.name
+
+    def refresh(self) -> WorkloadView:
+        """Fetch :attr:`view` anew, and return it."""
+        self.view = self._api.workloads.get(self.view.workload_id)
+        return self.view
+
+    def wait(self, timeout: float | None = None) -> int:
+        """Wait for the end, and return the exit code: 0 only if every task has succeeded.
+
+        Raises:
+            WorkError: No node will ever fit, or the program could not be started.
+        """
+        self.view = wait.until_over(self._api, self.view, self._reporter, timeout)
+        if failure := wait.not_started(self.view):
+            raise failure
+        return wait.exit_code_of(self.view)
+
+    def output(self, timeout: float | None = None) -> str:
+        """Wait for the end, and return the standard output of all tasks, in the order of their numbers.
+
+        Raises:
+            subprocess.CalledProcessError: It failed; that has its ``stdout`` and ``stderr``.
+            SwarmletError: ``SWL-584``: a part of the output is gone; as :meth:`wait`.
+        """
+        code, lines = self.wait(timeout), list(self._lines(follow="true", since="0"))
+        lines.sort(key=lambda line: line.replica)
+        stdout, stderr = (
+            b"".join(map(_bytes_of, (line for line in lines if line.kind in kinds))).decode(errors="replace")
+            for kinds in (_OUT, _ERR)
+        )
+        if code:
+            raise subprocess.CalledProcessError(code, self.view.spec.command or self.name, stdout, stderr)
+        if remark := next((line for line in lines if line.is_gap), None):
+            raise error(Code.OUTPUT_INCOMPLETE, workload=self.name, detail=remark.text.decode())
+        return stdout
+
+    def logs(self, *, follow: bool = True, tail: int | None = None) -> Iterator[str]:
+        """Yield the lines of all replicas without their ends, also across restarts of the coordinator.
+
+        Args:
+            follow: Whether to go on until the workload ends.
+            tail: How many of the earlier lines of each replica come first; by default all.
+        """
+        begun: defaultdict[tuple[int, bool], bytes] = defaultdict(bytes)
+        for line in self._lines(**query_of(follow=follow, tail=tail)):
+            stream = (line.replica, line.kind in _OUT)
+            if line.kind in PARTS:
+                begun[stream] += line.text
+            elif line.kind in _OUT | _ERR:
+                yield (begun.pop(stream, b"") + line.text).decode(errors="replace")
+            elif line.is_gap:
+                self._reporter.warn(f"{self.name}: {line.text.decode(errors='replace')}")
+        yield from (text.decode(errors="replace") for text in begun.values())
+
+    def exec(
+        self,
+        *command: str,
+        input: bytes | str = b"",  # noqa: A002 - as subprocess.run
+        replica: int | None = None,
+        check: bool = False,
+        timeout: float | None = None,
+    ) -> subprocess.CompletedProcess[bytes]:
+        """Run a command in a replica, by default the first that runs, as :func:`subprocess.run` does.
+
+        Raises:
+            subprocess.CalledProcessError: It failed, and ``check`` is set.
+            subprocess.TimeoutExpired: It has not ended after ``timeout``.
+        """
+        if not command or not all(isinstance(word, str) for word in command):
+            raise usage_error("exec takes a command, each word as an argument", 'exec("ls", "-l")')
+        self._wait_for(lambda view: view.running > 0, timeout)
+        request = ExecRequest(command=command, replica=replica)
+        connection, buffered = self._api.workloads.exec(self.view.workload_id, request)
+        until = None if timeout is None else time.monotonic() + timeout
+        streams: defaultdict[Part, bytearray] = defaultdict(bytearray)
+        with connection:
+            PartSender(connection).send_all([input.encode() if isinstance(input, str) else input])
+            try:
+                for kind, data in received(connection, buffered, self.view.workload_id, self._api, until):
+                    streams[kind] += data
+            except TimeoutError:
+                stdout, stderr = bytes(streams[Part.OUTPUT]), bytes(streams[Part.ERRORS])
+                raise subprocess.TimeoutExpired(command, timeout or 0, stdout, stderr) from None
+        code, stdout, stderr = (bytes(streams[kind]) for kind in (Part.EXIT, Part.OUTPUT, Part.ERRORS))
+        done = subprocess.CompletedProcess(command, read_exit(code), stdout, stderr)
+        if check:
+            done.check_returncode()
+        return done
+
+    def upload(
+        self, source: str | os.PathLike[str], target: str = ".", *, replica: int | None = None
+    ) -> None:
+        """Copy a file or a folder into a replica, as ``stratoswarm cp`` does.
+
+        Raises:
+            SwarmletError: ``SWL-527``: not all was copied.
+        """
+        sources, refusals = file_copy.usable_sources([os.fspath(source)])
+        if refusals:
+            raise refusals[0]
+        remote, left_out = self._remote(target, replica, into=True), list[str]()
+        file_copy.upload(sources, remote, left_out, several=False)
+        remote.refuse_incomplete(left_out)
+
+    def download(
+        self, source: str, target: str | os.PathLike[str] = ".", *, replica: int | None = None
+    ) -> None:
+        """Copy a file or a folder out of a replica; else as :meth:`upload`."""
+        file_copy.refuse_target(os.fspath(target), 1)
+        remote, remarks = self._remote(source, replica, into=False), Remarks([], [])
+        file_copy.download(remote, os.fspath(target), remarks)
+        for link in remarks.links:
+            self._reporter.warn(f"{link}, which was not copied along")
+        remote.refuse_incomplete(remarks.left_out)
+
+    def scale(self, replicas: int, *, wait: bool = True, timeout: float | None = None) -> None:
+        """Change the number of replicas; with ``wait`` return once that many run."""
+        self.view = self._api.workloads.scale(self.view.workload_id, ScaleRequest(replicas=replicas))
+        if wait:
+            self.view = rollout.until_settled(self._api, self.view, self._reporter, timeout)
+
+    def stop(self, *, wait: bool = True, timeout: float | None = None) -> None:
+        """Stop the workload; with ``wait`` return once it has ended. Its volumes stay."""
+        self.view = self._api.workloads.stop(self.view.workload_id)
+        if wait:
+            self._wait_for(lambda _view: False, timeout)
+
+    def _remote(self, path: str, replica: int | None, *, into: bool) -> file_copy.Remote:
+        self._wait_for(lambda view: view.running > 0, None)
+        return file_copy.Remote(self._api, self.name, path, replica, into=into)
+
+    def _lines(self, **query: str) -> Iterator[Line]:
+        self._wait_for(lambda view: bool(view.assignments), None)  # until then its output is refused
+        if self.view.assignments:
+            read = partial(self._api.workloads.lines, self.view.workload_id)
+            for lines in follow_lines(read, query, self._reporter.say):
+                yield from lines
+
+    def _wait_for(self, is_ready: Callable[[WorkloadView], bool], timeout: float | None) -> None:
+        """Wait until the workload is ready or has ended; raise ``SWL-500`` if no node will ever fit."""
+        wait_until(
+            self.refresh,
+            lambda view: is_ready(view) or wait.is_over(view) or wait.is_hopeless(view),
+            timeout_s=timeout,
+            late=partial(wait.late, timeout),
+            say=self._reporter.say,
+        )
+        if not is_ready(self.view) and wait.is_hopeless(self.view):
+            raise wait.no_node_fits(self.view)
+
+
+def _bytes_of(line: Line) -> bytes:
+    return line.text if line.kind in PARTS else line.text + b"\n"
