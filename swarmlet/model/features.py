@@ -327,8 +327,9 @@ def needs(spec: WorkloadSpec) -> tuple[Feature, ...]:
 
 
 def lacking(needed: Iterable[Feature], features: Collection[str]) -> str | None:
-    """Return the description of the first needed feature that is not in ``features``, or ``None``."""
-    return next((feature.words for feature in needed if feature.name not in features), None)
+    """Return the descriptions of the first needed features that are not in ``features``, or ``None``."""
+    missing = dict.fromkeys(feature.words for feature in needed if feature.name not in features)
+    return ", and no ".join([*missing][:3]) or None
 
 
 def in_first_words(spec: WorkloadSpec) -> WorkloadSpec:

@@ -19,6 +19,7 @@ from swarmlet import client
 from swarmlet.client import Code, NotFoundError, Swarm, SwarmletError, UsageError, WorkError
 from tests.integration.harness import World, eventually, free_port
 from tests.integration.hostile import seen_off
+from tests.integration.interpreters import use_open_python
 from tests.integration.test_contexts import Person
 from tests.integration.test_python import make_wheel
 
@@ -43,6 +44,7 @@ def programs(page: str) -> list[str]:
 def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
     with seen_off(World(tmp_path_factory.mktemp("library"))) as made:
         made.start_coordinator("--api", API)
+        use_open_python(made)
         made.device("pi", token=made.token(), SWARM_ALLOW_EXEC="true")
         made.wait_state("pi", "ready")
         yield made
@@ -87,6 +89,7 @@ def test_the_programs_of_the_manual_do_what_it_says(
     script, task, deployment, workload, events, errors = programs("docs/library.md")
     (tmp_path / "index").mkdir()
     make_wheel(tmp_path / "index", "toolz", "py3-none-any", version="1.2.0")
+    monkeypatch.setenv("PIP_CONFIG_FILE", os.devnull)
     monkeypatch.setenv("PIP_NO_INDEX", "1")
     monkeypatch.setenv("PIP_FIND_LINKS", str(tmp_path / "index"))
     (tmp_path / "report.py").write_text(

@@ -1,6 +1,9 @@
 """Stores the files that users upload for nodes, in parts of any size and by their digest."""
 
 from __future__ import annotations
+from functools import partial
+from swarmlet.model.spec import File
+from swarmlet.model.workload import files_of
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
@@ -43,9 +46,11 @@ class Incoming(NamedTuple):
 
 
 async def progress(context: Context, digest: str) -> ContentView:
-    """Return how much of a file is stored."""
+    """Return how much of a file is stored, as far as the sender may know."""
     _check(digest)
     held, whole = await asyncio.to_thread(context.services.content.progress_of, digest)
+    if whole and _unproven(context, {digest}):
+        held, whole = context.services.possession.find(context.access.scope, digest).held, False
     return ContentView(digest=digest, held=held, whole=whole, takes=MOST_BYTES)
 
 
@@ -54,24 +59,29 @@ async def add(context: Context, digest: str, offset: int, size: int | None, body
     _check(digest)
     if size is None or body.length is None or offset + body.length > size:
         raise invalid_request("size is missing, or less than what was sent", "size=1048576")
+    content, proof = context.services.content, None
+    if _unproven(context, {digest}):
+        proof = context.services.possession.begin(context.access.scope, digest)
+    is_stored = proof is not None and (await asyncio.to_thread(content.progress_of, digest))[1]
+    store = proof.add if proof is not None and is_stored else partial(content.add, digest)
     tap, held = body.tap(), offset
     try:
         while True:
             await tap.ready()
             sent = body.length - tap.left
-            held = await asyncio.to_thread(
-                context.services.content.add, digest, offset + sent, size, tap.pieces()
-            )
+            held = await asyncio.to_thread(store, offset + sent, size, tap.pieces())
             if not tap.left or tap.is_cut or held != offset + body.length - tap.left:
                 break  # another client uploads the same file, or the file was stored already
     finally:
         tap.close()
+    if proof is not None and not is_stored and not tap.left and offset + body.length == held == size:
+        proof.is_whole = (await asyncio.to_thread(content.progress_of, digest))[1]  # the store has checked it
     if held == size and context.services.group is not None:
         context.services.group.files.offer(digest)
     return ContentView(digest=digest, held=held, whole=held == size, takes=MOST_BYTES)
 
 
-async def refuse_missing(services: Services, specs: Sequence[WorkloadSpec]) -> None:
+async def refuse_missing(context: Context, specs: Sequence[WorkloadSpec]) -> None:
     """Refuse workloads with files that nobody uploaded: their nodes would ask for the files in vain.
 
     Other coordinators have the files too when this function returns.
@@ -79,9 +89,10 @@ async def refuse_missing(services: Services, specs: Sequence[WorkloadSpec]) -> N
     Raises:
         SwarmletError: ``SWL-608``, with the path of each; ``SWL-727``.
     """
-    content = services.content
+    services = context.services
+    unproven = _unproven(context, {file.digest for spec in specs for file in _uploaded(spec)})
     faults = await asyncio.to_thread(
-        lambda: [fault for spec in specs for fault in _content_faults(content, spec)]
+        lambda: [fault for spec in specs for fault in _content_faults(services.content, spec, unproven)]
     )
     if faults:
         more = f", and {len(faults) - _NAMED} more" if len(faults) > _NAMED else ""
@@ -91,10 +102,21 @@ async def refuse_missing(services: Services, specs: Sequence[WorkloadSpec]) -> N
         await services.group.files.spread(frozenset().union(*map(content_of, specs)))
 
 
-def _content_faults(content: Content, spec: WorkloadSpec) -> Iterator[str]:
+def _unproven(context: Context, digests: set[str]) -> set[str]:
+    """Return the files that do not exist for the sender, whether they are stored or not."""
+    scope, services = context.access.scope, context.services
+    unsent = {digest for digest in digests if scope and not services.possession.find(scope, digest).is_whole}
+    return unsent - services.cluster.content() if unsent else unsent
+
+
+def _uploaded(spec: WorkloadSpec) -> tuple[File, ...]:
+    return (*files_of(spec), *(file for package in spec.packages for file in package.files))
+
+
+def _content_faults(content: Content, spec: WorkloadSpec, unproven: set[str]) -> Iterator[str]:
     """Yield a fault for each file of a workload that is missing or incomplete."""
-    for file in (*spec.files, *(file for package in spec.packages for file in package.files)):
-        held, whole = content.progress_of(file.digest)
+    for file in _uploaded(spec):
+        held, whole = (0, False) if file.digest in unproven else content.progress_of(file.digest)
         path = "its folder" if file.path == "." else file.path
         if not whole:
             yield f"{spec.name}: nobody brought {path} (SHA-256 {file.digest[:12]})"

@@ -1,6 +1,7 @@
 """What an operation may use: the services of the coordinator, and the rights of the sender."""
 
 from __future__ import annotations
+from swarmlet.coordinator.control.access.possession import Possession
 
 import asyncio
 import hashlib
@@ -107,6 +108,8 @@ class Services:
     history: History = field(default_factory=History)
     #: The answers that go on until their client leaves.
     watches: Watches = field(default_factory=Watches)
+    #: The files that people of a part of the cluster have uploaded.
+    possession: Possession = field(default_factory=Possession)
     #: Keeps the output of workloads that ask for it.
     collecting: LogCollector | None = None
     #: Returns sentences about current problems of the coordinator.

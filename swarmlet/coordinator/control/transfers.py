@@ -175,7 +175,7 @@ async def restore(context: Context, request: RestoreRequest) -> RestorePlan | Tr
         if request.only:
             restore_plans.refuse_parting(cluster, specs, owners, nodes)
         return RestorePlan(name=transfer, nodes={tree: node.name for tree, node in nodes.items()})
-    await refuse_missing(context.services, specs)
+    await refuse_missing(context, specs)
     places: Places = {}
     for tree in sorted(owners.keys() & request.nodes.keys()):
         places.setdefault(lookup.member_named(context, request.nodes[tree]).node_uid, []).append(owners[tree])

@@ -136,7 +136,7 @@ async def planned(
     diffs = differences(cluster, request.app, specs, prune=request.prune)
     if _changes(diffs) and not request.dry_run:
         seat_for(cluster, pool_of(cluster), request.app, specs)
-        await refuse_missing(context.services, [diff.spec for diff in diffs if diff.change in NEW])
+        await refuse_missing(context, [diff.spec for diff in diffs if diff.change in NEW])
     by_name = {diff.spec.name: workload_id for diff, workload_id in zip(diffs, ids, strict=False)}
     return Plan(request, diffs, by_name, found, warnings)
 
@@ -360,7 +360,7 @@ def _deployment_view(
     backups = folder_warnings(cluster, (workload.backup or None for workload in request.workloads))
     # A section has no people, so limited people get no such warning.
     others = limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
-    files = file_volumes.warnings(request.workloads, diffs)
+    files = file_volumes.warnings(cluster, request.workloads, diffs)
     split = why_split(cluster, rows_of(cluster, request.app)) if request.app else ""
     return DeploymentView(
         app=request.app,

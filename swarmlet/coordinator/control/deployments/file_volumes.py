@@ -1,6 +1,7 @@
 """Lets applications with files that they write to run on agents which cannot keep such files. Pure."""
 
 from __future__ import annotations
+from swarmlet.model.volumes import key_of
 
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -44,17 +45,21 @@ def _is_too_old(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) 
     return bool(able) and not any(able)
 
 
-def warnings(requests: Sequence[SubmitRequest], diffs: Sequence[Difference]) -> Iterator[str]:
+def warnings(cluster: ClusterState, requests: Sequence[SubmitRequest], diffs: Sequence[Difference]) -> Iterator[str]:
     """Yield a warning for each workload that loses what it writes to files, or has written so far."""
     for request, diff in zip(requests, diffs, strict=False):
         asked = written_files(request)
         if lost := asked & _plain_paths(diff.spec):
             yield why_not_kept(request.name or "", lost)
         elif diff.row and diff.change is not Change.CREATE and (new := asked & _plain_paths(diff.row.spec)):
-            yield (
-                f"what {request.name} writes to {few(sorted(new), 3)} stays from this version on, which"
-                " begins with the deployed content: what it has written there so far is not kept"
-            )
+            volumes = (one for one in diff.spec.volumes if cluster.homes.copies(key_of(diff.spec, 0, one)))
+            if earlier := new & {from_root(volume.path) for volume in volumes}:
+                yield f"{request.name} finds in {few(sorted(earlier), 3)} what it wrote when it last could"
+            if new := new - earlier:
+                yield (
+                    f"what {request.name} writes to {few(sorted(new), 3)} stays from this version on, which"
+                    " begins with the deployed content: what it has written there so far is not kept"
+                )
 
 
 def refuse_plain(

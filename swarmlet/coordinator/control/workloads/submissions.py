@@ -31,7 +31,7 @@ async def submit(context: Context, request: SubmitRequest) -> WorkloadView:
     """Create a workload."""
     workload_id = secrets.token_hex(8)
     spec = await submitted_spec(context, request, workload_id)
-    await refuse_missing(context.services, [spec])
+    await refuse_missing(context, [spec])
     asked = (await sealer_for(context.services, [spec])).asked(workload_id, spec)
     result = await context.writer.apply(
         SubmitWorkload(
@@ -86,7 +86,7 @@ async def run_again(context: Context, row: WorkloadRecord) -> WorkloadView:
     (allowed,) = await permitted(context, [services.cluster.whole_spec(row.workload_id)], is_repeated=True)
     spec = await with_secrets(context.reader, allowed)
     services.publishing.refuse_taken([spec])
-    await refuse_missing(services, [spec])
+    await refuse_missing(context, [spec])
     asked = (await sealer_for(services, [spec])).asked(secrets.token_hex(8), spec)
     command = SubmitWorkload(
         at_ms=services.clock.wall_ms(),

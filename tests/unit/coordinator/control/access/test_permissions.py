@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Iterator
 from typing import Any
@@ -238,3 +239,32 @@ async def test_folders_that_get_backups_are_kept_from_limited_people(tmp_path) -
         assert (await one.say("POST", "/v1/workloads/mine/stop"))[0] == 200
         await reserve_folder(steps, "shop", "backups")
         assert [await mount(name) for name in paths] == [400, 400, 400, 200]
+
+
+async def test_a_file_of_others_counts_for_a_limited_person_once_she_has_sent_it(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+
+        async def send(text: bytes, data: bytes, offset: int = 0) -> dict[str, Any]:
+            path = f"/v1/content/{hashlib.sha256(text).hexdigest()}?size={len(text)}&offset={offset}"
+            async with one.far.request("PUT", path, one.token, data=data) as answer:
+                return await answer.json()
+
+        async def use(text: bytes, field: str = "files") -> tuple[bool, bool]:
+            """Return whether she is told that the file is there, and whether she may mount it."""
+            file = {"path": "f", "digest": hashlib.sha256(text).hexdigest(), "size": len(text)}
+            volume = {"name": "data", "path": "/data", "initial": file | {"path": ".", "unpack": True}}
+            said = json.loads((await one.say("GET", f"/v1/content/{file['digest']}"))[1].partition("} ")[2])
+            status, words = await _deploy(one, one.token, "own", {field: [file if field == "files" else volume]})
+            assert status == 200 or "nobody brought" in words, words
+            return said["whole"], status == 200
+
+        theirs, hers = b"password=1234", b"level=1"
+        one.far.services.content.add(hashlib.sha256(theirs).hexdigest(), 0, len(theirs), [theirs])
+        assert await use(theirs) == await use(theirs, "volumes") == await use(hers) == (False, False)
+        await send(theirs, b"", len(theirs))
+        assert (await send(theirs, b"password=0000"))["error"]["code"] == "SWL-522"
+        assert (await send(theirs, theirs[:5]))["held"] == 5
+        assert await use(theirs) == (False, False)
+        await send(theirs, theirs[5:], 5)
+        await send(hers, hers)
+        assert await use(theirs) == await use(hers) == (True, True)
