@@ -9,10 +9,10 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from swarmlet.client.exec_stream import PartSender, received
 from swarmlet.client import copy_in
 from swarmlet.client.api import Api
 from swarmlet.client.copy_out import Remarks, fetch
+from swarmlet.client.exec_stream import PartSender, received
 from swarmlet.client.folder_archive import refuse_special, special
 from swarmlet.client.inputs import descriptor_of
 from swarmlet.errors import Code, SwarmletError, error, usage_error

@@ -136,7 +136,7 @@ class Swarm:
             hint = f"did you mean {near}?" if near else f"there are {', '.join(_OPTIONS)}"
             raise usage_error(f"a deployment has no option {option}", hint)
         paths = [file] if isinstance(file, str | os.PathLike) else file
-        files = paths if isinstance(paths, Mapping) else [*map(os.fspath, paths)]
+        files = paths if isinstance(paths, Mapping) else [os.fspath(path) for path in paths]
         return plan(self.api, files, DeployOptions(**options), self._reporter)
 
     def apply(self, plan: Plan, *, wait: bool = True, timeout: float | None = None) -> DeploymentView:

@@ -1,20 +1,19 @@
 """Stores the files that users upload for nodes, in parts of any size and by their digest."""
 
 from __future__ import annotations
-from functools import partial
-from swarmlet.model.spec import File
-from swarmlet.model.workload import files_of
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import NamedTuple, Protocol
 
 from swarmlet.coordinator.content import Content
-from swarmlet.coordinator.control.context import Context, Services
+from swarmlet.coordinator.control.context import Context
 from swarmlet.errors import invalid_request
 from swarmlet.model.names import is_digest
+from swarmlet.model.spec import File
 from swarmlet.model.uploads import ContentView
-from swarmlet.model.workload import WorkloadSpec, content_of, pushed_images
+from swarmlet.model.workload import WorkloadSpec, content_of, files_of, pushed_images
 
 #: The largest file.
 MOST_BYTES = 1 << 40
@@ -49,7 +48,7 @@ async def progress(context: Context, digest: str) -> ContentView:
     """Return how much of a file is stored, as far as the sender may know."""
     _check(digest)
     held, whole = await asyncio.to_thread(context.services.content.progress_of, digest)
-    if whole and _unproven(context, {digest}):
+    if _unproven(context, {digest}):
         held, whole = context.services.possession.find(context.access.scope, digest).held, False
     return ContentView(digest=digest, held=held, whole=whole, takes=MOST_BYTES)
 
@@ -59,11 +58,10 @@ async def add(context: Context, digest: str, offset: int, size: int | None, body
     _check(digest)
     if size is None or body.length is None or offset + body.length > size:
         raise invalid_request("size is missing, or less than what was sent", "size=1048576")
-    content, proof = context.services.content, None
-    if _unproven(context, {digest}):
-        proof = context.services.possession.begin(context.access.scope, digest)
-    is_stored = proof is not None and (await asyncio.to_thread(content.progress_of, digest))[1]
-    store = proof.add if proof is not None and is_stored else partial(content.add, digest)
+    content, is_unproven = context.services.content, bool(_unproven(context, {digest}))
+    store = partial(content.add, digest)
+    if is_unproven:
+        store = partial(context.services.possession.begin(context.access.scope, digest).add, content)
     tap, held = body.tap(), offset
     try:
         while True:
@@ -74,10 +72,10 @@ async def add(context: Context, digest: str, offset: int, size: int | None, body
                 break  # another client uploads the same file, or the file was stored already
     finally:
         tap.close()
-    if proof is not None and not is_stored and not tap.left and offset + body.length == held == size:
-        proof.is_whole = (await asyncio.to_thread(content.progress_of, digest))[1]  # the store has checked it
     if held == size and context.services.group is not None:
         context.services.group.files.offer(digest)
+    if is_unproven:
+        return await progress(context, digest)
     return ContentView(digest=digest, held=held, whole=held == size, takes=MOST_BYTES)
 
 

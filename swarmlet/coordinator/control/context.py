@@ -1,7 +1,6 @@
 """What an operation may use: the services of the coordinator, and the rights of the sender."""
 
 from __future__ import annotations
-from swarmlet.coordinator.control.access.possession import Possession
 
 import asyncio
 import hashlib
@@ -13,6 +12,7 @@ import msgspec
 
 from swarmlet.clock import Clock
 from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.control.access.possession import Possession
 from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.watches import Watches
 from swarmlet.coordinator.joining.minter import Minter

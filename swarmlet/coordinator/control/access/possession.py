@@ -7,18 +7,21 @@ if a workload of their part has it, or once they have sent all of it themselves.
 from __future__ import annotations
 
 import hashlib
-from collections import defaultdict
-from collections.abc import Iterable
+from collections import defaultdict, deque
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from swarmlet.errors import Code, error
+from swarmlet.coordinator.content import Content
+from swarmlet.errors import Code, SwarmletError, error
 
 #: Most files that are remembered for one part; an earlier one has to be sent again.
 _MOST: Final = 20_000
 
+_Piece = bytes | bytearray | memoryview
+
 
 class Proof:
-    """The beginning of a stored file, as somebody sends it again."""
+    """The beginning of a file, as somebody sends it."""
 
     def __init__(self, digest: str) -> None:
         self._digest = digest
@@ -26,17 +29,28 @@ class Proof:
         self.held = 0
         self.is_whole = False
 
-    def add(self, offset: int, size: int, pieces: Iterable[bytes | bytearray | memoryview]) -> int:
-        """Hash a part that follows the earlier ones, and return the bytes so far. Blocks on ``pieces``.
+    def add(self, content: Content, offset: int, size: int, pieces: Iterable[_Piece]) -> int:
+        """Hash a part that follows the earlier ones, store it if it is new, and return the bytes so far.
 
         Raises:
-            SwarmletError: ``SWL-522``: the file does not match its digest.
+            SwarmletError: As :meth:`Content.add`, also for a file that is stored already.
         """
         if offset != self.held:
             return self.held
-        for piece in pieces:
-            self._hash.update(piece)
-            self.held += len(piece)
+
+        def hashed() -> Iterator[_Piece]:
+            for piece in pieces:
+                self._hash.update(piece)
+                self.held += len(piece)
+                yield piece
+
+        rest = hashed()
+        try:
+            content.add(self._digest, offset, size, rest)
+        except SwarmletError:
+            self._hash, self.held = hashlib.sha256(), 0
+            raise
+        deque(rest, maxlen=0)
         if self.held >= size:
             actual = self._hash.hexdigest()
             if actual != self._digest:

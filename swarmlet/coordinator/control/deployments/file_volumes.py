@@ -1,7 +1,6 @@
 """Lets applications with files that they write to run on agents which cannot keep such files. Pure."""
 
 from __future__ import annotations
-from swarmlet.model.volumes import key_of
 
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -15,6 +14,7 @@ from swarmlet.model.features import FILE_VOLUMES
 from swarmlet.model.file_volumes import why_not_kept, with_plain_files, written_files
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
+from swarmlet.model.volumes import key_of
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -45,7 +45,9 @@ def _is_too_old(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) 
     return bool(able) and not any(able)
 
 
-def warnings(cluster: ClusterState, requests: Sequence[SubmitRequest], diffs: Sequence[Difference]) -> Iterator[str]:
+def warnings(
+    cluster: ClusterState, requests: Sequence[SubmitRequest], diffs: Sequence[Difference]
+) -> Iterator[str]:
     """Yield a warning for each workload that loses what it writes to files, or has written so far."""
     for request, diff in zip(requests, diffs, strict=False):
         asked = written_files(request)

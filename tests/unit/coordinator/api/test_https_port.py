@@ -67,7 +67,7 @@ class Outside:
             headers["Authorization"] = f"Bearer {token}"
         if method != "GET":
             headers.setdefault("Idempotency-Key", os.urandom(8).hex())
-        data = None if body is None else json.dumps(body)
+        data = body if body is None or isinstance(body, bytes) else json.dumps(body)
         return self.session.request(method, self.url + path, headers=headers, data=data)
 
     async def ask(self, *args, **kwargs) -> tuple[int, str]:

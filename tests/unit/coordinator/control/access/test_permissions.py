@@ -246,7 +246,7 @@ async def test_a_file_of_others_counts_for_a_limited_person_once_she_has_sent_it
 
         async def send(text: bytes, data: bytes, offset: int = 0) -> dict[str, Any]:
             path = f"/v1/content/{hashlib.sha256(text).hexdigest()}?size={len(text)}&offset={offset}"
-            async with one.far.request("PUT", path, one.token, data=data) as answer:
+            async with one.far.request("PUT", path, one.token, data) as answer:
                 return await answer.json()
 
         async def use(text: bytes, field: str = "files") -> tuple[bool, bool]:
@@ -254,7 +254,9 @@ async def test_a_file_of_others_counts_for_a_limited_person_once_she_has_sent_it
             file = {"path": "f", "digest": hashlib.sha256(text).hexdigest(), "size": len(text)}
             volume = {"name": "data", "path": "/data", "initial": file | {"path": ".", "unpack": True}}
             said = json.loads((await one.say("GET", f"/v1/content/{file['digest']}"))[1].partition("} ")[2])
-            status, words = await _deploy(one, one.token, "own", {field: [file if field == "files" else volume]})
+            status, words = await _deploy(
+                one, one.token, "own", {field: [file if field == "files" else volume]}
+            )
             assert status == 200 or "nobody brought" in words, words
             return said["whole"], status == 200
 
