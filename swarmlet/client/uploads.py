@@ -7,10 +7,10 @@ import os
 import posixpath
 import shlex
 import weakref
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Final, NamedTuple
+from typing import IO, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -21,9 +21,6 @@ from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model.spec import File
 from swarmlet.model.uploads import ContentView
 from swarmlet.model.workload_requests import SubmitRequest
-
-if TYPE_CHECKING:
-    from swarmlet.manifests.compose.build import Build
 
 #: Bytes of a part.
 _PART: Final = 1024 * 1024
@@ -52,19 +49,13 @@ class Brought(NamedTuple):
 
 
 class Uploads:
-    """Files that a deploy file names (``deploy/sources.py``): read when named, uploaded when it is valid."""
+    """Files that a deployment names: read when named, uploaded when it is valid."""
 
     def __init__(self, folder: str, *, in_use: bool = False) -> None:
         """Resolve relative paths from ``folder``; programs may be writing to files that are ``in_use``."""
         self._in_use = in_use
         self.folder = Path(folder)
         self._files: dict[str, Local] = {}
-        #: The files and folders that were read.
-        self.paths: list[Path] = []
-        #: Secrets of the application, by their names in the cluster (``deploy/kept_secrets.py``).
-        self.secrets: Mapping[str, bytes] = {}
-        #: How images are built, by workload (``docker/builds.py``).
-        self.builds: Mapping[str, Build] = {}
 
     def path(self, name: str, target: str) -> File:
         """Return the request for a file or folder; without a target it keeps its name.
@@ -81,20 +72,7 @@ class Uploads:
                 )
             except SwarmletError as failure:
                 raise ValueError(str(failure.fields["detail"])) from None
-            self.paths.append(full_path)
         return replace(local.request, path=target or own_name(full_path))
-
-    def has(self, name: str) -> bool:
-        """Return whether a path exists; a path that ends in ``/.`` must be a folder."""
-        return os.path.exists(os.path.join(self.folder, os.path.expanduser(name)))  # noqa: PTH110, PTH111, PTH118 - a text
-
-    def text(self, content: str, target: str) -> File:
-        """Return the request for a file with this text."""
-        return self.content(content.encode(), target)
-
-    def content(self, data: bytes, target: str) -> File:
-        """Return the request for a file with these bytes."""
-        return self.add(from_bytes(data, target))
 
     def add(self, local: Local) -> File:
         """Keep a file for :meth:`bring`, and return its request."""

@@ -105,6 +105,10 @@ class Fault(NamedTuple):
     path: str
     text: str
 
+    def place(self, name: str) -> str:
+        """Return the file, line and path; the file is ``name`` unless the line has another."""
+        return f"{getattr(self.line, 'file', name)}:{self.line} {self.path}".rstrip()
+
 
 class FaultyError(ValueError):
     """A file that cannot be read at all."""

@@ -17,6 +17,6 @@ def requests_of(api: Api, words: Sequence[str]) -> Sequence[DeployRequest]:
     parser = Parser(prog="stratoswarm deploy")
     add_deploy(parser)
     args = parser.parse_args(words)
-    asked = Given(args.file), checked(options_of(args)), api, Renderer(color=False)
-    manifests = reader.read_manifests(*asked)
-    return manifests.requests if manifests else [reader.read_request(*asked)[0]]
+    return reader.read(
+        api, Given(args.file), checked(options_of(args)), Renderer(color=False)
+    ).bundle.requests

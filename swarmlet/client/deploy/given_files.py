@@ -5,11 +5,17 @@ from __future__ import annotations
 import datetime as dt
 import json
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
-from swarmlet.client.deploy.compose_project import read_bytes
+from swarmlet.client.deploy import compose_files, manifest_files
+from swarmlet.client.deploy.local_folder import LocalFolder
+from swarmlet.client.inputs import descriptor_of, open_input
+from swarmlet.client.uploads import Uploads
 from swarmlet.errors import usage_error
+from swarmlet.manifests.document import MOST_BYTES
+from swarmlet.manifests.files import Files
 
 
 class Given:
@@ -19,23 +25,44 @@ class Given:
         self.is_content = isinstance(files, Mapping)
         self._read: dict[str, bytes] = {}
         if isinstance(files, Mapping):
-            self.names, self._read["-"] = ["-"], as_json(files)
+            self.names, self._read["-"] = ["-"], _as_json(files)
         else:
             self.names = [os.fspath(name) for name in ([files] if isinstance(files, str) else files)]
 
-    def shown(self, path: str) -> str:
-        """Return the name of a file in messages."""
-        return path if path != "-" else "the mapping" if self.is_content else "stdin"
+    def files(
+        self, environment: Mapping[str, str], warn: Callable[[str], None], *, in_use: bool = False
+    ) -> tuple[Files, Uploads]:
+        """Return the files that the names mean, and what keeps those that the loader measures.
+
+        A folder means its Compose project or else its manifests; no name means the project found from here.
+
+        Raises:
+            SwarmletError: ``SWL-400`` when there is none, or one cannot be read.
+        """
+        paths, is_found, is_whole = self.names, False, len(self.names) > 1
+        if contents := manifest_files.chosen(paths, environment, self.read, warn):
+            paths, folder = [*contents], LocalFolder(".")
+        else:
+            if not paths or (not is_whole and paths[0] != "-" and Path(paths[0]).expanduser().is_dir()):
+                is_found = True
+                paths, is_whole = compose_files.find(paths[0] if paths else None, environment)
+            contents = {paths[0]: self.read(paths[0])} | {
+                path: self._read[path] for path in paths if path in self._read
+            }
+            folder = LocalFolder(_folder_of(paths[0]), in_use=in_use)
+        unnamed = "the mapping" if self.is_content else "stdin"
+        return Files(paths, contents, folder, is_found, is_whole, unnamed), folder.uploads
 
     def read(self, path: str) -> bytes:
-        """Return the beginning of a file.
+        """Return the beginning of a file, one byte more than it may have at most.
 
         Raises:
             SwarmletError: ``SWL-400`` when it cannot be read.
         """
         if path not in self._read:
             try:
-                self._read[path] = read_bytes(path)
+                with open_input(path) as file:
+                    self._read[path] = file.read(MOST_BYTES + 1)
             except (OSError, ValueError) as fault:
                 cause = (getattr(fault, "strerror", None) or str(fault)).lower()
                 detail = f"the file {path} cannot be read: {cause}"
@@ -43,7 +70,12 @@ class Given:
         return self._read[path]
 
 
-def as_json(content: Mapping[str, Any]) -> bytes:
+def _folder_of(path: str) -> str:
+    """Return the folder of a file, from which its relative paths begin."""
+    return "." if descriptor_of(path) is not None else os.path.dirname(os.path.expanduser(path))  # noqa: PTH111, PTH120 - a text
+
+
+def _as_json(content: Mapping[str, Any]) -> bytes:
     """Return the file that a mapping stands for; paths and lengths of time become texts.
 
     Raises:

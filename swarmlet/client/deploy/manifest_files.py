@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-import contextlib
-import json
-import re
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from swarmlet.client.deploy.compose_project import has_project
+from swarmlet.client.deploy.compose_files import has_project
 from swarmlet.errors import usage_error
-from swarmlet.manifests import document
-from swarmlet.manifests.budget import Budget, TooLargeError
-from swarmlet.manifests.compose.values import parts_of
+from swarmlet.manifests.budget import Budget
+from swarmlet.manifests.kubernetes.detection import any_manifest, is_manifest
 from swarmlet.model.names import few
 
 _ENDINGS: Final = frozenset({".yaml", ".yml", ".json"})
@@ -25,7 +21,6 @@ _SOURCES: Final = {
         ("kustomization.yaml", "kustomization.yml", "Kustomization"), ("a kustomization", "kubectl kustomize")
     ),
 }
-_VERSION: Final = re.compile(rb"""(?m)^apiVersion *:|^[\s{]{0,9}"apiVersion"\s{0,9}:|^--- \{apiVersion:""")
 
 
 def chosen(
@@ -46,14 +41,13 @@ def chosen(
     for name in names:
         path = Path(name).expanduser()
         if name == "-" or not path.is_dir():
-            files["stdin" if name == "-" else name] = read(name)
+            files[name] = read(name)
             _refuse_source(path)
         elif names[1:] or not has_project(path, environment):
             found = _in_folder(path, read, warn)
             files |= found
             empty += [] if found else [name]
-    budget = Budget()
-    if not any(is_manifest(data, budget) for data in files.values()):
+    if not any_manifest(files.values()):
         return {}
     if empty:
         raise usage_error(
@@ -81,19 +75,3 @@ def _refuse_source(path: Path) -> None:
             f"{path} belongs to {what}, from which manifests have to be made first",
             f"{command} {shlex.quote(str(path.parent))} | stratoswarm deploy -",
         )
-
-
-def is_manifest(data: bytes, budget: Budget | None = None) -> bool:
-    """Return whether a file is meant for Kubernetes, also if it cannot be read."""
-    plain = data.replace(b"\0", b"").lstrip(b"\xef\xbb\xbf\xff\xfe")  # PowerShell writes UTF-16
-    if b"apiVersion" not in plain:
-        return False
-    if plain.startswith(b"apiVersion:") or b"\napiVersion:" in plain:
-        return True
-    with contextlib.suppress(ValueError, RecursionError):
-        decoded = json.loads(plain)
-        return isinstance(decoded, dict) and "apiVersion" in decoded
-    try:
-        return "apiVersion" in parts_of(document.read(data, budget=budget)[0])
-    except (document.FaultyError, TooLargeError):
-        return _VERSION.search(plain) is not None or plain.lstrip().startswith(b"{apiVersion")

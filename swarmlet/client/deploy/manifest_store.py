@@ -1,17 +1,20 @@
-"""Reads and stores the objects of Kubernetes in the cluster for ``deploy``, where the cluster can do that."""
+"""Deploys manifests of Kubernetes, and stores their objects where the cluster can do that."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from swarmlet.client.api import Api
-from swarmlet.client.applications import NO_OBJECTS
+from swarmlet.client.reporter import Reporter
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.manifests.kubernetes.names import Key, Manifest, key_of
-from swarmlet.model.deployment_view import DeploymentView
-from swarmlet.model.names import is_node_name
+from swarmlet.manifests.kubernetes.deployments import Manifests
+from swarmlet.model.deployment_view import Change, DeploymentView
+from swarmlet.model.names import few
 from swarmlet.model.objects import ObjectsRequest
+from swarmlet.model.requests import DeployRequest
 
 #: Refusals that may be about the objects alone: their form or size, too many, another coordinator's version.
 _NOT_STORED: Final = frozenset(
@@ -20,25 +23,42 @@ _NOT_STORED: Final = frozenset(
 
 
 class ObjectStore:
-    """The stored objects of some namespaces.
+    """Deploys manifests; a coordinator that ``can_store`` objects gets those too."""
 
-    Attributes:
-        manifests: Those that run nothing; with ``prune`` only the ones that it leaves.
-    """
+    def __init__(self, api: Api, manifests: Manifests, reporter: Reporter, *, can_store: bool) -> None:
+        self._api, self._manifests, self._reporter, self._can_store = api, manifests, reporter, can_store
 
-    def __init__(self, api: Api, namespaces: Iterable[str], *, prune: bool) -> None:
-        self.manifests: dict[Key, Manifest] = {}
-        self._api, self._can_store = api, True
-        try:
-            for namespace in filter(is_node_name, namespaces):
-                items = api.objects.list(namespace, prune=prune).items
-                self.manifests |= {key_of(item, namespace): item for item in items}
-        except SwarmletError as refusal:
-            if refusal.code not in NO_OBJECTS:
-                raise
-            self._can_store = False
+    def send(self, requests: Sequence[DeployRequest], *, dry_run: bool) -> list[DeploymentView]:
+        """Deploy the prepared requests and store the objects; return the changes of each request."""
+        manifests = self._manifests
+        if others := sorted(map(str, manifests.stored_uses)):
+            self._reporter.say(
+                f"uses {few(others, 5)} of the cluster; --prune removes what earlier files had"
+            )
+        for namespace in () if dry_run else sorted(manifests.namespaces - {item.app for item in requests}):
+            self._deploy(manifests.whole(DeployRequest(app=namespace, workloads=())))
+        return [self._send(manifests.whole(request)) for request in requests]
 
-    def deploy(self, request: ObjectsRequest, warn: Callable[[str], None]) -> DeploymentView:
+    def _send(self, request: ObjectsRequest) -> DeploymentView:
+        """Deploy a namespace; its workloads that come from other files are only named."""
+        view = self._deploy(request)
+        for key in self._manifests.idle(view.app):
+            self._reporter.say(f"{key} has no replicas or is suspended: nothing of it runs")
+        items, others = [], []
+        for item in view.items:
+            if item.change is not Change.GONE:
+                items.append(item)
+            elif item.workload_id in request.stop:
+                items.append(replace(item, change=Change.REMOVE, detail=""))
+            else:
+                others.append(item.name)
+        if others:
+            self._reporter.say(
+                f"{view.app} also has {few(others, 5)}; --prune stops what is not in these files"
+            )
+        return replace(view, items=tuple(items))
+
+    def _deploy(self, request: ObjectsRequest) -> DeploymentView:
         """Deploy workloads and store their objects; the workloads alone if the cluster cannot do both."""
         deployment = request.deployment
         if deployment.dry_run or not self._can_store:
@@ -50,7 +70,9 @@ class ObjectStore:
                 raise
             reason = refusal.fields.get("detail") if refusal.code == Code.REQUEST_REFUSED else refusal.what
         view = self._deploy_workloads(request)
-        warn(f"the objects of {deployment.app} are not stored ({reason}); for kubectl run  kubectl apply")
+        self._reporter.warn(
+            f"the objects of {deployment.app} are not stored ({reason}); for kubectl run  kubectl apply"
+        )
         return view
 
     def _deploy_workloads(self, request: ObjectsRequest) -> DeploymentView:

@@ -24,8 +24,9 @@ from swarmlet.model.requests import DeployRequest
 from swarmlet.system.pip_commands import missing_package
 
 if TYPE_CHECKING:
-    from swarmlet.client.deploy.manifests import Manifests
+    from swarmlet.client.deploy.manifest_store import ObjectStore
     from swarmlet.client.docker.adoption import Adoption
+    from swarmlet.manifests.bundle import Bundle
 
 #: Follows the changes of an adopted project, and returns whether they ended well.
 Follow = Callable[[Iterable[ChangeView]], Exit]
@@ -44,8 +45,9 @@ class Plan:
     options: DeployOptions = field(repr=False)
     api: Api = field(repr=False)
     reporter: Reporter = field(repr=False)
+    bundle: Bundle = field(repr=False)
     uploads: Uploads = field(repr=False)
-    manifests: Manifests | None = field(default=None, repr=False)
+    store: ObjectStore | None = field(default=None, repr=False)
     adoption: Adoption | None = field(default=None, repr=False)
 
     def preview(self) -> DeploymentView:
@@ -80,20 +82,24 @@ def plan(
         raise missing_package("deploy", "yaml") from None
     given = given_files.Given(files)
     image_fetch.with_options(DeployRequest(workloads=()), options)  # refuses times that are none
-    if manifests := reader.read_manifests(given, options, api, reporter):
-        return Plan(tuple(manifests.requests), options, api, reporter, manifests.around, manifests)
-    request, uploads = reader.read_request(given, options, api, reporter)
+    bundle, uploads, stores_objects, _ = reader.read(api, given, options, reporter)
+    if bundle.manifests is not None:
+        from swarmlet.client.deploy.manifest_store import ObjectStore  # noqa: PLC0415 - for manifests alone
+
+        store = ObjectStore(api, bundle.manifests, reporter, can_store=stores_objects)
+        return Plan(bundle.requests, options, api, reporter, bundle, uploads, store)
+    (request,) = bundle.requests
     request, adoption = _for_coordinator(api, request, reporter), None
     if options.adopt:
         from swarmlet.client.docker.adoption import Adoption  # noqa: PLC0415 - once for each application
 
-        trial = replace(request, new_secrets=kept_secrets.changed(api, uploads.secrets))
-        adoption = Adoption(api, reporter, trial, replaces=options.replace, built=uploads.builds)
+        trial = replace(request, new_secrets=kept_secrets.changed(api, bundle.secrets))
+        adoption = Adoption(api, reporter, trial, replaces=options.replace, built=bundle.builds)
     elif request.app_volumes:
         from swarmlet.client.docker import compose_data_check  # noqa: PLC0415 - for Compose files alone
 
         compose_data_check.warn(api, request, reporter)
-    return Plan((request,), options, api, reporter, uploads, adoption=adoption)
+    return Plan((request,), options, api, reporter, bundle, uploads, adoption=adoption)
 
 
 def apply(plan: Plan, follow: Follow | None = None) -> DeploymentView:
@@ -109,10 +115,10 @@ def apply(plan: Plan, follow: Follow | None = None) -> DeploymentView:
 
 
 def _deploy(plan: Plan, follow: Follow | None, *, dry_run: bool) -> DeploymentView:
-    if plan.manifests is not None:
-        return _deploy_manifests(plan, plan.manifests, dry_run=dry_run)
+    if plan.store is not None:
+        return _deploy_manifests(plan, plan.store, dry_run=dry_run)
     request = _prepared(plan, replace(plan.requests[0], dry_run=dry_run))
-    kept_secrets.keep(plan.api, {} if dry_run else plan.uploads.secrets)
+    kept_secrets.keep(plan.api, {} if dry_run else plan.bundle.secrets)
     if plan.adoption is None or dry_run:
         return plan.api.deployments.apply(request)
     changes = plan.adoption.run(request, follow or partial(_until_well, plan))
@@ -127,9 +133,9 @@ def _until_well(plan: Plan, changes: Iterable[ChangeView]) -> Exit:
     return Exit.DONE
 
 
-def _deploy_manifests(plan: Plan, manifests: Manifests, *, dry_run: bool) -> DeploymentView:
+def _deploy_manifests(plan: Plan, store: ObjectStore, *, dry_run: bool) -> DeploymentView:
     """Deploy each namespace, after the coordinator has accepted all of them in a dry run."""
-    api, secrets = plan.api, plan.uploads.secrets
+    api, secrets = plan.api, plan.bundle.secrets
     trial = kept_secrets.changed(api, secrets)
     for request in () if dry_run else plan.requests:
         api.deployments.apply(
@@ -139,7 +145,7 @@ def _deploy_manifests(plan: Plan, manifests: Manifests, *, dry_run: bool) -> Dep
     kept_secrets.keep(api, {} if dry_run else secrets)
     if trial:
         plan.reporter.say(f"{'would set' if dry_run else 'has set'} the secrets {few(trial, 5)}")
-    views = manifests.send(requests, plan.reporter, dry_run=dry_run)
+    views = store.send(requests, dry_run=dry_run)
     return DeploymentView(
         app=views[0].app if len(views) == 1 else "",
         items=tuple(item for view in views for item in view.items),
@@ -150,15 +156,13 @@ def _deploy_manifests(plan: Plan, manifests: Manifests, *, dry_run: bool) -> Dep
 
 def _prepared(plan: Plan, request: DeployRequest) -> DeployRequest:
     """Return a request whose files and images are in the cluster; no workload or secret has changed yet."""
-    api, uploads, options, reporter = plan.api, plan.uploads, plan.options, plan.reporter
-    request = _bring(
-        api, image_fetch.with_options(lent_devices.with_kinds(api, request), options), uploads, reporter
-    )
+    api, bundle, options, reporter = plan.api, plan.bundle, plan.options, plan.reporter
+    request = _bring(plan, image_fetch.with_options(lent_devices.with_kinds(api, request), options))
     if not (request.dry_run or options.adopt):  # Compose has the ports of a project until it is stopped
-        new_secrets = kept_secrets.changed(api, uploads.secrets) if uploads.secrets else request.new_secrets
+        new_secrets = kept_secrets.changed(api, bundle.secrets) if bundle.secrets else request.new_secrets
         ports.check_free(api, replace(request, new_secrets=new_secrets), reporter)
     if image_fetch.fetches_first(request, detach=options.detach):
-        request = _fetched(api, request, uploads, reporter, options.timeout_s)
+        request = _fetched(plan, request)
     return request
 
 
@@ -181,31 +185,31 @@ def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> De
     return request
 
 
-def _bring(api: Api, request: DeployRequest, uploads: Uploads, reporter: Reporter) -> DeployRequest:
+def _bring(plan: Plan, request: DeployRequest) -> DeployRequest:
     """Send the files of the workloads, and return the request with the images that were built.
 
     For a dry run nothing is sent, and the request names the secrets that would change.
     """
-    if uploads.builds:
+    api, bundle, uploads = plan.api, plan.bundle, plan.uploads
+    if bundle.builds:
         from swarmlet.client.docker.builds import with_images  # noqa: PLC0415 - few files need it
 
-        request = with_images(api, reporter, request, uploads.builds, uploads.folder)
+        request = with_images(api, plan.reporter, request, bundle.builds, uploads.folder)
     if not request.dry_run:
         uploads.bring(api)
-    elif uploads.secrets:
-        return replace(request, new_secrets=kept_secrets.changed(api, uploads.secrets))
+    elif bundle.secrets:
+        return replace(request, new_secrets=kept_secrets.changed(api, bundle.secrets))
     return request
 
 
-def _fetched(
-    api: Api, request: DeployRequest, uploads: Uploads, reporter: Reporter, limit_s: float | None
-) -> DeployRequest:
+def _fetched(plan: Plan, request: DeployRequest) -> DeployRequest:
     """Let nodes fetch the images of a request, before its secrets are set; return it with what tags mean."""
+    api, bundle = plan.api, plan.bundle
     # What a dry run would build has no registry.
     workloads = tuple(
-        replace(workload, pull="never") if request.dry_run and workload.name in uploads.builds else workload
+        replace(workload, pull="never") if request.dry_run and workload.name in bundle.builds else workload
         for workload in request.workloads
     )
-    trial = replace(request, workloads=workloads, new_secrets=kept_secrets.changed(api, uploads.secrets))
-    found = image_fetch.fetch(api, trial, reporter, limit_s)
+    trial = replace(request, workloads=workloads, new_secrets=kept_secrets.changed(api, bundle.secrets))
+    found = image_fetch.fetch(api, trial, plan.reporter, plan.options.timeout_s)
     return request if found is None else replace(request, found=found)

@@ -1,241 +1,138 @@
-"""Reads the files that ``stratoswarm deploy`` names into requests, and words their faults."""
+"""Gives the loader the files of this machine and the facts of a cluster, and words what it refuses."""
 
 from __future__ import annotations
 
 import contextlib
 import gc
+import os
 import shlex
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Final, NamedTuple
 
-from msgspec import UNSET
+from msgspec.structs import replace
 
 from swarmlet.client.api import Api
-from swarmlet.client.deploy import compose_project, manifest_files, outside_files
-from swarmlet.client.deploy.compose_project import Project
+from swarmlet.client.deploy import outside_files
+from swarmlet.client.deploy.cluster_facts import ClusterFacts
 from swarmlet.client.deploy.given_files import Given
 from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.shells import unreplaced
-from swarmlet.client.uploads import Uploads
-from swarmlet.errors import Code, SwarmletError, error, usage_error
-from swarmlet.manifests.budget import Budget, TooLargeError
-from swarmlet.manifests.compose import convert
-from swarmlet.manifests.compose.convert import Converted
-from swarmlet.manifests.compose.values import parts_of, text_of
-from swarmlet.manifests.deploy import scripts, sources
-from swarmlet.manifests.deploy import workloads as deploy_workloads
-from swarmlet.manifests.deploy.scripts import Needed
-from swarmlet.manifests.document import Fault, FaultyError, Value
-from swarmlet.model.requests import DeployRequest, Placing
-from swarmlet.model.workload_requests import SubmitRequest
-
-if TYPE_CHECKING:
-    from swarmlet.client.deploy.manifests import Manifests
+from swarmlet.client.uploads import Uploads, from_bytes
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.manifests.bundle import Bundle, Format
+from swarmlet.manifests.document import Fault
+from swarmlet.manifests.loader import load
+from swarmlet.manifests.options import LoadOptions
 
 #: Problems that an error lists.
-_MOST_PROBLEMS = 50
-_FOR_MANIFESTS = ("namespace", "together", "spread")
+_MOST_PROBLEMS: Final = 50
 
 
-def read_manifests(given: Given, options: DeployOptions, api: Api, reporter: Reporter) -> Manifests | None:
-    """Return the requests of the manifests of Kubernetes that are given; ``None`` for other files.
+class Reading(NamedTuple):
+    """A bundle with its packages, the files to upload for it, and whether the cluster stores objects.
+
+    ``name`` is what messages call the files.
+    """
+
+    bundle: Bundle
+    uploads: Uploads
+    stores_objects: bool
+    name: str
+
+
+def read(api: Api, given: Given, options: DeployOptions, reporter: Reporter) -> Reading:
+    """Return what files ask for, and warn of what is not kept or leaves the project.
 
     Raises:
         SwarmletError: ``SWL-400`` when one cannot be opened, ``SWL-405`` with the faults of all.
     """
-    files = manifest_files.chosen(
-        given.names, compose_project.environment_of(options), given.read, reporter.warn
+    reading = read_unchecked(api, given, options, reporter)
+    bundle = reading.bundle
+    if bundle.faults:
+        raise _refused(reading.name, bundle.faults, _next_step(given, options, bundle))
+    if bundle.format is not Format.KUBERNETES:
+        folder = reading.uploads.folder
+        for sentence in outside_files.outside(folder, _sent(bundle, folder)):
+            reporter.warn(sentence)
+        for wanted in bundle.requests[0].workloads:
+            entrypoint = wanted.container.entrypoint if wanted.container else ()
+            if literal := unreplaced((*entrypoint, *wanted.command), wanted.env):
+                reporter.warn(f"{wanted.name}: {literal}")
+    return reading
+
+
+def read_unchecked(api: Api, given: Given, options: DeployOptions, reporter: Reporter) -> Reading:
+    """Return as :func:`read`, with the faults in the bundle."""
+    environment = os.environ if options.environment is None else options.environment
+    files, uploads = given.files(environment, reporter.warn, in_use=options.adopt)
+    facts = ClusterFacts(api)
+    for_loader = LoadOptions(
+        options.prune, options.without, options.namespace, options.together, options.spread, options.adopt
     )
-    if not files:
-        if option := next((name for name in _FOR_MANIFESTS if getattr(options, name)), None):
-            raise usage_error(f"--{option} is for manifests of Kubernetes, and none is named", "leave it out")
-        return None
-    from swarmlet.client.deploy.manifests import Manifests  # noqa: PLC0415 - for manifests alone
-
-    if options.adopt:
-        raise usage_error("--adopt is for Compose files, and these are manifests", "leave it out")
-    name = " and ".join(map(given.shown, given.names))
-    with _within_limits(name):
-        manifests = Manifests(files, options, api)
-    if manifests.faults:
-        hint = "change that and deploy again; docs/kubectl.md lists every kind and field"
-        if manifests.optional:
-            first = "" if manifests.is_all_optional else "correct the rest, then  "
-            hint = f"{first}{_without(given, options, manifests.optional)}  leaves out what is refused"
-        raise _refused(name, manifests.faults, hint)
-    for notice in manifests.notices:
-        reporter.warn(f"{_place(notice, name)}: {notice.text}")
-    return manifests
-
-
-def read_request(
-    given: Given, options: DeployOptions, api: Api, reporter: Reporter
-) -> tuple[DeployRequest, Uploads]:
-    """Return the request of the files that are given, and the files to upload before it.
-
-    Warn of keys of a Compose file that have no effect here.
-
-    Raises:
-        SwarmletError: ``SWL-400`` when it cannot be opened, ``SWL-405`` with all its faults.
-    """
-    chosen = compose_project.choose(given.names, compose_project.environment_of(options))
-    name = given.shown(chosen.paths[0])
-    with _within_limits(name):
-        root, faults, around, project, volumes = _read_files(chosen, given, options, api, reporter)
-        root, needed, unfit = scripts.prepared(root, around.has)
-        root, unread = sources.resolved(root, around)
-        deployment, invalid = deploy_workloads.parse_workloads(root)
-    faults = [*faults, *unfit, *unread, *invalid]
-    add_packages = partial(_with_packages, api, around, reporter)
-    workloads = tuple(
-        _complete(workload, needed.get(workload.name), add_packages, faults)
-        for workload in deployment.workloads
-    )
-    if faults:
-        raise _refused(name, faults, _way_on(given, options, project, faults) if project else "")
-    if options.prune and not deployment.app:
-        detail = f"--prune ends what belongs to the same app, and {name} names none"
-        raise usage_error(detail, "write  app: NAME  at the top of the file")
-    sent = [*around.paths, *(project.named if project else ())]
-    sent += outside_files.read_by(around.folder, around.builds.values())
-    sent += (around.folder / name for item in needed.values() for name in item.asked)
-    for sentence in outside_files.outside(around.folder, sent):
-        reporter.warn(sentence)
-    for wanted in workloads:
-        entrypoint = wanted.container.entrypoint if wanted.container else ()
-        if literal := unreplaced((*entrypoint, *wanted.command), wanted.env):
-            reporter.warn(f"{wanted.name}: {literal}")
-    return DeployRequest(
-        workloads=workloads,
-        app=deployment.app,
-        prune=options.prune,
-        dry_run=options.dry_run,
-        app_volumes=volumes or UNSET,
-        compose=UNSET if project is None else _placing(project, adopts=options.adopt),
-    ), around
-
-
-def _placing(project: Project, *, adopts: bool) -> Placing:
-    """Return whether the services of a project have to run together."""
-    is_asked = text_of(parts_of(project.root).get("x-together")).lower() == "true"
-    return Placing.TOGETHER if adopts or is_asked else Placing.FITTING
+    with _without_collector():
+        bundle = load(files, dict(environment), facts, for_loader)
+    if len(bundle.compose_files) > len(given.names):
+        reporter.say(f"reads {' and '.join(bundle.compose_files)}")
+    for warning in bundle.warnings:
+        reporter.warn(warning)
+    for digest, content in bundle.uploads.contents.items():
+        uploads.add(from_bytes(content, digest))
+    if bundle.requirements:
+        bundle = _with_packages(api, bundle, uploads, reporter)
+    names = given.names if bundle.format is Format.KUBERNETES else files.paths[:1]
+    return Reading(bundle, uploads, facts.stores_objects, " and ".join(map(files.shown, names)))
 
 
 @contextlib.contextmanager
-def _within_limits(name: str) -> Iterator[None]:
-    """Refuse files that pass a limit, with that as their only fault."""
+def _without_collector() -> Iterator[None]:
+    """Pause the search for cycles: values form none, and it takes a third of the time."""
     if was_collecting := gc.isenabled():
-        gc.disable()  # values form no cycles, and the search for some takes a third of the time
+        gc.disable()
     try:
         yield
-    except TooLargeError as excess:
-        fault = Fault(excess.line or 1, excess.path[:200], str(excess))
-        raise _refused(
-            name, [fault], "change that and deploy again; docs/limits.md lists every limit"
-        ) from None
     finally:
         if was_collecting:
             gc.enable()
 
 
-class _Files(NamedTuple):
-    """A deploy file, the folder around it, and the Compose project that it was made of, with its volumes."""
-
-    root: Value
-    faults: list[Fault]
-    around: Uploads
-    project: Project | None = None
-    volumes: tuple[str, ...] = ()
-
-
-def _read_files(
-    chosen: compose_project.Chosen, given: Given, options: DeployOptions, api: Api, reporter: Reporter
-) -> _Files:
-    """Read the files that are given; warn of what has no effect in Compose files.
-
-    Raises:
-        SwarmletError: ``SWL-400`` when one cannot be opened, ``SWL-405`` when the first one cannot be read.
-    """
-    path, budget = chosen.paths[0], Budget()
-    name = given.shown(path)
-    around = Uploads(compose_project.folder_of(path), in_use=options.adopt)
-    data = given.read(path)
-    try:
-        root, faults = compose_project.read_first(data, "" if path == "-" else path, budget)
-    except FaultyError as fault:
-        raise _refused(name, [fault.fault]) from None
-    if not convert.is_compose(root):
-        if options.adopt:
-            raise usage_error(
-                f"--adopt is for Compose files, and {name} is none", f"stratoswarm deploy {path}"
-            )
-        if len(chosen.paths) > 1:
-            detail = f"{path} is no Compose file, and no other file can lie over it"
-            raise usage_error(detail, f"stratoswarm deploy {path}")
-        workloads = parts_of(parts_of(root).get("workloads")).values()
-        deploy_workloads.count_workloads(workloads, Budget(), ("files", "volumes"))
-        return _Files(root, faults, around)
-    project = compose_project.Project(chosen, (root, faults), budget, api, options)
-    root, notices, faults, secrets, builds, _, volumes, _ = _converted(project, around, options.without)
-    around.secrets, around.builds = project.values_of(secrets, faults), builds
-    if len(project.paths) > len(given.names):
-        reporter.say(f"reads {' and '.join(project.paths)}")
-    for notice in convert.grouped(notices):
-        reporter.warn(f"{_place(notice, name)} {notice.text}")
-    return _Files(root, faults, around, project, volumes)
-
-
-def _converted(project: Project, around: Uploads, without: Collection[str]) -> Converted:
-    """Return the deploy file that a Compose project stands for, without refused values of some keys."""
-    while True:
-        converted = project.converted()
-        root, unread = sources.resolved(converted.root, around)
-        _, invalid = deploy_workloads.parse_workloads(root)
-        faults = [*converted.faults, *unread, *invalid]
-        if not (project.leave_out([*faults, *project.unlent], without) or project.leave_out_lenient(faults)):
-            return converted
-
-
-def _with_packages(
-    api: Api, uploads: Uploads, reporter: Reporter, workload: SubmitRequest, asked: Sequence[str]
-) -> SubmitRequest:
+def _with_packages(api: Api, bundle: Bundle, uploads: Uploads, reporter: Reporter) -> Bundle:
+    """Return the bundle of a deploy file with the packages of its workloads; missing ones are faults."""
     from swarmlet.client.deploy.packages import packages  # noqa: PLC0415 - loads what runs pip
 
-    return packages(api, workload, asked, uploads, reporter.say)
+    (request,) = bundle.requests
+    workloads, faults = [*request.workloads], [*bundle.faults]
+    for index, workload in enumerate(request.workloads):
+        if (needed := bundle.requirements.get(workload.name)) is None:
+            continue
+        try:
+            workloads[index] = packages(api, workload, needed.asked, uploads, reporter.say)
+        except SwarmletError as refusal:
+            if refusal.code == Code.NO_PACKAGES:
+                faults.append(needed.where.fault(f"{refusal.what}: {refusal.next}"))
+            elif not faults:
+                raise
+    return bundle._replace(requests=(replace(request, workloads=tuple(workloads)),), faults=faults)
 
 
-def _complete(
-    workload: SubmitRequest,
-    needed: Needed | None,
-    choose: Callable[[SubmitRequest, Sequence[str]], SubmitRequest],
-    faults: list[Fault],
-) -> SubmitRequest:
-    """Return a workload with the packages that it needs; add missing packages to ``faults``."""
-    if needed is None or not needed.asked:
-        return workload
-    try:
-        return choose(workload, needed.asked)
-    except SwarmletError as refusal:
-        if refusal.code == Code.NO_PACKAGES:
-            faults.append(needed.where.fault(f"{refusal.what}: {refusal.next}"))
-        elif not faults:
-            raise
-        return workload
+def _sent(bundle: Bundle, folder: Path) -> Iterator[Path]:
+    """Yield the files and folders of which something goes to the cluster."""
+    for path in (*bundle.uploads.paths, *bundle.included):
+        yield folder / os.path.expanduser(path)  # noqa: PTH111 - never raises
+    yield from outside_files.read_by(folder, bundle.builds.values())
+    yield from (folder / name for needed in bundle.requirements.values() for name in needed.asked)
 
 
-def _place(fault: Fault, name: str) -> str:
-    """Return the file, line and path of a fault; the file is ``name`` unless the line has another."""
-    return f"{getattr(fault.line, 'file', name)}:{fault.line} {fault.path}".rstrip()
-
-
-def _way_on(given: Given, options: DeployOptions, project: Project, faults: Sequence[Fault]) -> str:
-    """Return the command that deploys a Compose file without what is refused; empty when there is none."""
-    keys, is_all = project.refused_keys(faults)
+def _next_step(given: Given, options: DeployOptions, bundle: Bundle) -> str:
+    """Return what to do about faults: the command that leaves them out, if there is one."""
+    keys, forbidden, is_all = bundle.droppable
+    if bundle.is_too_large:
+        return "change that and deploy again; docs/limits.md lists every limit"
+    if not keys and bundle.format is Format.KUBERNETES:
+        return "change that and deploy again; docs/kubectl.md lists every kind and field"
     if not keys:
-        return ""
-    forbidden, _ = project.refused_keys([fault for fault in faults if fault not in project.asks])
+        return "change that and deploy again; docs/deploying.md lists every field"
     all_out = _without(given, options, keys)
     way = f"{all_out}  leaves out what is refused"
     if not forbidden:
@@ -264,34 +161,10 @@ def _without(given: Given, options: DeployOptions, keys: Iterable[str]) -> str:
     return shlex.join(["stratoswarm", "deploy", *given.names, *flags, "--without", ",".join(every)])
 
 
-def read_workload(
-    api: Api, data: bytes, reporter: Reporter
-) -> tuple[SubmitRequest | None, Uploads, list[Fault]]:
-    """Return the only workload of a deploy file unless that has faults, and the files to upload."""
-    uploads = Uploads(".")
-    try:
-        root, faults = compose_project.read_first(data, "workload.json")
-        deploy_workloads.count_workloads(
-            parts_of(parts_of(root)["workloads"]).values(), Budget(), ("files", "volumes")
-        )
-        root, needed, unfit = scripts.prepared(root, uploads.has)
-        root, unread = sources.resolved(root, uploads)
-        deployment, invalid = deploy_workloads.parse_workloads(root)
-    except (FaultyError, TooLargeError) as fault:
-        return None, uploads, [Fault(1, "", str(fault))]
-    if faults := [*faults, *unfit, *unread, *invalid]:
-        return None, uploads, faults
-    (request,) = deployment.workloads
-    if wanted := needed.get(request.name):
-        request = _with_packages(api, uploads, reporter, request, wanted.asked)
-    return request, uploads, []
-
-
-def _refused(name: str, faults: Iterable[Fault], hint: str = "") -> Exception:
-    """Return the error with all faults of a file; ``hint`` says what to do if that is not to correct them."""
+def _refused(name: str, faults: Iterable[Fault], hint: str) -> Exception:
+    """Return the error with all faults of a file; ``hint`` says what to do."""
     in_order = sorted(set(faults), key=lambda fault: (getattr(fault.line, "file", ""), *fault))
-    problems = [f"{_place(fault, name)}: {fault.text}" for fault in in_order]
+    problems = [f"{fault.place(name)}: {fault.text}" for fault in in_order]
     more = [f"and {len(problems) - _MOST_PROBLEMS} more"] if len(problems) > _MOST_PROBLEMS else []
     lines = "".join(f"\n  {line}" for line in problems[:_MOST_PROBLEMS] + more)
-    hint = hint or "change that and deploy again; docs/deploying.md lists every field"
     return error(Code.FILE_FAULTS, file=name, count=str(len(problems)), problems=lines, hint=hint)

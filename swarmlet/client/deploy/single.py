@@ -8,6 +8,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from swarmlet.client.api import Api
+from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.shells import unreplaced
 from swarmlet.errors import usage_error
@@ -30,7 +31,7 @@ def request_of(api: Api, fields: Mapping[str, Any], reporter: Reporter) -> Submi
         reporter: Takes progress and warnings.
 
     Raises:
-        SwarmletError: ``SWL-400`` with the faults of all fields, ``SWL-406`` when a package is missing.
+        SwarmletError: ``SWL-400`` with the faults of all fields, a missing package among them.
     """
     try:
         from swarmlet.client.deploy import given_files, reader  # noqa: PLC0415 - loads yaml
@@ -39,16 +40,16 @@ def request_of(api: Api, fields: Mapping[str, Any], reporter: Reporter) -> Submi
     own = {field: value for field, value in fields.items() if value is not None}
     name = str(own.pop("name", ""))
     key = name or _UNNAMED
-    request, uploads, faults = reader.read_workload(
-        api, given_files.as_json({"workloads": {key: own}}), reporter
-    )
-    if request is None:
+    given = given_files.Given({"workloads": {key: own}})
+    reading = reader.read_unchecked(api, given, DeployOptions(environment={}), reporter)
+    if faults := reading.bundle.faults:
         places = ((fault.path.removeprefix(f"workloads.{key}").lstrip("."), fault.text) for fault in faults)
         problems = [f"{path}: {text}" if path else text for path, text in dict.fromkeys(places)]
         detail = f"the workload cannot run: {'; '.join(problems[:_MOST_FAULTS])}"
         raise usage_error(detail, "change that; docs/deploying.md lists every field")
+    (request,) = reading.bundle.requests[0].workloads
     entrypoint = request.container.entrypoint if request.container else ()
     if literal := unreplaced((*entrypoint, *request.command), request.env):
         reporter.warn(literal)
-    uploads.bring(api)
+    reading.uploads.bring(api)
     return replace(request, name=name)

@@ -14,8 +14,8 @@ from swarmlet.manifests.budget import MOST_DEPTH, Budget, TooLargeError
 from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.compose.merge import merge_files, merge_services
 from swarmlet.manifests.compose.paths import join, move_file, move_service
-from swarmlet.manifests.compose.values import items_of, pairs_of, parts_of, text_of
 from swarmlet.manifests.document import Fault, FaultyError, Value, spend_on
+from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
 
 #: Most files that one project reads, each as often as it is named.
 MOST_FILES: Final = 200

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from swarmlet.manifests.compose.values import items_of, pairs_of, parts_of, text_of
 from swarmlet.manifests.document import Value
+from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
 
 #: Keys with one value, and keys with several, by the option for each.
 _ONE: Final = {"network": "--network", "shm_size": "--shm-size", "target": "--target"}

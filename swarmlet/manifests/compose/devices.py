@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from swarmlet.manifests.compose.values import parts_of, text_of
 from swarmlet.manifests.document import Value
+from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.devices import ASKED
 
 #: What the container may do with a device, behind its paths: work may read and write.

@@ -10,9 +10,9 @@ from typing import Final, NamedTuple
 from swarmlet.config.parse import in_units
 from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.compose.interpolation import Missing, fill
-from swarmlet.manifests.compose.values import items_of, parts_of, text_of
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.short_forms import DOCKER_BYTES
+from swarmlet.manifests.values import items_of, parts_of, text_of
 
 _DURATION: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?)(us|ms|s|m|h|d)")
 _SECONDS: Final = {"us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}

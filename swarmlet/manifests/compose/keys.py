@@ -13,8 +13,8 @@ from itertools import islice
 from typing import Final
 
 from swarmlet.manifests.budget import MOST_FAULTS
-from swarmlet.manifests.compose.values import parts_of
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.values import parts_of, text_of
 
 _TOP: Final = "configs include models name networks secrets services version volumes"
 _SERVICE: Final = """
@@ -85,3 +85,9 @@ def _judged(value: Value | None, known: str) -> Iterator[tuple[str, str, Value]]
     for name, value_of_key in parts_of(value).items():
         if name not in names and not name.startswith("x-"):
             yield name, known, value_of_key
+
+
+def is_external(value: Value | None) -> bool:
+    """Return whether a volume or a network at the top of a file is made outside its project."""
+    parts = parts_of(value)
+    return "external" in parts and text_of(parts["external"]) != "false"

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from swarmlet.manifests.compose.values import parts_of
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.values import parts_of
 
 _KEYS: Final = frozenset({
     "depends_on", "extra_hosts", "hostname", "init", "pids_limit", "read_only", "shm_size", "stdin_open",

@@ -7,8 +7,8 @@ import re
 from collections.abc import Callable, Hashable, Mapping
 from typing import Final
 
-from swarmlet.manifests.compose.values import items_of, pairs_of, parts_of, text_of
 from swarmlet.manifests.document import Value
+from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
 
 _OVERRIDE: Final = "!override"
 _RESET: Final = "!reset"

@@ -2,23 +2,14 @@
 
 from __future__ import annotations
 
-import enum
 import posixpath
 from collections.abc import Sequence
 from typing import Final, NamedTuple, Protocol
 
-from swarmlet.manifests.compose.values import parts_of, text_of
 from swarmlet.manifests.document import Value
+from swarmlet.manifests.files import LocalPaths, PathKind
+from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.spec import Access
-
-
-class PathKind(enum.Enum):
-    """What a path of this machine leads to."""
-
-    MISSING = "nothing"
-    FILE = "a file"
-    FOLDER = "a folder"
-    EMPTY = "an empty folder"
 
 
 class LentPath(NamedTuple):
@@ -28,32 +19,8 @@ class LentPath(NamedTuple):
     read_only: bool = False
 
 
-class Paths(Protocol):
+class Paths(LocalPaths, Protocol):
     """The paths of this machine, and those that devices lend."""
-
-    def kind(self, path: str) -> PathKind:
-        """Return what a path leads to; a relative one begins at the folder of the Compose file."""
-        ...
-
-    def access(self, path: str) -> Access:
-        """Return the mode and the owner of a file."""
-        ...
-
-    def trouble(self, path: str) -> str:
-        """Return why a folder cannot be brought to a node; empty when it can."""
-        ...
-
-    def whole(self, path: str) -> str:
-        """Return a path without ``~``; one beside the file as the user's shell needs it."""
-        ...
-
-    def real(self, path: str) -> str:
-        """Return a path from the root, without the links that this machine has in it."""
-        ...
-
-    def spellings(self, path: str) -> Sequence[str]:
-        """Return other paths to the same place; a relative one only inside the folder of the Compose file."""
-        ...
 
     def lent(self, path: str) -> LentPath | None:
         """Return the folder that a device lends under a path from the root, if there is one."""

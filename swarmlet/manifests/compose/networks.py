@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from swarmlet.manifests.compose.values import is_external, items_of, parts_of, text_of
+from swarmlet.manifests.compose.keys import is_external
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.values import items_of, parts_of, text_of
 
 _BINDING: Final = "com.docker.network.bridge.host_binding_ipv4"
 #: Keys with which a service asks for an address of its own in a network.

@@ -6,8 +6,8 @@ import posixpath
 from collections.abc import Mapping
 from typing import Final
 
-from swarmlet.manifests.compose.values import items_of, parts_of, text_of
 from swarmlet.manifests.document import Value
+from swarmlet.manifests.values import items_of, parts_of, text_of
 
 #: What a context of a build begins with that is on another machine, or another image.
 _ELSEWHERE: Final = ("http://", "https://", "git@", "ssh://", "docker-image://", "service:", "oci-layout://")

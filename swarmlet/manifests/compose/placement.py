@@ -6,8 +6,8 @@ import re
 from typing import Final
 
 from swarmlet.manifests.compose.fields import Fields
-from swarmlet.manifests.compose.values import items_of, parts_of, text_of
 from swarmlet.manifests.document import Value
+from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.spec import MOST_PIDS
 from swarmlet.model.update_policy import MOST_UNAVAILABLE
 

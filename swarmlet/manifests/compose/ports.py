@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 
-from swarmlet.manifests.compose.values import items_of, parts_of
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.short_forms import published
+from swarmlet.manifests.values import items_of, parts_of
 
 #: The holders of published ports, by number and by whether they are for UDP.
 Taken = Mapping[tuple[int, bool], str]

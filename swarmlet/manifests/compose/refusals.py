@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Final
 
-from swarmlet.manifests.compose.values import parts_of
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.values import parts_of
 
 #: Keys with which a service asks for more than work may have. Many programs run without them.
 _OPTIONAL: Final = frozenset({

@@ -9,8 +9,8 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from swarmlet.manifests.compose.values import items_of, parts_of, text_of
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import is_node_name, to_node_name
 from swarmlet.model.spec import CALLED

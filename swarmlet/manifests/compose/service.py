@@ -19,9 +19,9 @@ from swarmlet.manifests.compose.fields import ProjectContext
 from swarmlet.manifests.compose.placement import Placement
 from swarmlet.manifests.compose.ports import at_address, distinct
 from swarmlet.manifests.compose.secrets import secrets_of
-from swarmlet.manifests.compose.values import items_of, pairs_of, parts_of, text_of
 from swarmlet.manifests.document import Value, spend_on
 from swarmlet.manifests.short_forms import OPEN_SCRATCH, scratch_of
+from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
 from swarmlet.model.names import few
 from swarmlet.model.pulls import PULL
 from swarmlet.model.spec import HOSTNAME, NETWORK_CAPABILITIES, ROOT_CAPABILITIES, Ulimit

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
-from swarmlet.manifests.compose.mounts import Mount, PathKind, Paths, normal_path
-from swarmlet.manifests.compose.values import parts_of, text_of
+from swarmlet.manifests.compose.mounts import Mount, Paths, normal_path
 from swarmlet.manifests.document import Value
+from swarmlet.manifests.files import PathKind
+from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.volume_paths import name_of
 
 

@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
 from swarmlet.manifests.compose.service import Service
-from swarmlet.manifests.compose.values import parts_of, text_of
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.values import parts_of, text_of
 
 
 def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:

@@ -6,10 +6,11 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from swarmlet.manifests.compose.keys import is_external
 from swarmlet.manifests.compose.mounts import Paths
 from swarmlet.manifests.compose.sources import bound_path
-from swarmlet.manifests.compose.values import is_external, parts_of, text_of
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.names import few
 from swarmlet.model.volume_paths import name_of
 

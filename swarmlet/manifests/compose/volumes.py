@@ -10,11 +10,12 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import asdict
 
-from swarmlet.manifests.compose.mounts import LentPath, Mount, PathKind, Paths, mount_of
+from swarmlet.manifests.compose.mounts import LentPath, Mount, Paths, mount_of
 from swarmlet.manifests.compose.sources import in_one_spelling
 from swarmlet.manifests.compose.top_volumes import begun_empty, is_adopted, unshared
-from swarmlet.manifests.compose.values import items_of, parts_of, text_of
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.files import PathKind
+from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.paths import is_in
 from swarmlet.model.volume_paths import free_name, name_of

@@ -26,12 +26,12 @@ from swarmlet.manifests.budget import (
     Budget,
     TooLargeError,
 )
-from swarmlet.manifests.compose.values import parts_of
 from swarmlet.manifests.deploy import backups
 from swarmlet.manifests.document import Fault, Value, spend_on
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.short_forms import RESTARTS, folder_of, published, volume_of
 from swarmlet.manifests.validation import refusals, workload_spec
+from swarmlet.manifests.values import parts_of
 from swarmlet.model.spec import Folder, Port, Volume
 from swarmlet.model.workload_requests import MOST_WORKLOADS, SubmitRequest
 from swarmlet.tokens.durations import length_of_time

@@ -8,12 +8,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from swarmlet.client.uploads import Uploads
+from swarmlet.client.deploy.local_folder import LocalFolder
 from swarmlet.manifests.body import limited
 from swarmlet.manifests.deploy.scripts import prepared
 from swarmlet.manifests.deploy.sources import resolved
 from swarmlet.manifests.deploy.workloads import LATER, FileRequests, megabytes, parse_workloads, seconds
 from swarmlet.manifests.document import read
+from swarmlet.manifests.uploads import UploadList
 from swarmlet.model.spec import HealthCheck, LogsPolicy, Mode
 from swarmlet.model.workload import Kind, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest, UpdateRequest
@@ -150,9 +151,9 @@ def test_lengths_and_sizes_are_read_as_people_write_them() -> None:
 @pytest.mark.parametrize("path", EXAMPLES, ids=lambda path: path.stem)
 def test_every_example_is_taken_and_says_how(path: Path) -> None:
     text = path.read_text()
-    around = Uploads(str(path.parent))
+    around = LocalFolder(str(path.parent))
     root, _, unfit = prepared(read(text.encode())[0], around.has)
-    root, faults = resolved(root, around)
+    root, faults = resolved(root, UploadList(around))
     found, more = parse_workloads(root)
     assert not unfit + faults + more
     assert found.workloads

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from swarmlet.manifests.compose.convert import convert
-from swarmlet.manifests.compose.mounts import LentPath, NoPaths, PathKind
-from swarmlet.manifests.compose.values import parts_of
+from swarmlet.manifests.compose.mounts import LentPath, NoPaths
 from swarmlet.manifests.document import read
+from swarmlet.manifests.files import PathKind
+from swarmlet.manifests.values import parts_of
 
 #: What is there on this machine.
 HERE = {

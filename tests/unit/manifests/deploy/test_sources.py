@@ -5,10 +5,11 @@ from __future__ import annotations
 import hashlib
 from pathlib import Path
 
-from swarmlet.client.uploads import Uploads
+from swarmlet.client.deploy.local_folder import LocalFolder
 from swarmlet.manifests.deploy.sources import resolved
 from swarmlet.manifests.deploy.workloads import parse_workloads
 from swarmlet.manifests.document import read
+from swarmlet.manifests.uploads import UploadList
 from swarmlet.model.workload_requests import SubmitRequest
 
 SHAPES = "write  files: {TARGET: PATH}, or  {TARGET: {content: text}}"
@@ -25,7 +26,7 @@ def beside(folder: Path) -> Path:
 
 def asked(folder: Path, text: str) -> tuple[dict[str, SubmitRequest], list[str]]:
     root, faults = read(text.encode())
-    root, unread = resolved(root, Uploads(str(folder)))
+    root, unread = resolved(root, UploadList(LocalFolder(str(folder))))
     found, more = parse_workloads(root)
     told = [f"{one.line} {one.path}: {one.text}" for one in sorted(faults + unread + more)]
     return {one.name: one for one in found.workloads}, told

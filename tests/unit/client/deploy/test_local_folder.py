@@ -8,8 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.client.deploy.compose_paths import KnownPaths
-from swarmlet.manifests.compose.mounts import LentPath, PathKind
+from swarmlet.client.deploy.cluster_facts import ClusterFacts
+from swarmlet.client.deploy.local_folder import LocalFolder
+from swarmlet.manifests.compose.known_paths import KnownPaths
+from swarmlet.manifests.compose.mounts import LentPath
+from swarmlet.manifests.files import PathKind
 from swarmlet.model.folder_list import FolderList, FolderView
 from tests.fakes.api import FakeApi
 
@@ -28,7 +31,7 @@ class Cluster(FakeApi):
 def paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> KnownPaths:
     monkeypatch.setenv("HOME", "/home/ana")
     (tmp_path / "conf").mkdir()
-    return KnownPaths(str(tmp_path), Cluster())
+    return KnownPaths(LocalFolder(str(tmp_path)), ClusterFacts(Cluster()))
 
 
 def test_a_path_is_a_file_a_folder_or_nothing(paths: KnownPaths, tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Makes the requests of ``deploy`` from manifests of Kubernetes: one for each namespace."""
+"""Makes requests from manifests of Kubernetes: one for each namespace. Pure."""
 
 from __future__ import annotations
 
@@ -8,21 +8,16 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from swarmlet.client import wait
-from swarmlet.client.api import Api
-from swarmlet.client.deploy.manifest_store import ObjectStore
-from swarmlet.client.deploy.options import DeployOptions
-from swarmlet.client.reporter import Reporter
-from swarmlet.client.uploads import Uploads
-from swarmlet.errors import SwarmletError, usage_error
+from swarmlet.errors import usage_error
 from swarmlet.manifests.document import Fault
+from swarmlet.manifests.facts import Facts
 from swarmlet.manifests.kubernetes.convert import Converted, Options, convert_all, deployment
 from swarmlet.manifests.kubernetes.files import Objects
-from swarmlet.manifests.kubernetes.names import Key, pod_of, secret_name, workload_name
+from swarmlet.manifests.kubernetes.names import Key, key_of, pod_of, secret_name, workload_name
 from swarmlet.manifests.kubernetes.objects import data_of
 from swarmlet.manifests.kubernetes.parts import Remark, Wait, part_of
-from swarmlet.model.deployment_view import Change, DeploymentView
-from swarmlet.model.names import few, is_node_name
+from swarmlet.manifests.options import LoadOptions
+from swarmlet.model.names import is_node_name
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.views import WorkloadView
@@ -35,11 +30,12 @@ class Manifests:
     Attributes:
         faults: All that is refused.
         optional: The words with which ``--without`` leaves out faults; with ``is_all_optional`` all of them.
+        contents: The files of ConfigMaps.
         notices: The warnings, each sentence once.
     """
 
-    def __init__(self, files: Mapping[str, bytes], options: DeployOptions, api: Api) -> None:
-        """Convert files by name, for the options of ``deploy``.
+    def __init__(self, files: Mapping[str, bytes], facts: Facts, options: LoadOptions) -> None:
+        """Convert files by name.
 
         Raises:
             SwarmletError: ``SWL-400`` when the namespace is no name, or the files have nothing to deploy.
@@ -48,9 +44,13 @@ class Manifests:
             raise usage_error("--namespace may have a-z, digits and inner hyphens", "--namespace shop")
         self._objects = objects = Objects(files, options.namespace)
         self._options = options
-        self._running: list[WorkloadView] = []
-        self._store = ObjectStore(api, {key.namespace for key in objects.manifests}, prune=options.prune)
-        self._results = results = self._converted(options, api) if objects.is_whole else {}
+        self._running: Sequence[WorkloadView] = []
+        self._stored = {
+            key_of(item, namespace): item
+            for namespace in filter(is_node_name, {key.namespace for key in objects.manifests})
+            for item in facts.objects(namespace, prune=options.prune)
+        }
+        self._results = results = self._converted(facts, options) if objects.is_whole else {}
         refusals = [(key, remark) for key, result in results.items() for remark in result.refusals]
         self.faults = [*objects.faults, *(objects.fault(*pair) for pair in refusals), *self._conflicts()]
         with_data = {remark.without for _, remark in refusals if remark.has_data}
@@ -61,26 +61,19 @@ class Manifests:
         self.notices = _grouped(
             objects.fault(key, remark) for key, result in results.items() for remark in result.warnings
         )
-        self.around = Uploads(".")
-        self.around.secrets = {
-            name: value for item in results.values() for name, value in item.secrets.items()
-        }
-        for content in (content for result in results.values() for content in result.contents.values()):
-            self.around.content(content, "a file of a ConfigMap")
-        self.requests = [
-            replace(request, prune=options.prune, dry_run=options.dry_run) for request in self._requests()
-        ]
-        if not (self.faults or self.requests or self.around.secrets):
+        self.secrets = {name: value for item in results.values() for name, value in item.secrets.items()}
+        self.contents = [content for result in results.values() for content in result.contents.values()]
+        self.requests = [replace(request, prune=options.prune) for request in self._requests()]
+        if not (self.faults or self.requests or self.secrets):
             raise usage_error(
                 "these manifests have nothing that runs, and Services, ConfigMaps and claims are parts of"
                 " their workloads here",
                 "deploy them with the manifests of those:  stratoswarm deploy FOLDER",
             )
 
-    def _converted(self, options: DeployOptions, api: Api) -> dict[Key, Converted]:
+    def _converted(self, facts: Facts, options: LoadOptions) -> dict[Key, Converted]:
         manifests = self._objects.manifests
-        workloads = api.workloads.list().items
-        self._running = [item for item in workloads if not wait.is_over(item)]
+        self._running = facts.running
         named = {(key.namespace, workload_name(key.name)) for key in manifests}
         others = (item.spec for item in self._running if (item.spec.app, pod_of(item.spec)[0]) not in named)
         conversion = Options(
@@ -91,24 +84,20 @@ class Manifests:
             },
             without=options.without,
         )
-        among = {**self._store.manifests, **manifests}
+        among = {**self._stored, **manifests}
         results = convert_all(among, conversion, manifests)
         if any(
             key.kind == "Secret" and key not in manifests for item in results.values() for key in item.uses
         ):
             return convert_all(
-                among, conversion._replace(stored_secrets=self._stored_secrets(api)), manifests
+                among, conversion._replace(stored_secrets=self._stored_secrets(facts)), manifests
             )
         return results
 
-    def _stored_secrets(self, api: Api) -> set[str]:
-        """Return the secrets of the cluster for which the files have no key; none if the user may not ask."""
-        try:
-            stored = {item.name for item in api.secrets.list().items}
-        except SwarmletError:
-            return set()
+    def _stored_secrets(self, facts: Facts) -> set[str]:
+        """Return the secrets of the cluster for which the files have no key."""
         secrets = ((key, item) for key, item in self._objects.manifests.items() if key.kind == "Secret")
-        return stored - {
+        return set(facts.secrets) - {
             secret_name(*key[1:], name) for key, item in secrets for name in data_of(part_of(item))
         }
 
@@ -138,36 +127,22 @@ class Manifests:
                 namespace, (item for key, item in results if key.namespace == namespace and not item.is_idle)
             )
 
-    def send(
-        self, requests: Sequence[DeployRequest], reporter: Reporter, *, dry_run: bool
-    ) -> list[DeploymentView]:
-        """Deploy the prepared :attr:`requests` and store the objects; return the changes of each request."""
+    @property
+    def stored_uses(self) -> list[Key]:
+        """The objects of the cluster that these manifests use."""
         used = {key for result in self._results.values() for key in result.uses} - self._results.keys()
-        if others := sorted(map(str, used & self._store.manifests.keys())):
-            reporter.say(f"uses {few(others, 5)} of the cluster; --prune removes what earlier files had")
-        for namespace in sorted({key.namespace for key in self._results} - {item.app for item in requests}):
-            if not dry_run:
-                self._store.deploy(self._whole(DeployRequest(app=namespace, workloads=())), reporter.warn)
-        return [self._send(self._whole(request), reporter) for request in requests]
+        return [*(used & self._stored.keys())]
 
-    def _send(self, request: ObjectsRequest, reporter: Reporter) -> DeploymentView:
-        """Deploy a namespace; its workloads that come from other files are only named."""
-        view = self._store.deploy(request, reporter.warn)
-        for key in (key for key, item in self._results.items() if key.namespace == view.app and item.is_idle):
-            reporter.say(f"{key} has no replicas or is suspended: nothing of it runs")
-        items, others = [], []
-        for item in view.items:
-            if item.change is not Change.GONE:
-                items.append(item)
-            elif item.workload_id in request.stop:
-                items.append(replace(item, change=Change.REMOVE, detail=""))
-            else:
-                others.append(item.name)
-        if others:
-            reporter.say(f"{view.app} also has {few(others, 5)}; --prune stops what is not in these files")
-        return replace(view, items=tuple(items))
+    @property
+    def namespaces(self) -> set[str]:
+        """The namespaces of all objects."""
+        return {key.namespace for key in self._results}
 
-    def _whole(self, request: DeployRequest) -> ObjectsRequest:
+    def idle(self, namespace: str) -> list[Key]:
+        """Return the objects of a namespace that have no replicas or are suspended."""
+        return [key for key, item in self._results.items() if key.namespace == namespace and item.is_idle]
+
+    def whole(self, request: DeployRequest) -> ObjectsRequest:
         """Return a request with its objects; idle objects and removed containers stop."""
         own = {key: item for key, item in self._results.items() if key.namespace == request.app}
         pods = {workload_name(key.name) for key, item in own.items() if item.workloads}

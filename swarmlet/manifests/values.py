@@ -1,4 +1,4 @@
-"""The shapes that values of a Compose file have. Pure."""
+"""Takes values of a file apart, whatever shape they have. Pure."""
 
 from __future__ import annotations
 
@@ -32,9 +32,3 @@ def pairs_of(value: Value | None) -> Iterator[tuple[str, Value]]:
     for entry in items_of(value):
         name, equals, text = text_of(entry).partition("=")
         yield name, entry._replace(content=text if equals else None, quoted=True)
-
-
-def is_external(value: Value | None) -> bool:
-    """Return whether a volume or a network at the top of a file is made outside its project."""
-    parts = parts_of(value)
-    return "external" in parts and text_of(parts["external"]) != "false"

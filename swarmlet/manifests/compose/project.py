@@ -1,0 +1,250 @@
+"""Makes a deploy file of a Compose project, with its variables and secrets, for one cluster. Pure."""
+
+from __future__ import annotations
+
+import functools
+import posixpath
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from pathlib import PurePath
+from typing import Final
+
+from swarmlet.manifests import document, env_files
+from swarmlet.manifests.budget import Budget
+from swarmlet.manifests.compose import assembly, convert, leniency, refusals
+from swarmlet.manifests.compose.interpolation import Missing
+from swarmlet.manifests.compose.known_paths import KnownPaths
+from swarmlet.manifests.compose.merge import TAGS
+from swarmlet.manifests.compose.ports import Taken
+from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.facts import Facts
+from swarmlet.manifests.files import Files
+from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.model.devices import asked, find_lent, name_of
+from swarmlet.model.names import few, to_node_name
+from swarmlet.model.requests import MOST_SECRET
+
+#: The files that Compose looks for, in its order, and those that it lays over them.
+NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
+_OVERRIDES: Final = tuple(name.replace(".", ".override.") for name in NAMES)
+#: What projects call the file from which a ``.env`` is made.
+_EXAMPLES: Final = (
+    ".env.example", ".env.sample", ".env.template", ".env.dist", "env.example", "example.env", "sample.env",
+)  # fmt: skip
+#: Most devices that one notice names.
+_NAMED: Final = 6
+_NOT_BUILT: Final = (
+    "no container engine here can build it: build it elsewhere,  stratoswarm image push  it, and name it as"
+    "  image;  or start Docker, or Podman's  podman.socket"
+)
+
+
+class Project:
+    """A Compose file with all that belongs to it."""
+
+    def __init__(  # noqa: PLR0913 - what the loader is given, and what it has read
+        self,
+        files: Files,
+        first: tuple[Value, list[Fault]],
+        budget: Budget,
+        environment: Mapping[str, str],
+        facts: Facts,
+        *,
+        adopts: bool = False,
+    ) -> None:
+        """Begin with the first file, which was read already; the rest is as for ``loader.load``."""
+        self._first, self.budget = first, budget
+        self._folder, self._facts = files.folder, facts
+        self._places = KnownPaths(files.folder, facts, adopts=adopts)
+        self._contents = {self._relative(path): data for path, data in files.contents.items()}
+        self._loaded: dict[tuple[str, bool], Mapping[str, str]] = {}
+        self.paths = [*files.paths]
+        if not files.is_whole and files.paths[0] != "-":
+            self.paths += self._override(PurePath(files.paths[0]))
+        dotenv = env_files.read_dotenv(files.folder, environment, budget)
+        self._environment = {**dotenv.variables, **environment}
+        self._advice = self._advise() if dotenv.is_missing else ""
+        self._lost, self._faults = dotenv.notices, dotenv.faults
+        #: The files that the project's own files name, and that were read.
+        self.named = dotenv.paths
+        #: What the owner of a device has to allow first.
+        self.asks: list[Fault] = []
+        #: Devices that no node lends.
+        self.unlent: list[Fault] = []
+        self._spare: Mapping[Fault, bool] = {}
+        relative = [self._relative(path) for path in self.paths]
+        missing = Missing(self._lost, self._faults)
+        self.root = assembly.assemble(relative, self, self._environment, missing, self._faults)
+        missing.report()
+
+    def _override(self, path: PurePath) -> list[str]:
+        """Return the file that overrides the first one without being named."""
+        usual = (f"{path.stem}.override.yaml", f"{path.stem}.override.yml")
+        names = _OVERRIDES if path.name in NAMES else usual
+        return [str(path.with_name(name)) for name in names if self.has(name)][:1]
+
+    def _advise(self) -> str:
+        """Return what makes the missing ``.env``."""
+        example = next((name for name in _EXAMPLES if self.has(name)), None)
+        target = posixpath.join(self._folder.typed, ".env")
+        if example is None:
+            return f"write {target} with a line  NAME=VALUE  for each"
+        return f"cp {posixpath.join(self._folder.typed, example)} {target}  begins one"
+
+    # ---- what ``assembly.Disk`` asks for
+
+    def has(self, path: str) -> bool:
+        """Return whether there is a file."""
+        return self._folder.is_file(path)
+
+    def variables(self, path: str, known: Mapping[str, str], *, is_raw: bool = False) -> dict[str, str]:
+        """Return what a file of variables sets.
+
+        Raises:
+            ValueError: Why it cannot be read.
+        """
+        self.named.append(path)
+        return env_files.read_variables(self._folder, path, known, self.budget, is_raw=is_raw)
+
+    def read(self, path: str) -> tuple[Value, list[Fault]]:
+        """Return what a Compose file holds, and its faults.
+
+        Raises:
+            ValueError: Why it cannot be read; ``FaultyError`` with the line.
+        """
+        if path == self._relative(self.paths[0]):
+            return self._first
+        if path not in map(self._relative, self.paths):
+            self.named.append(path)
+        name = path if path == "-" else posixpath.normpath(posixpath.join(self._folder.typed, path))
+        try:
+            is_given = path in self._contents
+            data = self._contents[path] if is_given else self._folder.read(path, document.MOST_BYTES + 1)
+        except OSError as fault:
+            raise ValueError(f"the file {name} cannot be read: {(fault.strerror or '').lower()}") from None
+        return document.read_further(data, name, TAGS, self.budget)
+
+    def _relative(self, path: str) -> str:
+        return path if path == "-" else self._folder.relative(path)
+
+    # ---- all of it
+
+    def converted(self) -> convert.Converted:
+        """Return the deploy file that the project stands for."""
+        lost, faults = [*self._lost], [*self._faults]
+        missing = Missing(lost, faults, self._advice)
+        name = self._environment.get("COMPOSE_PROJECT_NAME", PurePath(self._folder.absolute(".")).name)
+        converted = convert.convert(
+            self.root,
+            self._environment,
+            self._load,
+            to_node_name(name) or "compose",
+            missing=missing,
+            paths=self._places,
+            taken=self._taken,
+        )
+        if converted.builds and not self._facts.can_build:
+            faults += (build.where.fault(_NOT_BUILT) for build in converted.builds.values())
+        missing.report()
+        self.asks = [
+            ask.fault._replace(text=ask.fault.text.replace(" NODE ", f" {self._node} "))
+            for ask in converted.asks
+            if ask.right not in self._allowed
+        ]
+        faults += self.asks
+        self._spare = converted.spare
+        self.unlent = [*self._unlent(converted.root)]
+        if self.unlent:
+            paths = few([fault.text for fault in self.unlent], _NAMED)
+            several = f"and others are lent by no node ({paths}):  --without devices  leaves them out"
+            notice = several if self.unlent[1:] else "is lent by no node:  --without devices  leaves it out"
+            lost.append(self.unlent[0]._replace(text=notice))
+        return converted._replace(lost=lost + converted.lost, faults=faults + converted.faults)
+
+    def _load(self, path: str, is_raw: bool) -> Mapping[str, str]:
+        """Return the variables of an ``env_file``, which is read once for all services."""
+        if (path, is_raw) not in self._loaded:
+            self._loaded[path, is_raw] = self.variables(path, self._environment, is_raw=is_raw)
+        return self._loaded[path, is_raw]
+
+    def _unlent(self, root: Value) -> Iterator[Fault]:
+        """Yield the devices that no node lends, unless there is no node yet."""
+        entries = [
+            entry
+            for workload in parts_of(parts_of(root).get("workloads")).values()
+            for entry in items_of(parts_of(workload).get("devices"))
+        ]
+        if not entries or not self._facts.nodes:
+            return
+        lent = [device for node in self._facts.nodes for device in node.profile.devices]
+        for entry in entries:
+            source = asked(text_of(entry)).source
+            if not any(find_lent(lent, name) for name in (source, name_of(source)) if name):
+                yield entry.fault(source)
+
+    def _taken(self, app: str) -> Taken:
+        """Return the published ports of all workloads that are not of an application."""
+        return {
+            (port.publish, port.is_udp): workload.name
+            for workload in self._facts.workloads
+            for port in workload.spec.ports
+            if port.publish and workload.spec.app != app
+        }
+
+    @functools.cached_property
+    def _allowed(self) -> frozenset[str]:
+        """Return what the owner of any node allows."""
+        return frozenset(right for node in self._facts.nodes for right in node.capabilities)
+
+    @property
+    def _node(self) -> str:
+        """Return the name of the only node, or what stands for one of several."""
+        return self._facts.nodes[0].name if len(self._facts.nodes) == 1 else "NODE"
+
+    def values_of(self, secrets: Mapping[str, Value], faults: list[Fault]) -> dict[str, bytes]:
+        """Return the values of secrets from their files and variables; add to ``faults`` what has none."""
+        values = {}
+        for name, secret in secrets.items():
+            try:
+                values[name] = self._value_of(secret)
+            except ValueError as fault:
+                faults.append(secret.fault(str(fault)))
+        return values
+
+    def _value_of(self, secret: Value) -> bytes:
+        """Return the value of a secret.
+
+        Raises:
+            ValueError: Why it has none; the message has nothing of the value.
+        """
+        parts = parts_of(secret)
+        path, variable = (text_of(parts.get(name)) for name in ("file", "environment"))
+        if variable:
+            if variable not in self._environment:
+                raise ValueError(f"the variable {variable} is not set")
+            value, source = self._environment[variable].encode(), f"the variable {variable}"
+        else:
+            source = f"the file {path}"
+            self.named.append(path)
+            try:
+                value = self._folder.read(path, MOST_SECRET + 1)
+            except OSError as fault:
+                raise ValueError(f"{source} cannot be read: {(fault.strerror or '').lower()}") from None
+        if not 0 < len(value) <= MOST_SECRET:
+            raise ValueError(f"{source} {'has too much for a secret' if value else 'is empty'}")
+        return value
+
+    def leave_out(self, faults: Iterable[Fault], keys: Collection[str]) -> bool:
+        """Leave refused values of some keys out of the project; return whether there were any."""
+        self.root, notices = refusals.leave_out(self.root, faults, keys, self._spare)
+        self._lost += notices
+        return bool(notices)
+
+    def leave_out_lenient(self, faults: Iterable[Fault]) -> bool:
+        """Leave out refused values that stop no deployment; return whether there were any."""
+        self.root, notices = leniency.leave_out(self.root, faults)
+        self._lost += notices
+        return bool(notices)
+
+    def refused_keys(self, faults: Iterable[Fault]) -> tuple[list[str], bool]:
+        """Return the refused keys without which the project may run, and whether these are all faults."""
+        return refusals.refused_keys(self.root, faults, self._spare)

@@ -1,0 +1,158 @@
+"""Turns deploy files, Compose projects and manifests of Kubernetes into a bundle of requests. Pure.
+
+It reads neither disk nor environment nor cluster: it is given ``files.py``, variables and ``facts.py``.
+A Compose project first becomes a deploy file (``compose/project.py``), and that becomes workloads
+(``deploy/workloads.py``). Manifests become workloads in ``kubernetes/deployments.py``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.errors import usage_error
+from swarmlet.manifests import document
+from swarmlet.manifests.budget import Budget, TooLargeError
+from swarmlet.manifests.bundle import Bundle, Droppable, Format
+from swarmlet.manifests.compose import convert
+from swarmlet.manifests.compose.merge import TAGS
+from swarmlet.manifests.compose.project import Project
+from swarmlet.manifests.deploy import scripts, sources
+from swarmlet.manifests.deploy.workloads import count_workloads, parse_workloads
+from swarmlet.manifests.document import Fault, FaultyError, Value
+from swarmlet.manifests.facts import Facts
+from swarmlet.manifests.files import Files, Folder
+from swarmlet.manifests.kubernetes.detection import any_manifest
+from swarmlet.manifests.options import LoadOptions
+from swarmlet.manifests.uploads import UploadList
+from swarmlet.manifests.values import parts_of, text_of
+from swarmlet.model.requests import DeployRequest, Placing
+
+
+def load(files: Files, environment: Mapping[str, str], facts: Facts, options: LoadOptions) -> Bundle:
+    """Return what files ask for, or their faults.
+
+    Args:
+        files: The files, and the folder with what they name.
+        environment: The variables of a Compose project, which go before those of its ``.env``.
+        facts: The cluster.
+        options: What the user says besides.
+
+    Raises:
+        SwarmletError: ``SWL-400`` for an option that does not fit the files.
+    """
+    is_kubernetes = not files.is_found and any_manifest(files.contents.values())
+    empty = Bundle(Format.KUBERNETES if is_kubernetes else Format.DEPLOY_FILE, UploadList(files.folder))
+    try:
+        if is_kubernetes:
+            return _from_manifests(files, facts, options)
+        return _from_first_file(files, environment, facts, options)
+    except FaultyError as unreadable:
+        return empty._replace(faults=[unreadable.fault])
+    except TooLargeError as excess:
+        fault = Fault(excess.line or 1, excess.path[:200], str(excess))
+        return empty._replace(faults=[fault], is_too_large=True)
+
+
+def _from_first_file(
+    files: Files, environment: Mapping[str, str], facts: Facts, options: LoadOptions
+) -> Bundle:
+    """Return the bundle of a deploy file or a Compose project, whichever the first file is."""
+    named = {"namespace": options.namespace, "together": options.together, "spread": options.spread}
+    if option := next(filter(named.get, named), None):
+        raise usage_error(f"--{option} is for manifests of Kubernetes, and none is named", "leave it out")
+    path, budget = files.paths[0], Budget()
+    name = files.shown(path)
+    root, faults = _read(files.contents[path], "" if path == "-" else path, budget)
+    if convert.is_compose(root):
+        project = Project(files, (root, faults), budget, environment, facts, adopts=options.adopt)
+        return _from_compose(project, files, options)
+    if options.adopt:
+        raise usage_error(f"--adopt is for Compose files, and {name} is none", f"stratoswarm deploy {path}")
+    if len(files.paths) > 1:
+        detail = f"{path} is no Compose file, and no other file can lie over it"
+        raise usage_error(detail, f"stratoswarm deploy {path}")
+    count_workloads(parts_of(parts_of(root).get("workloads")).values(), Budget(), ("files", "volumes"))
+    bundle = _from_deploy_file(root, faults, files.folder, prune=options.prune)
+    if options.prune and not (bundle.faults or bundle.requests[0].app):
+        detail = f"--prune ends what belongs to the same app, and {name} names none"
+        raise usage_error(detail, "write  app: NAME  at the top of the file")
+    return bundle
+
+
+def _read(data: bytes, name: str, budget: Budget) -> tuple[Value, list[Fault]]:
+    """Return what a deploy file or a Compose file holds, and its faults; only Compose has tags."""
+    root, faults = document.read(data, name, budget=budget)
+    return document.read(data, name, TAGS) if faults and convert.is_compose(root) else (root, faults)
+
+
+def _from_deploy_file(root: Value, faults: list[Fault], folder: Folder, *, prune: bool) -> Bundle:
+    uploads = UploadList(folder)
+    root, needed, unfit = scripts.prepared(root, folder.has)
+    root, unread = sources.resolved(root, uploads)
+    deployment, invalid = parse_workloads(root)
+    request = DeployRequest(workloads=deployment.workloads, app=deployment.app, prune=prune)
+    faults = [*faults, *unfit, *unread, *invalid]
+    return Bundle(Format.DEPLOY_FILE, uploads, (request,), requirements=needed, faults=faults)
+
+
+def _from_compose(project: Project, files: Files, options: LoadOptions) -> Bundle:
+    converted = _converted(project, files.folder, options.without)
+    secrets = project.values_of(converted.secrets, converted.faults)
+    bundle = _from_deploy_file(converted.root, converted.faults, files.folder, prune=options.prune)
+    is_together = options.adopt or text_of(parts_of(project.root).get("x-together")).lower() == "true"
+    placing = Placing.TOGETHER if is_together else Placing.FITTING
+    name = files.shown(files.paths[0])
+    return bundle._replace(
+        format=Format.COMPOSE,
+        requests=(replace(bundle.requests[0], app_volumes=converted.volumes or UNSET, compose=placing),),
+        secrets=secrets,
+        builds=converted.builds,
+        warnings=[f"{notice.place(name)} {notice.text}" for notice in convert.grouped(converted.lost)],
+        droppable=_droppable(project, bundle.faults) if bundle.faults else Droppable(),
+        compose_files=project.paths,
+        included=project.named,
+    )
+
+
+def _converted(project: Project, folder: Folder, without: Collection[str]) -> convert.Converted:
+    """Return the deploy file that a Compose project stands for, without refused values of some keys."""
+    while True:
+        converted = project.converted()
+        root, unread = sources.resolved(converted.root, UploadList(folder))
+        _, invalid = parse_workloads(root)
+        faults = [*converted.faults, *unread, *invalid]
+        if not (project.leave_out([*faults, *project.unlent], without) or project.leave_out_lenient(faults)):
+            return converted
+
+
+def _droppable(project: Project, faults: Collection[Fault]) -> Droppable:
+    keys, is_all = project.refused_keys(faults)
+    if not keys:
+        return Droppable()
+    forbidden, _ = project.refused_keys([fault for fault in faults if fault not in project.asks])
+    return Droppable(keys, forbidden, is_all)
+
+
+def _from_manifests(files: Files, facts: Facts, options: LoadOptions) -> Bundle:
+    from swarmlet.manifests.kubernetes.deployments import Manifests  # noqa: PLC0415 - for manifests alone
+
+    if options.adopt:
+        raise usage_error("--adopt is for Compose files, and these are manifests", "leave it out")
+    manifests = Manifests({files.shown(path): data for path, data in files.contents.items()}, facts, options)
+    uploads, name = UploadList(files.folder), files.shown(files.paths[0])
+    for content in manifests.contents:
+        uploads.add(content)
+    notices = () if manifests.faults else manifests.notices
+    return Bundle(
+        Format.KUBERNETES,
+        uploads,
+        tuple(manifests.requests),
+        manifests.secrets,
+        warnings=[f"{notice.place(name)}: {notice.text}" for notice in notices],
+        faults=manifests.faults,
+        droppable=Droppable(manifests.optional, manifests.optional, manifests.is_all_optional),
+        manifests=manifests,
+    )

@@ -1,0 +1,138 @@
+"""The loader knows what it is given, and nothing of the machine that it runs on."""
+
+from __future__ import annotations
+
+import ast
+import errno
+import hashlib
+import posixpath
+from pathlib import Path
+
+import pytest
+
+from swarmlet import manifests
+from swarmlet.manifests.bundle import Bundle, Format
+from swarmlet.manifests.compose.mounts import NoPaths
+from swarmlet.manifests.files import Files
+from swarmlet.manifests.loader import load
+from swarmlet.manifests.options import LoadOptions
+from swarmlet.model.spec import File
+
+WEB = "services: {web: {image: web, %s}}\n"
+
+
+class Texts(NoPaths):
+    """A folder of texts in memory."""
+
+    typed, current = "", "/shop"
+
+    def __init__(self, texts: dict[str, str]) -> None:
+        self._texts = {self.absolute(name): text.encode() for name, text in texts.items()}
+
+    def absolute(self, path: str) -> str:
+        return posixpath.normpath(posixpath.join(self.current, path))
+
+    def relative(self, path: str) -> str:
+        return path
+
+    def has(self, path: str) -> bool:
+        return self.absolute(path) in self._texts
+
+    is_file = has
+
+    def read(self, path: str, most: int) -> bytes:
+        if not self.has(path):
+            raise FileNotFoundError(errno.ENOENT, "Not pasted")
+        return self._texts[self.absolute(path)][:most]
+
+    def measure(self, path: str, target: str) -> File:
+        if not self.has(path):
+            raise ValueError(f"{path}: not pasted")
+        data = self._texts[self.absolute(path)]
+        return File(path=target, digest=hashlib.sha256(data).hexdigest(), size=len(data))
+
+
+class EmptyCluster:
+    nodes = workloads = running = all_workloads = volumes = folders = secrets = ()
+    can_build = False
+
+    def objects(self, namespace: str, *, prune: bool) -> list[dict[str, object]]:
+        return []
+
+
+def loaded(text: str, others: dict[str, str] | None = None, **environment: str) -> Bundle:
+    files = Files(["compose.yaml"], {"compose.yaml": text.encode()}, Texts(others or {}))
+    return load(files, environment, EmptyCluster(), LoadOptions())
+
+
+@pytest.fixture(autouse=True)
+def _on_a_machine_with_secrets(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    Path(".env").write_text("KEY=private")
+    Path("compose.override.yaml").write_text(WEB % "user: private")
+
+
+def test_a_text_gets_no_variable_of_this_machine() -> None:
+    bundle = loaded(WEB % "environment: ['A=${HOME}', 'B=${KEY}', PATH]")
+    (web,) = bundle.requests[0].workloads
+    assert (web.env, web.user, bundle.faults) == ({"A": "", "B": ""}, None, [])
+    assert "would set HOME, KEY" in bundle.warnings[0].replace(" and ", ", ")
+
+
+@pytest.mark.parametrize("path", ["/etc/hostname", "~/.env", ".env"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        WEB % "env_file: FILE",
+        WEB % "extends: {file: FILE, service: web}",
+        WEB % "configs: [c]" + "configs: {c: {file: FILE}}",
+        WEB % "secrets: [s]" + "secrets: {s: {file: FILE}}",
+        "include: [FILE]",
+        "workloads: {web: {command: [cat], files: {x: FILE}}}",
+    ],
+)
+def test_a_text_gets_no_file_of_this_machine(text: str, path: str) -> None:
+    bundle = loaded(text.replace("FILE", path))
+    assert any("not pasted" in fault.text or "there is no .env" in fault.text for fault in bundle.faults)
+    assert (bundle.secrets, bundle.uploads.paths) == ({}, {})
+
+
+def test_a_compose_project_is_made_of_the_texts_and_variables_that_are_given() -> None:
+    text = WEB % "environment: {A: $A, B: $B}, secrets: [s], configs: [c, d]" + (
+        "secrets: {s: {file: key}}\nconfigs: {c: {content: hello}, d: {file: page}}"
+    )
+    others = {".env": "A=file\nB=file", "key": "k", "page": "p", "compose.override.yaml": WEB % "user: me"}
+    bundle = loaded(text, others, B="given")
+    (request,) = bundle.requests
+    (web,) = request.workloads
+    assert (bundle.format, request.app, web.user) == (Format.COMPOSE, "shop", "me")
+    assert web.env == {"A": "file", "B": "given"}
+    assert [*bundle.secrets.values(), *bundle.uploads.contents.values()] == [b"k", b"hello"]
+    assert {file.digest for file in web.files} == {*bundle.uploads.contents, bundle.uploads.paths["page"]}
+
+
+def test_a_build_is_refused_where_nothing_builds() -> None:
+    (fault,) = loaded("services: {web: {build: .}}").faults
+    assert "no container engine here can build it" in fault.text
+
+
+def test_manifests_become_a_request_for_each_namespace() -> None:
+    pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: a, namespace: %s}\nspec: {containers: [{image: a}]}\n"
+    bundle = loaded(f"{pod % 'one'}---\n{pod % 'two'}")
+    assert (bundle.format, [request.app for request in bundle.requests]) == (
+        Format.KUBERNETES,
+        ["one", "two"],
+    )
+
+
+def test_the_loader_imports_nothing_that_reaches_the_machine() -> None:
+    imported = set[str]()
+    for path in Path(manifests.__file__).parent.rglob("*.py"):
+        for node in ast.walk(ast.parse(path.read_text())):
+            if isinstance(node, ast.Import):
+                imported |= {alias.name for alias in node.names}
+            elif isinstance(node, ast.ImportFrom):
+                imported |= {f"{node.module}.{alias.name}" for alias in node.names}
+    tops = {name.partition(".")[0] for name in imported - {"pathlib.PurePath"}}
+    assert not tops & {"os", "pathlib", "io", "sys", "glob", "shutil", "socket", "subprocess", "tempfile"}
