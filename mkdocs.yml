@@ -40,6 +40,7 @@ nav:
       - Secrets: docs/secrets.md
       - Output, exec and cp: docs/inspecting.md
       - Application backups: docs/backups.md
+      - Python library: docs/library.md
   - Operate:
       - Users: docs/remote.md
       - Several coordinators: docs/coordinators.md
