@@ -42,7 +42,10 @@ def _run(words: list[str]) -> int:
             return int(args.run(args, render))
         from swarmlet.cli.admin.contexts import api_of  # noqa: PLC0415 - loads what speaks HTTP
 
-        return int(args.run(args, api_of(args, render.say), render))
+        try:
+            return int(args.run(args, api_of(args, render.say), render))
+        finally:
+            render.end_output()
     except SwarmletError as failure:
         if args.debug:
             raise

@@ -109,6 +109,13 @@ class Renderer:
             data = self._filters[aside].feed(data)
         (self.raw_aside if aside else self.raw)(data)
 
+    def end_output(self) -> None:
+        """Take back a colour that a workload's output has left on the terminal."""
+        for aside, colours in self._filters.items():
+            if colours.is_coloured:
+                with contextlib.suppress(OSError, ReaderGoneError):
+                    self.output(_RESET.encode(), aside=aside)
+
     def raw(self, data: bytes) -> None:
         """Write bytes to stdout as they are (a workload's output); raises as :meth:`out`."""
         try:

@@ -25,6 +25,7 @@ from tests.fakes.api import FakeApi
         (b"a\x1b]0;title\x07b\x1b]52;c;eA==\x1b\\c", b"abc"),
         (b"a\x1b[2J\x1b[6n\x1b[?1049h\x1b[>4;2m\x1bc\x1bP$q\x1b\\\x07\x0eb", b"ab"),
         (b"\xc2\x9b2J \x9b2J", "2J \ufffd2J".encode()),
+        (b"\x1b[8ma\x1b[1;08;38;5;8;48;2;8;8;8;8mb", b"\x1b[28ma\x1b[1;28;38;5;8;48;2;8;8;8;28mb"),
         (b"\x1b]0;never ends\nnext", b"0;never ends\nnext"),
     ],
 )
@@ -45,6 +46,8 @@ def test_only_a_terminal_gets_less(capsysbinary, monkeypatch, is_terminal: bool,
     for part in (b"\x1b[3", b"1m\x1b", b"[2J" if is_terminal else b"[2J\xff"):
         render.output(part)
     assert capsysbinary.readouterr().out == shown
+    render.end_output()
+    assert capsysbinary.readouterr().out == (b"\x1b[0m" if is_terminal else b"")
 
 
 @pytest.mark.parametrize("words", [["--previous"], [], ["--timestamps"]])
