@@ -25,8 +25,10 @@ _MARKS: Final = (
 SPACES: Final = "\xa0\u1680\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
 #: Characters without a width, from the web and right-to-left languages; not the joiners, which emoji need.
 INVISIBLE: Final = "\xad\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\ufeff"
+#: Both kinds, which only look like white space or like nothing.
+PASTED_BLANKS: Final = SPACES + INVISIBLE
 #: All that is trimmed.
-_BLANKS: Final = f"{SPACES}{INVISIBLE}\x85\u180e\u200c\u200d\u2028\u2029" + "".join(
+_BLANKS: Final = f"{PASTED_BLANKS}\x85\u180e\u200c\u200d\u2028\u2029" + "".join(
     map(chr, (*range(0x09, 0x0E), *range(0x1C, 0x21), *range(0x2061, 0x206A)))
 )
 #: Marks that can form a pair, straight ones first: of several languages, and of full width.
@@ -35,12 +37,13 @@ SINGLE_MARKS: Final = "'\u2018\u2019\u201a\u201b\u2032\uff07"
 #: What word processors make of hyphens.
 DASHES: Final = "\u2010\u2011\u2012\u2013\u2014\u2212"
 #: The start of a comment in a file of variables, for programs that support comments there.
-_COMMENT: Final = r"(?:\A|\s)#"
+_COMMENT: Final = r"\s#"
 _BESIDE: Final = f"[{_BLANKS.replace(chr(10), '')}]*"
 #: ``name = value`` in a configuration file.
 _SETTING: Final = rf"(?m)^{_BESIDE}([\w.-]+){_BESIDE}=(.*)$"
 #: The start and end of code on a page of documentation.
-_FENCE: Final = r"(?m)^\s*```\w*\s*$"
+FENCE: Final = "(```+|~~~+)"
+_FENCE_LINE: Final = rf"(?m)^\s*{FENCE}\w*\s*$"
 
 
 class UnclearError(ValueError):
@@ -86,6 +89,11 @@ def trimmed(text: str) -> str:
     return text.strip(_BLANKS)
 
 
+def uncommented(text: str) -> str:
+    """Return a trimmed text without its comment, which begins with ``#`` after white space."""
+    return trimmed(re.split(_COMMENT, text, maxsplit=1)[0])
+
+
 def value_of(text: str, *, may_comment: bool = False) -> str:
     """Return a written value without its quotation marks, spaces and comment.
 
@@ -99,7 +107,7 @@ def value_of(text: str, *, may_comment: bool = False) -> str:
     text = trimmed(text)
     marks = marks_of(text[:1])
     if not marks:
-        text = trimmed(re.split(_COMMENT, text, maxsplit=1)[0]) if may_comment else text
+        text = uncommented(f" {text}") if may_comment else text
         if marks_of(text[-1:]):
             raise UnclearError("has no opening quotation mark")
         return text
@@ -119,7 +127,7 @@ def unbent(text: str) -> str:
 
 def has_comment(text: str) -> bool:
     """Return whether an unquoted value may end in a comment, or contain ``#``."""
-    return not marks_of(trimmed(text)[:1]) and re.search(_COMMENT, text) is not None
+    return not marks_of(trimmed(text)[:1]) and re.search(_COMMENT, f" {text}") is not None
 
 
 def straightened(table: str) -> str:
@@ -128,7 +136,7 @@ def straightened(table: str) -> str:
     The marks around code on a page of documentation are removed.
     """
     return re.sub(
-        _SETTING, lambda match: f"{match[1]} = {_straight(trimmed(match[2]))}", re.sub(_FENCE, "", table)
+        _SETTING, lambda match: f"{match[1]} = {_straight(trimmed(match[2]))}", re.sub(_FENCE_LINE, "", table)
     )
 
 

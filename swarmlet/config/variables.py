@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from swarmlet.config.text_decoding import UnclearError, is_bent, marks_of, trimmed, unbent
+from swarmlet.config.text_decoding import UnclearError, is_bent, marks_of, trimmed, unbent, uncommented
 
 #: The prefixes of names in shells: those of Unix, PowerShell, and Windows' old one.
 _EXPORT: Final = re.compile(r"\A(?:export\s+|\$env:|set\s+)", re.IGNORECASE)
@@ -33,7 +33,7 @@ def variables_of(text: str, environment: Mapping[str, str]) -> dict[str, str]:
         if not trimmed(line) or trimmed(line).startswith("#"):
             continue
         name, equals, value = line.partition("=")
-        alone = _EXPORT.sub("", _uncommented(line))
+        alone = _EXPORT.sub("", uncommented(line))
         name = unbent(_EXPORT.sub("", trimmed(name)))
         if re.fullmatch(NAME, alone):
             variables |= {alone: environment[alone]} if alone in environment else {}
@@ -42,12 +42,8 @@ def variables_of(text: str, environment: Mapping[str, str]) -> dict[str, str]:
         elif marks_of(trimmed(value)[:1]):
             variables[name] = _quoted(trimmed(value), number, lines)
         else:
-            variables[name] = _uncommented(value)
+            variables[name] = uncommented(value)
     return variables
-
-
-def _uncommented(text: str) -> str:
-    return trimmed(re.split(r"\s#", text, maxsplit=1)[0])
 
 
 def _quoted(value: str, number: int, lines: Iterator[tuple[int, str]]) -> str:

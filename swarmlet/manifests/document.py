@@ -99,11 +99,21 @@ class Line(int):
 
 
 class Fault(NamedTuple):
-    """What is wrong with a file, and where: a line from 1 on, and a path such as ``workloads.web.env``."""
+    """What is wrong with a file, and where: a line from 1 on, and a path such as ``workloads.web.env``.
+
+    ``word`` is the name of the value with its first word, if they have characters beyond ASCII.
+    """
 
     line: int
     path: str
     text: str
+    word: str = ""
+
+    def refusal(self) -> str:
+        """Return the text for a refusal; it names a character that only looks like one of ASCII."""
+        character = pasted.look_alike_in(self.word)
+        is_new = character and character not in self.text
+        return f"{self.text}; it has {character}: type it anew" if is_new else self.text
 
     def place(self, name: str) -> str:
         """Return the file, line and path; the file is ``name`` unless the line has another."""
@@ -136,12 +146,10 @@ class Value(NamedTuple):
     tag: str = ""
 
     def fault(self, text: str) -> Fault:
-        """Return a fault of this value; it names a look-alike in the value's name, or in its first word."""
-        word = self.content.partition(" ")[0] if isinstance(self.content, str) else ""
-        character = pasted.look_alike_in(self.path.rpartition(".")[2] + word)
-        if character and character not in text:
-            text += f"; it has {character}: type it anew"
-        return Fault(self.line, self.path, text)
+        """Return a fault of this value, or a notice about it."""
+        first = self.content.partition(" ")[0] if isinstance(self.content, str) else ""
+        word = self.path.rpartition(".")[2] + first
+        return Fault(self.line, self.path, text, "" if word.isascii() else word)
 
 
 def read(

@@ -10,23 +10,32 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Callable, Iterable
+from functools import cache
 from typing import Final, NamedTuple
 
-from swarmlet.config.text_decoding import DASHES, DOUBLE_MARKS, INVISIBLE, SINGLE_MARKS, SPACES, marks_of
+from swarmlet.config.text_decoding import (
+    DASHES,
+    DOUBLE_MARKS,
+    FENCE,
+    INVISIBLE,
+    PASTED_BLANKS,
+    SINGLE_MARKS,
+    SPACES,
+    marks_of,
+)
 
 _BULLETS: Final = f"{DASHES}\u2022"
-_BLANKS: Final = SPACES + INVISIBLE
 _TYPOGRAPHIC: Final = DOUBLE_MARKS[1:] + SINGLE_MARKS[1:]
 _PLAIN_BLANKS: Final = str.maketrans(dict.fromkeys(SPACES, " ") | dict.fromkeys(INVISIBLE, ""))
 
 #: What YAML counts as the end of a line.
 _BREAK: Final = "[\n\x85\u2028\u2029]"
 #: The indentation of a line, with the hyphens of lists, a name, and the blanks before its value.
-_SYNTAX: Final = rf"(?:[ {_BLANKS}]|[-{_BULLETS}](?=[ {SPACES}]))*+(?:[\w.-]++:[ {_BLANKS}]*+)?"
+_SYNTAX: Final = rf"(?:[ {PASTED_BLANKS}]|[-{_BULLETS}](?=[ {SPACES}]))*+(?:[\w.-]++:[ {PASTED_BLANKS}]*+)?"
 _BULLET: Final = rf"(?m)^( *)[{_BULLETS}] "
 #: The parts of a command that a shell takes as they are.
 _QUOTED: Final = r""""(?:[^"\\]|\\.)*+"|'[^']*+'|\\."""
-_FENCED: Final = r"(?s)\A(\s*)(```+|~~~+)[\w ]*+(\n.*\n)\2\s*\Z"
+_FENCED: Final = rf"(?s)\A(\s*){FENCE}[\w ]*+(\n.*\n)\2\s*\Z"
 #: How files begin that people save in place of the one that they saw, and what they are.
 _OTHER_FILES: Final = (
     (
@@ -60,7 +69,7 @@ _OTHER_FILES: Final = (
 #: What chats, mails, terminals and Git leave in a file, each with its mend.
 _LEFTOVERS: Final = (
     (r"^<{7} ", "a conflict of Git: keep one side, without the lines of <<<<<<<, ======= and >>>>>>>"),
-    (r"^(```|~~~)", "a mark of Markdown: keep only the lines between the marks"),
+    (f"^{FENCE}", "a mark of Markdown: keep only the lines between the marks"),
     (r"\A\s*(\S+@\S+ ?[$#%]|\$) \w", "a command of a terminal: remove the line"),
     (r"\A\s*>(?= |$)", "a quotation in a mail: remove the > before each line"),
     (r"(: |- )&(quot|#39|#x27);", "an escape of a web page, such as &quot;: download the raw file"),
@@ -104,12 +113,14 @@ def restored_yaml(text: str, scan: Scanner) -> str:
     if text.isascii():
         return text
     plain = re.sub(_BULLET, r"\1- ", text.translate(_PLAIN_BLANKS))
-    if plain != text and _has_odd_syntax(text, (*scan(text), *scan(plain))):
+    scalars = cache(lambda version: tuple(scan(version)))
+    odd = _odd_lines(text) if plain != text else set()
+    if odd and _is_outside_texts(odd, (*scalars(text), *scalars(plain))):
         text = plain  # what changed the indentation changed the spaces in values too
-    if not re.search(f"[{_BLANKS}{_TYPOGRAPHIC}]", text):
+    if not re.search(f"[{PASTED_BLANKS}{_TYPOGRAPHIC}]", text):
         return text
     parts, at = list[str](), 0
-    for scalar in scan(text):
+    for scalar in scalars(text):
         if scalar.is_plain and scalar.start >= at:
             value, end = _restored_scalar(text, scalar.start, scalar.end)
             parts += (text[at : scalar.start], value)
@@ -117,12 +128,17 @@ def restored_yaml(text: str, scan: Scanner) -> str:
     return "".join((*parts, text[at:]))
 
 
-def _has_odd_syntax(text: str, scalars: Iterable[Scalar]) -> bool:
-    """Return whether a line that continues no text has a look-alike before its value."""
-    inside = {line for scalar in scalars if not scalar.is_plain for line in scalar.further_lines}
-    lines = (line for number, line in enumerate(re.split(_BREAK, text)) if number not in inside)
-    beginnings = (re.match(_SYNTAX, line) for line in lines if not line.isascii())
-    return any(beginning and re.search(f"[{_BLANKS}{_BULLETS}]", beginning[0]) for beginning in beginnings)
+def _odd_lines(text: str) -> set[int]:
+    """Return the lines that have a look-alike before their value."""
+    lines = ((number, line) for number, line in enumerate(re.split(_BREAK, text)) if not line.isascii())
+    beginnings = ((number, re.match(_SYNTAX, line)) for number, line in lines)
+    odd = f"[{PASTED_BLANKS}{_BULLETS}]"
+    return {number for number, beginning in beginnings if beginning and re.search(odd, beginning[0])}
+
+
+def _is_outside_texts(lines: set[int], scalars: Iterable[Scalar]) -> bool:
+    """Return whether one of some lines continues no text."""
+    return bool(lines - {line for scalar in scalars if not scalar.is_plain for line in scalar.further_lines})
 
 
 def _restored_scalar(text: str, start: int, end: int) -> tuple[str, int]:
@@ -130,10 +146,10 @@ def _restored_scalar(text: str, start: int, end: int) -> tuple[str, int]:
 
     A pair of typographic marks may end behind the scalar, which ends at a comma or a comment.
     """
-    value, marks = text[start:end].strip(_BLANKS), marks_of(text[start])
+    value, marks = text[start:end].strip(PASTED_BLANKS), marks_of(text[start])
     if text.startswith(":", end):  # a name, into which a web page has put a place to break the line
         value = re.sub(f"[{INVISIBLE}]", "", value)
-    closed = rf"([^{marks}\n]*+)[{marks}](?=[ {_BLANKS}]*+(?:[:,\]}}#\n]|\Z))"
+    closed = rf"([^{marks}\n]*+)[{marks}](?=[ {PASTED_BLANKS}]*+(?:[:,\]}}#\n]|\Z))"
     pair = re.compile(closed).match(text, start + 1) if marks else None
     if pair is None or pair.end() < start + len(value):
         return value, end
@@ -156,7 +172,7 @@ def restored_command(command: str) -> str:
             return f"{mark}{part[1][1:-1]}{mark}"
         return part[0].translate(_PLAIN_BLANKS) if len(part[0]) == 1 else part[0]
 
-    return re.sub(f"({quoted})|{_QUOTED}|[{_BLANKS}]", restored, command)
+    return re.sub(f"({quoted})|{_QUOTED}|[{PASTED_BLANKS}]", restored, command)
 
 
 def dashed_option(command: str) -> str:
@@ -172,5 +188,5 @@ def web_escape(command: str) -> str:
 
 def look_alike_in(line: str) -> str:
     """Return the name of the first character in a line that only looks like one of ASCII; else nothing."""
-    found = re.search(f"[{_BLANKS}{_TYPOGRAPHIC}{DASHES}\uff1a\uff0c]", line)
+    found = re.search(f"[{PASTED_BLANKS}{_TYPOGRAPHIC}{DASHES}\uff1a\uff0c]", line)
     return "" if found is None else f"U+{ord(found[0]):04X} ({unicodedata.name(found[0]).lower()})"

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import math
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
@@ -76,6 +77,11 @@ def scratch_of(text: str) -> Scratch:
     sizes = {option: option[5:] for option in options if re.fullmatch(r"size=[1-9]\w*", option)}
     unkept = tuple(option for option in options if option not in sizes)
     return Scratch(path, next(reversed(sizes.values()), ""), unkept)
+
+
+def scratch_megabytes(sizes: Iterable[float]) -> int:
+    """Return the ``scratch_mb`` that holds directories in memory of these sizes in bytes."""
+    return sum(math.ceil(size / 1e6) for size in sizes)
 
 
 def folder_of(text: str) -> Folder:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import datetime as dt
 import gc
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -70,3 +72,20 @@ def test_the_fields_of_one_workload_become_its_request(api: Api) -> None:
     for wrong in ({"name": "No Name"}, {"env": {"A": object()}}, {"source": "missing"}):
         with pytest.raises(SwarmletError):
             request_of(api, {"command": ["id"], **wrong}, Lines())
+
+
+def test_planning_imports_nothing_that_only_linux_has(api: Api, world: World) -> None:
+    program = """
+import sys, types
+sys.modules.update(dict.fromkeys(["fcntl", "termios", "pwd", "grp", "resource", "swarmlet._native"]))
+from swarmlet.client.api import Api
+from swarmlet.client.deploy.options import DeployOptions
+from swarmlet.client.deploy.plan import plan
+reporter = types.SimpleNamespace(say=print, warn=print)
+for content in {"workloads": {"a": {"image": "a"}}}, {"services": {"a": {"image": "a", "volumes": ["d:/d"]}}}:
+    plan(Api(sys.argv[1]), content, DeployOptions(), reporter).preview()
+assert not {"argparse", "swarmlet.cli", "swarmlet.hardware"} & sys.modules.keys()
+"""
+    words = [sys.executable, "-c", program, str(world.cluster_dir / "admin.sock")]
+    done = subprocess.run(words, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr

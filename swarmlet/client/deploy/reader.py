@@ -164,7 +164,7 @@ def _without(given: Given, options: DeployOptions, keys: Iterable[str]) -> str:
 def _refused(name: str, faults: Iterable[Fault], hint: str) -> Exception:
     """Return the error with all faults of a file; ``hint`` says what to do."""
     in_order = sorted(set(faults), key=lambda fault: (getattr(fault.line, "file", ""), *fault))
-    problems = [f"{fault.place(name)}: {fault.text}" for fault in in_order]
+    problems = [f"{fault.place(name)}: {fault.refusal()}" for fault in in_order]
     more = [f"and {len(problems) - _MOST_PROBLEMS} more"] if len(problems) > _MOST_PROBLEMS else []
     lines = "".join(f"\n  {line}" for line in problems[:_MOST_PROBLEMS] + more)
     return error(Code.FILE_FAULTS, file=name, count=str(len(problems)), problems=lines, hint=hint)

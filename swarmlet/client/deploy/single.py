@@ -43,7 +43,9 @@ def request_of(api: Api, fields: Mapping[str, Any], reporter: Reporter) -> Submi
     given = given_files.Given({"workloads": {key: own}})
     reading = reader.read_unchecked(api, given, DeployOptions(environment={}), reporter)
     if faults := reading.bundle.faults:
-        places = ((fault.path.removeprefix(f"workloads.{key}").lstrip("."), fault.text) for fault in faults)
+        places = (
+            (fault.path.removeprefix(f"workloads.{key}").lstrip("."), fault.refusal()) for fault in faults
+        )
         problems = [f"{path}: {text}" if path else text for path, text in dict.fromkeys(places)]
         detail = f"the workload cannot run: {'; '.join(problems[:_MOST_FAULTS])}"
         raise usage_error(detail, "change that; docs/deploying.md lists every field")

@@ -36,7 +36,7 @@ class Converted(NamedTuple):
     ``secrets`` has, by their names in the cluster, the secrets whose values come from here; ``builds``, by
     workload, the images that are built here; ``asks`` what owners of devices have to allow;
     ``volumes`` the names of the volumes that belong to the whole project; ``spare`` as in
-    ``compose_volumes.Placed``.
+    ``volumes.Placed``.
     """
 
     root: Value

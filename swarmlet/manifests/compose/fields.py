@@ -102,9 +102,12 @@ class Fields:
         seconds = sum(float(number) * _SECONDS[unit] for number, unit in parts)
         return value._replace(content=f"{seconds:.3f}".rstrip("0").rstrip("."), quoted=True)
 
-    def _megabytes(self, value: Value) -> Value | None:
+    def _bytes(self, value: Value) -> float | None:
         size = in_units(text_of(value), DOCKER_BYTES)
         if size is None:
             self._refuse(value, f"{text_of(value)[:40]!r} is not a size such as 256m")
-            return None
-        return value._replace(content=str(math.ceil(size / 1e6)))
+        return size
+
+    def _megabytes(self, value: Value) -> Value | None:
+        size = self._bytes(value)
+        return None if size is None else value._replace(content=str(math.ceil(size / 1e6)))

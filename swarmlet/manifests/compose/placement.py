@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from typing import Final
+from collections.abc import Callable, Mapping
+from typing import ClassVar, Final
 
 from swarmlet.manifests.compose.fields import Fields
 from swarmlet.manifests.document import Value
@@ -111,9 +112,9 @@ class Placement(Fields):
 
     def _on_deploy(self, value: Value) -> None:
         for name, entry in parts_of(value).items():
-            convert = getattr(self, f"_deploy_{name}", None)
+            convert = self._OF_DEPLOY.get(name)
             if entry.content is not None and convert is not None:
-                convert(entry)
+                convert(self, entry)
             elif entry.content is not None:
                 self._lose_deploy(name, entry)
         if text_of(self._fields.get("mode")) == "daemon":  # never has two copies side by side
@@ -186,3 +187,23 @@ class Placement(Fields):
                 self._part("update", value, on_failure=entry._replace(content=_ORDERS[text_of(entry)]))
             else:
                 self._lose_deploy(name, entry)
+
+    #: The method for each of these keys of a service, and for each key below ``deploy``.
+    CONVERTERS: ClassVar[Mapping[str, Callable[[Placement, Value], None]]] = {
+        "cpus": _on_cpus,
+        "deploy": _on_deploy,
+        "gpus": _on_gpus,
+        "mem_limit": _on_mem_limit,
+        "pids_limit": _on_pids_limit,
+        "platform": _on_platform,
+        "restart": _on_restart,
+        "stop_grace_period": _on_stop_grace_period,
+    }
+    _OF_DEPLOY: ClassVar[Mapping[str, Callable[[Placement, Value], None]]] = {
+        "mode": _deploy_mode,
+        "placement": _deploy_placement,
+        "replicas": _deploy_replicas,
+        "resources": _deploy_resources,
+        "restart_policy": _deploy_restart_policy,
+        "update_config": _deploy_update_config,
+    }

@@ -24,7 +24,7 @@ def refused_keys(root: Value, faults: Iterable[Fault], spare: Mapping[Fault, boo
     """Return the refused keys that services can do without, and whether these are all faults.
 
     ``volumes`` is among them only if it would leave out nothing but parts of the device; ``spare`` is that of
-    ``compose_volumes.Placed``.
+    ``volumes.Placed``.
     """
     places, keys, explained = _places(faults), set[str](), set[_Place]()
     of_device = _places(spare) if all(spare.values()) else set()

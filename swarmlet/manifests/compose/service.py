@@ -9,9 +9,9 @@ from __future__ import annotations
 import posixpath
 import re
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Final
+from typing import ClassVar, Final
 
 from swarmlet.manifests.compose import networks as compose_networks
 from swarmlet.manifests.compose.devices import device_of, is_read_only
@@ -20,7 +20,7 @@ from swarmlet.manifests.compose.placement import Placement
 from swarmlet.manifests.compose.ports import at_address, distinct
 from swarmlet.manifests.compose.secrets import secrets_of
 from swarmlet.manifests.document import Value, spend_on
-from swarmlet.manifests.short_forms import OPEN_SCRATCH, scratch_of
+from swarmlet.manifests.short_forms import OPEN_SCRATCH, scratch_megabytes, scratch_of
 from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
 from swarmlet.model.names import few
 from swarmlet.model.pulls import PULL
@@ -73,7 +73,7 @@ class Service(Placement):
         """Begin with nothing; ``ends`` says that another service waits for its end."""
         super().__init__(service, context, ends=ends)
         self._name = name
-        self._scratch_mb = 0
+        self._scratch_sizes: list[float] = []
         #: Further names under which services find each other, by service.
         self.names: defaultdict[str, list[str]] = defaultdict(list)
         #: The services that have to come first, each with how far.
@@ -98,7 +98,6 @@ class Service(Placement):
         if "env_file" in keys_filled or "environment" in keys_filled:
             self._environment(keys_filled.pop("env_file", None), keys_filled.pop("environment", None))
         for name, value in keys_filled.items():
-            convert = getattr(self, f"_on_{name}", None)
             if value.content is None or name in _SILENT or (name.startswith("x-") and name not in _AS_IT_IS):
                 continue
             if name == "build" and is_pulled:
@@ -107,8 +106,8 @@ class Service(Placement):
                 self._refuse(value, _REFUSED[name])
             elif name in _AS_IT_IS:
                 self._fields[_AS_IT_IS[name]] = value
-            elif convert is not None:
-                convert(value)
+            elif name in self._CONVERTERS:
+                self._CONVERTERS[name](self, value)
             else:
                 self._lose(value)
         self._settle_restart()
@@ -222,9 +221,9 @@ class Service(Placement):
         self._fields["scratch"] = scratch._replace(content=[*items_of(scratch), *paths])
 
     def _add_scratch_size(self, value: Value) -> None:
-        if size := self._megabytes(value):
-            self._scratch_mb += int(text_of(size))
-            self._part("container", value, scratch_mb=str(self._scratch_mb))
+        if (size := self._bytes(value)) is not None:
+            self._scratch_sizes.append(size)
+            self._part("container", value, scratch_mb=str(scratch_megabytes(self._scratch_sizes)))
 
     def _on_volumes(self, value: Value) -> None:
         """Keep the entries for ``volumes.py``, which sees those of all services."""
@@ -501,8 +500,6 @@ class Service(Placement):
         else:
             self._lose(value)
 
-    _on_ipc = _on_userns_mode = _on_uts = _on_cgroup = _on_pid
-
     def _on_logging(self, value: Value) -> None:
         driver = parts_of(value).get("driver")
         if driver is not None and text_of(driver) not in {"json-file", "local", "journald"}:
@@ -517,6 +514,47 @@ class Service(Placement):
         for entry in items_of(value):
             if not text_of(entry).startswith("no-new-privileges"):
                 self._lose(entry, "the sandbox is the same for all work, and most programs run in it")
+
+    #: The method for each key of a service.
+    _CONVERTERS: ClassVar[Mapping[str, Callable[[Service, Value], None]]] = {
+        **Placement.CONVERTERS,
+        "build": _on_build,
+        "cap_add": _on_cap_add,
+        "cgroup": _on_pid,
+        "configs": _on_configs,
+        "container_name": _on_container_name,
+        "depends_on": _on_depends_on,
+        "devices": _on_devices,
+        "entrypoint": _on_entrypoint,
+        "expose": _on_expose,
+        "extra_hosts": _on_extra_hosts,
+        "group_add": _on_group_add,
+        "healthcheck": _on_healthcheck,
+        "hostname": _on_hostname,
+        "init": _on_init,
+        "ipc": _on_pid,
+        "links": _on_links,
+        "logging": _on_logging,
+        "network_mode": _on_network_mode,
+        "networks": _on_networks,
+        "pid": _on_pid,
+        "ports": _on_ports,
+        "pre_start": _on_pre_start,
+        "pull_policy": _on_pull_policy,
+        "read_only": _on_read_only,
+        "secrets": _on_secrets,
+        "security_opt": _on_security_opt,
+        "shm_size": _on_shm_size,
+        "stdin_open": _on_stdin_open,
+        "sysctls": _on_sysctls,
+        "tmpfs": _on_tmpfs,
+        "tty": _on_tty,
+        "ulimits": _on_ulimits,
+        "userns_mode": _on_pid,
+        "uts": _on_pid,
+        "volumes": _on_volumes,
+        "working_dir": _on_working_dir,
+    }
 
 
 def _capability(entry: Value) -> str:

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swarmlet.manifests import document
-from swarmlet.manifests.document import MOST_BYTES, FaultyError, Value, read
+from swarmlet.manifests.document import MOST_BYTES, Fault, FaultyError, Value, read
 
 
 def plain(value: Value) -> Any:
@@ -73,7 +73,7 @@ def test_anchors_and_merge_keys_are_filled_in_and_what_stands_there_itself_goes_
 
 def test_a_name_that_is_there_twice_is_told_with_both_lines() -> None:
     _, faults = read(b"web:\n  image: a\n  port: 1\n  image: b\n")
-    assert faults == [(4, "web.image", "it is there twice, first in line 2")]
+    assert faults == [Fault(4, "web.image", "it is there twice, first in line 2")]
 
 
 @pytest.mark.parametrize(

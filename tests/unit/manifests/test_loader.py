@@ -117,6 +117,12 @@ def test_a_build_is_refused_where_nothing_builds() -> None:
     assert "no container engine here can build it" in fault.text
 
 
+def test_a_look_alike_is_named_in_a_refusal_and_in_no_warning() -> None:
+    bundle = loaded(WEB % "domainname: a\u2013b, restart: on\u2013failure")
+    assert bundle.warnings == ["compose.yaml:1 services.web.domainname is not kept"]
+    assert bundle.faults[0].refusal().endswith("it has U+2013 (en dash): type it anew")
+
+
 def test_manifests_become_a_request_for_each_namespace() -> None:
     pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: a, namespace: %s}\nspec: {containers: [{image: a}]}\n"
     bundle = loaded(f"{pod % 'one'}---\n{pod % 'two'}")

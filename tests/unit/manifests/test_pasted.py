@@ -25,7 +25,7 @@ def plain(value: Value) -> Any:
 
 def workload(fields: str) -> Any:
     requests, faults = parse_workloads(read(f"workloads: {{web: {{{fields}}}}}".encode())[0])
-    return requests.workloads[0] if requests.workloads else [fault.text for fault in faults]
+    return requests.workloads[0] if requests.workloads else [fault.refusal() for fault in faults]
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,7 @@ import argparse
 from collections.abc import Iterable
 
 from swarmlet.cli import habits
+from swarmlet.cli.admin.workloads.open_ports import check_accepted, check_open
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
@@ -15,7 +16,7 @@ from swarmlet.client.deploy.plan import apply, plan
 from swarmlet.client.rollout import follow
 from swarmlet.errors import Code, Exit, SwarmletError
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
-from swarmlet.model.views import FINISHED, WorkloadView
+from swarmlet.model.views import FINISHED
 from swarmlet.model.workload import ends_by_itself
 from swarmlet.tokens.durations import length_of_time
 
@@ -115,7 +116,7 @@ def _report(
         return report_dry_run(view, args.output, render, tries_ports=not args.adopt)
     _show(view, args.output, render)
     if args.detach:
-        return _check_accepted(api, view.items, render)
+        return check_accepted(api, view.items, render)
     try:
         return follow_changes(view.items, api, render, limit_s)
     except KeyboardInterrupt:
@@ -184,19 +185,7 @@ def follow_changes(items: Iterable[ChangeView], api: Api, render: Renderer, limi
             render.say(f"to run it again:  stratoswarm trigger {result.item.name}")
         if result.failure is None:
             is_new = result.told.change is Change.CREATE and bool(result.item.running)
-            code = max(code, _check_open(api, result.item, render, is_new=is_new))
+            code = max(code, check_open(api, result.item, render, is_new=is_new))
     if code is Exit.DONE:
         ports.check_listening(api, changed, render)
     return code
-
-
-def _check_accepted(api: Api, changes: Iterable[ChangeView], render: Renderer) -> Exit:
-    """Report the published ports that did not open, for a deployment that is not followed."""
-    kept = (change for change in changes if change.change not in {Change.GONE, Change.REMOVE})
-    items = (api.workloads.get(change.workload_id) for change in kept)
-    return max((_check_open(api, item, render, is_new=False) for item in items), default=Exit.DONE)
-
-
-def _check_open(api: Api, item: WorkloadView, render: Renderer, *, is_new: bool) -> Exit:
-    failure = ports.not_open(api, item, render, is_new=is_new)
-    return Exit.DONE if failure is None else render.fail(failure)

@@ -8,12 +8,13 @@ from msgspec.structs import replace
 
 from swarmlet.cli import habits
 from swarmlet.cli.admin.workloads import run_options
+from swarmlet.cli.admin.workloads.open_ports import check_open
 from swarmlet.cli.admin.workloads.run_request import build_request
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.client import inputs, wait
 from swarmlet.client.api import Api
-from swarmlet.client.deploy import ports, programs
+from swarmlet.client.deploy import programs
 from swarmlet.client.shells import unreplaced
 from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.model.spec import LogsPolicy
@@ -92,33 +93,18 @@ def _submit(
     """Submit a workload, wait as long as the options ask, and return the exit code."""
     item = api.workloads.submit(request)
     if args.attach or args.wait:  # these end with the exit code of the workload
-        _check_open(api, item, render, is_new=False)
+        check_open(api, item, render, is_new=False)
+    missing = programs.unbrought_file(request)
     if args.attach:
-        item = _attached(api, item, render, limit)
-    else:
-        item = _followed(args, api, item, render, limit, may_miss_file=bool(programs.unbrought_file(request)))
-    unstarted = wait.not_started(item)
-    is_program = unstarted is not None
-    if item.state is WorkloadState.FAILED and (
-        file := programs.unbrought_file(request, is_program=is_program)
-    ):
-        render.say(programs.how_to_bring(file, is_program=is_program))
-    if unstarted is not None:
-        raise unstarted
-    if args.attach:
-        if item.state is not WorkloadState.SUCCEEDED:
-            render.say(_outcome(item))
-        return _own_code(item)
+        return _attached(api, item, request, render, limit, missing=missing)
+    item = _followed(args, api, item, render, limit, may_miss_file=bool(missing))
+    _refuse_unstarted(item, request, render)
+    _advise_of_file(item, missing, render)
     if args.wait or item.state is WorkloadState.FAILED:
         then = f"; next: {wait.why_failed(item)}" if item.state is WorkloadState.FAILED else ""
         render.say(_outcome(item) + then)
         return _own_code(item) if args.wait else Exit.FAILED
-    return _check_open(api, item, render, is_new=True)
-
-
-def _check_open(api: Api, item: WorkloadView, render: Renderer, *, is_new: bool) -> Exit:
-    failure = ports.not_open(api, item, render, is_new=is_new)
-    return Exit.DONE if failure is None else render.fail(failure)
+    return check_open(api, item, render, is_new=True)
 
 
 def _dry_run(api: Api, request: SubmitRequest, output: str, render: Renderer) -> Exit:
@@ -128,7 +114,7 @@ def _dry_run(api: Api, request: SubmitRequest, output: str, render: Renderer) ->
     return report_dry_run(view, output, render)
 
 
-def _followed(  # noqa: PLR0913 - as _attached, with the options
+def _followed(  # noqa: PLR0913 - a workload, the options, and how long to wait
     args: argparse.Namespace,
     api: Api,
     item: WorkloadView,
@@ -167,8 +153,16 @@ def _refuse_contradictions(args: argparse.Namespace) -> None:
         raise usage_error(f"--attach prints the workload's output, and {other} would not", "leave one out")
 
 
-def _attached(api: Api, item: WorkloadView, render: Renderer, limit_s: float | None) -> WorkloadView:
-    """Show a workload's output until it ends; stop it when nobody wants the output any more."""
+def _attached(  # noqa: PLR0913 - as _followed
+    api: Api,
+    item: WorkloadView,
+    request: SubmitRequest,
+    render: Renderer,
+    limit_s: float | None,
+    *,
+    missing: str,
+) -> Exit | int:
+    """Show a workload's output, and return its exit code; stop it when nobody wants the output any more."""
     from swarmlet.cli.admin.workloads.attach import Attachment  # noqa: PLC0415 - loads threads
 
     attachment = Attachment(api, render)
@@ -180,9 +174,26 @@ def _attached(api: Api, item: WorkloadView, render: Renderer, limit_s: float | N
         if isinstance(cause, KeyboardInterrupt):  # for its last words; another Ctrl-C ends the wait
             attachment.finish(item.spec.stop_grace_s + _LAST_WORDS_S)
         raise
-    if wait.not_started(item) is None:
-        attachment.finish()
-    return item
+    _refuse_unstarted(item, request, render)
+    attachment.finish()
+    _advise_of_file(item, missing, render)
+    if item.state is not WorkloadState.SUCCEEDED:
+        render.say(_outcome(item))
+    return _own_code(item)
+
+
+def _refuse_unstarted(item: WorkloadView, request: SubmitRequest, render: Renderer) -> None:
+    """Raise the error of a workload that failed without having run; its program may have stayed here."""
+    if unstarted := wait.not_started(item):
+        if program := programs.unbrought_file(request, is_program=True):
+            render.say(programs.how_to_bring(program, is_program=True))
+        raise unstarted
+
+
+def _advise_of_file(item: WorkloadView, missing: str, render: Renderer) -> None:
+    """Say how to bring the file of this machine that a failed workload named."""
+    if missing and item.state is WorkloadState.FAILED:
+        render.say(programs.how_to_bring(missing))
 
 
 def _show_submitted(item: WorkloadView, output: str, render: Renderer) -> None:

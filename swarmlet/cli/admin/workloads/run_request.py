@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import math
 import os
 import re
 import shlex
@@ -21,6 +20,7 @@ from swarmlet.errors import usage_error
 from swarmlet.manifests.short_forms import (
     DOCKER_BYTES,
     OPEN_SCRATCH,
+    scratch_megabytes,
     scratch_of,
 )
 from swarmlet.model.spec import TMP_BYTES, Mode
@@ -117,6 +117,7 @@ def _add_scratch(fields: dict[str, Any], typed: list[str], warn: Callable[[str],
     """Set the directories of ``--tmpfs`` without Docker's options, and a size above the usual one."""
     places = [scratch_of(text) for text in typed]
     fields["scratch"] = [place.path for place in places]
+    large = []
     for place in places:
         size = in_units(place.size or "0", DOCKER_BYTES)
         if size is None:
@@ -124,10 +125,11 @@ def _add_scratch(fields: dict[str, Any], typed: list[str], warn: Callable[[str],
                 f"--tmpfs: {place.size[:40]!r} is not a size", f"--tmpfs {place.path}:size=256m"
             )
         if size > TMP_BYTES:
-            options = fields.setdefault("container", {})
-            options["scratch_mb"] = options.get("scratch_mb", 0) + math.ceil(size / 1e6)
+            large.append(size)
         if place.unkept:
             warn(f"--tmpfs {place.path} is without {', '.join(place.unkept)}: {OPEN_SCRATCH}")
+    if large:
+        fields.setdefault("container", {})["scratch_mb"] = scratch_megabytes(large)
 
 
 def _secrets(args: argparse.Namespace) -> dict[str, Any]:
