@@ -12,6 +12,7 @@ import lzma
 import re
 import tarfile
 import zipfile
+import zlib
 from pathlib import Path
 from typing import Any
 
@@ -37,6 +38,7 @@ from swarmlet.workloads.processes import wheels
 from tests.fakes.api import FakeApi
 from tests.fakes.deploy_line import requests_of
 from tests.fakes.large_inputs import LARGE, config_map
+from tests.unit.coordinator.api.test_https_port import outside
 from tests.unit.coordinator.kube.writes.test_handlers import kube_api, of_container, workload
 
 #: The beginning of each row of the page, with the limit in the code.
@@ -205,3 +207,19 @@ def test_a_package_that_would_fill_the_disk_is_not_unpacked(tmp_path: Path, monk
     with pytest.raises(SwarmletError, match="100 times its size"):
         wheels.unpack(tmp_path / "a.whl", "a", tmp_path / "out")
     assert not (tmp_path / "out").exists()
+
+
+async def test_a_packed_request_is_unpacked_only_up_to_the_limit(tmp_path: Path) -> None:
+    async with outside(tmp_path) as far:
+        token, request = await far.token("root", Granted.ADMIN), b'{"workloads": [], "dry_run": true}'
+
+        async def ask(body: bytes, encoding: str = "gzip", token: str = token) -> int:
+            return (await far.ask("POST", "/v1/deployments", token, body, **{"Content-Encoding": encoding}))[
+                0
+            ]
+
+        assert await ask(gzip.compress(request)) == await ask(zlib.compress(request), "deflate") == 200
+        assert await ask(request) == 400
+        # The end of this stream is damaged, which only a reader of all of it would notice.
+        large = gzip.compress(request + b" " * 8 * server.MAX_BODY)[:-8] + bytes(8)
+        assert (await ask(large), await ask(large, token="")) == (413, 401)

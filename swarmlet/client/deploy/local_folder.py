@@ -107,7 +107,7 @@ class LocalFolder:
     def whole(self, path: str) -> str:
         """Return a path without ``~``; one beside the file as the user's shell needs it."""
         if path.startswith(("/", "~")):
-            return os.path.expanduser(path)
+            return os.path.normpath(os.path.expanduser(path))
         return os.path.relpath(os.path.join(self.typed, path))
 
     def real(self, path: str) -> str:

@@ -91,7 +91,12 @@ class HttpsServer:
     async def answering(self, app: web.Application) -> AsyncIterator[None]:
         """Serve connections that open during an ``async with`` block; earlier ones keep their application."""
         runner = web.AppRunner(
-            app, access_log=None, logger=_dropped, shutdown_timeout=SHUTDOWN_S, handler_cancellation=True
+            app,
+            access_log=None,
+            logger=_dropped,
+            shutdown_timeout=SHUTDOWN_S,
+            handler_cancellation=True,
+            auto_decompress=False,
         )
         await runner.setup()
         previous, self._runner = self._runner, runner

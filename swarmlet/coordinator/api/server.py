@@ -33,6 +33,7 @@ from swarmlet.coordinator.http.auth import Authenticator
 from swarmlet.coordinator.http.body_tap import TAPPED, Tap
 from swarmlet.coordinator.http.call import Call, Query
 from swarmlet.coordinator.http.long_answers import stream
+from swarmlet.coordinator.http.request_body import read_body
 from swarmlet.coordinator.http.sockets import listening
 from swarmlet.coordinator.http.upgrades import upgrade
 from swarmlet.coordinator.http.visitors import Accepted, local_user
@@ -86,7 +87,9 @@ async def served(services: Services, path: str) -> AsyncIterator[None]:
     """Serve the API on the unix socket ``path`` for the length of an ``async with`` block."""
     # A client that disconnects cancels its handler; a change under way is finished anyway (state_writer.py).
     app = application(services, more=(AUTHORITY._replace(role=Role.VIEWER),))
-    runner = web.AppRunner(app, access_log=None, shutdown_timeout=SHUTDOWN_S, handler_cancellation=True)
+    runner = web.AppRunner(
+        app, access_log=None, shutdown_timeout=SHUTDOWN_S, handler_cancellation=True, auto_decompress=False
+    )
     await runner.setup()
     # One of several coordinators relays people to the leader on the same socket while it does not lead.
     with listening(path, instead=services.group is not None) as listener:
@@ -175,7 +178,7 @@ async def _body(route: Route, request: web.Request) -> Any:
     if route.body is bytes:
         length = request.content_length
         return Incoming(partial(Tap, request, length or 0), length)
-    return bodies.read(route.body, await request.read())
+    return bodies.read(route.body, await read_body(request))
 
 
 def _key(route: Route, actor: str, request: web.Request) -> str:
@@ -195,11 +198,6 @@ async def _with_catalogue_errors(request: web.Request, handler: Any) -> web.Stre
     response = await _handle(request, handler)
     if request.get(TAPPED):
         response.force_close()  # the server has not seen the end of the body
-    elif "Content-Encoding" in request.headers and not request.content.is_eof() and request.transport:
-        # The server would unpack all the rest of a refused body, to throw it away.
-        await response.prepare(request)
-        await response.write_eof()
-        request.transport.close()
     return response
 
 

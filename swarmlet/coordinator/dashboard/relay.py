@@ -78,7 +78,9 @@ class Relay:
         app.router.add_post("/invitation", self._invited)
         app.router.add_get("/v1/stream", self._stream)
         app.router.add_route("*", "/v1/{rest:.*}", self._pass_on)
-        runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.5, handler_cancellation=True)
+        runner = web.AppRunner(
+            app, access_log=None, shutdown_timeout=0.5, handler_cancellation=True, auto_decompress=False
+        )
         await runner.setup()
         timeout = aiohttp.ClientTimeout(total=None, connect=_CONNECT_S)
         async with aiohttp.ClientSession(

@@ -10,6 +10,7 @@ import msgspec
 from aiohttp import web
 
 from swarmlet.coordinator.control.access.roles import Access, Role
+from swarmlet.coordinator.http.request_body import read_body
 from swarmlet.coordinator.kube.call import KubeCall, KubeRoute, first_route, json_response
 from swarmlet.coordinator.kube.protocol import protobuf
 from swarmlet.coordinator.kube.protocol.resources import RESOURCES, Resource
@@ -26,7 +27,7 @@ async def whoami(kube: KubeCall) -> web.Response:
 
 async def can_i(routes: Sequence[KubeRoute], kube: KubeCall) -> web.Response:
     """Answer whether the sender may make a request, and else what would allow it."""
-    body = await kube.request.read()
+    body = await read_body(kube.request)
     try:
         is_binary = kube.request.content_type == protobuf.MEDIA_TYPE
         review = protobuf.decode(body) if is_binary else msgspec.json.decode(body, type=dict[str, Any])

@@ -18,6 +18,7 @@ from aiohttp import web
 
 from swarmlet.coordinator.host.tasks import wait_for_first
 from swarmlet.coordinator.http.auth import Visitor
+from swarmlet.coordinator.http.request_body import read_body
 from swarmlet.coordinator.http.sockets import Connection
 from swarmlet.coordinator.http.visitors import opener
 from swarmlet.coordinator.kube.protocol.status import from_catalogue
@@ -93,7 +94,7 @@ class KubeRelay(NamedTuple):
 
 async def _message(request: web.Request) -> bytes:
     """Return a request as the leader gets it: the only one of its connection."""
-    body = await request.read()
+    body = await read_body(request)
     wish = "Upgrade, close" if "Upgrade" in request.headers else "close"
     start = (
         f"{request.method} {request.rel_url.raw_path_qs} HTTP/1.1\r\nHost: leader\r\n{_VIA}: 1\r\n"

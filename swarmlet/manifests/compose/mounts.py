@@ -134,5 +134,8 @@ def mount_of(entry: Value) -> Mount:
 
 def normal_path(path: str) -> str:
     """Return a path in one form; a relative one begins with a dot, which no name of a volume does."""
+    if path.startswith("~"):  # a home is no folder that ``..`` takes back
+        home, _, rest = path.partition("/")
+        return f"{home}/{posixpath.normpath(rest.lstrip('/'))}".removesuffix("/.")
     path = posixpath.normpath(path)
-    return path if path.startswith(("/", "~", "..")) or path == "." else f"./{path}"
+    return path if path.startswith(("/", "..")) or path == "." else f"./{path}"

@@ -10,6 +10,7 @@ from typing import Any, Final
 from aiohttp import web
 
 from swarmlet.coordinator.control.deployments.deploy import TRIES
+from swarmlet.coordinator.http.request_body import read_body
 from swarmlet.coordinator.kube import mirror, redaction, secret_values
 from swarmlet.coordinator.kube.call import KubeCall, is_set, json_response
 from swarmlet.coordinator.kube.protocol import ownership, patches
@@ -34,7 +35,7 @@ _PATCHES: Final[dict[str, Callable[[Any, Any], Any]]] = {
 
 async def body_of(kube: KubeCall) -> Any:
     """Return the body of a request; an empty one is an empty object."""
-    return bodies.decoded(await kube.request.read() or b"{}", kube.request.content_type)
+    return bodies.decoded(await read_body(kube.request) or b"{}", kube.request.content_type)
 
 
 def is_dry_run(kube: KubeCall, options: object = None) -> bool:

@@ -48,7 +48,11 @@ class Shop(FakeApi):
         """Return the workloads of services with these mounts; ``more`` has keys of the file."""
         own = more.pop("service", {})
         services = {f"s{index}": {"image": "web", "volumes": one, **own} for index, one in enumerate(mounts)}
-        text = json.dumps({"services": services, **more}).replace("ROOT", str(self.root))
+        text = (
+            json.dumps({"services": services, **more})
+            .replace("ROOT", str(self.root))
+            .replace("NAME", self.root.name)
+        )
         (self.folder / "compose.yaml").write_text(text)
         (request,) = requests_of(self, words)
         return list(request.workloads)
@@ -70,7 +74,7 @@ def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Shop:
 
 SPELLINGS = [
     "${PWD}/data", "ROOT/shop/data/", "./a/../data", "../shop/data", "./link",
-    "ROOT/to-shop//data", "~/shop/data",
+    "ROOT/to-shop//data", "~/shop/data", "~/../NAME/shop/data",
 ]  # fmt: skip
 
 
