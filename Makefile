@@ -5,7 +5,7 @@ VENV := .venv/bin
 export PYTHON
 
 .DEFAULT_GOAL := all
-.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-today proof-packages proof-life proof-ports proof-kubectl proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
+.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-today proof-packages proof-life proof-ports proof-kubectl proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
 
 all: lint test ## Everything CI runs: lint, then all tests
 
@@ -76,6 +76,11 @@ proof-ports: setup ## Ask a published port while a node is silent, and after the
 
 proof-kubectl: setup ## Do what people do with kubectl, in version 1.20 and the newest, and print what works
 	eval "$$(scripts/kubectl.sh)" && PROOF_KUBECTL=1 $(VENV)/python -m pytest -q -s tests/integration/test_kubectl_verbs.py
+
+proof-openapi: setup ## Let Schemathesis compare the answers of a coordinator with its OpenAPI document [EXAMPLES=10]
+	test -x build/schemathesis/bin/st || { $(PYTHON) -m venv build/schemathesis && build/schemathesis/bin/pip install -q schemathesis==4.32.5; }
+	SCHEMATHESIS=$(CURDIR)/build/schemathesis/bin/st EXAMPLES=$(EXAMPLES) unshare --net $$([ $$(id -u) = 0 ] || echo --map-root-user) \
+		sh -c 'ip link set lo up && $(VENV)/python -m pytest -q -s tests/integration/test_openapi.py'
 
 proof-restore: setup ## Restore a cluster of three coordinators elsewhere, and start the old ones again
 	PROOF_RESTORE=1 $(VENV)/python -m pytest -q tests/integration/test_outranked.py

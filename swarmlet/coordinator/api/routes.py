@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Any, NamedTuple
 
+import msgspec
+
 from swarmlet.coordinator.api import live
 from swarmlet.coordinator.api.handlers import (
     cluster,
@@ -107,11 +109,14 @@ from swarmlet.model.volume_list import VolumeList
 from swarmlet.model.workload_requests import SubmitRequest
 
 Handler = Callable[
-    [Call[Any]], Awaitable[View | AsyncGenerator[bytes, None] | Listing[Any] | Upgrade | live.Live]
+    [Call[Any]],
+    Awaitable[View | msgspec.Raw | AsyncGenerator[bytes, None] | Listing[Any] | Upgrade | live.Live],
 ]
 
 #: Methods that change nothing; every other one needs an Idempotency-Key (P3).
 SAFE = frozenset({"GET"})
+#: The longest idempotency key, in characters.
+MAX_KEY = 128
 
 
 class Route(NamedTuple):
@@ -148,6 +153,8 @@ _ADMIN, _OPERATOR, _VIEWER, _SCRAPER = Role.ADMIN, Role.OPERATOR, Role.VIEWER, R
 ROUTES: tuple[Route, ...] = (
     Route("GET", "/v1/cluster", _VIEWER, cluster.status,
           "Show the cluster", ClusterView, part=True),
+    Route("GET", "/v1/openapi.json", _VIEWER, cluster.description,
+          "Describe this API", dict[str, Any], part=True),
     Route("GET", "/v1/metrics", _SCRAPER, prometheus.metrics,
           "Read the cluster's metrics for Prometheus", bytes),
     Route("GET", "/v1/targets", _SCRAPER, prometheus.targets,

@@ -21,7 +21,7 @@ from aiohttp.typedefs import Middleware
 
 from swarmlet.coordinator.api import live
 from swarmlet.coordinator.api.live import Boards, Live
-from swarmlet.coordinator.api.routes import AUTHORITY, ROUTES, SAFE, Route
+from swarmlet.coordinator.api.routes import AUTHORITY, MAX_KEY, ROUTES, SAFE, Route
 from swarmlet.coordinator.control.access import permissions, references
 from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.access.scopes import Sections
@@ -43,8 +43,6 @@ from swarmlet.model.places import KUBERNETES
 
 #: The largest request body, in bytes (P3).
 MAX_BODY = 1024 * 1024
-#: The longest idempotency key, in characters.
-MAX_KEY = 128
 #: Seconds for requests under way when the coordinator stops.
 SHUTDOWN_S = 2.0
 
@@ -113,7 +111,7 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Authentica
         if whole.group is not None:
             await whole.store.confirm()
         answer = await route.handler(call)
-        if isinstance(answer, msgspec.Struct):
+        if isinstance(answer, msgspec.Struct | msgspec.Raw):
             return web.Response(body=answers.encode(answer), content_type="application/json")
         if isinstance(answer, Upgrade):
             return await upgrade(request, answer, whole.stopping)

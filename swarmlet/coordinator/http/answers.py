@@ -50,7 +50,7 @@ def body_of(failure: SwarmletError) -> bytes:
     return _encoder.encode(ErrorView(error=body))
 
 
-def encode(view: msgspec.Struct) -> bytes:
+def encode(view: msgspec.Struct | msgspec.Raw) -> bytes:
     """Return the JSON body of a view."""
     return _encoder.encode(view)
 

@@ -1,6 +1,11 @@
-"""Handlers for the cluster as a whole, its events and its audit log."""
+"""Handlers for the cluster as a whole, its events, its audit log and the description of its API."""
 
 from __future__ import annotations
+
+import asyncio
+from functools import cache
+
+import msgspec
 
 from swarmlet.coordinator.control import (
     cluster,
@@ -19,6 +24,18 @@ from swarmlet.model.views import ClusterView, EventList
 async def status(call: Call[None]) -> ClusterView:
     """``GET /v1/cluster``."""
     return await cluster.status(call.context)
+
+
+async def description(_call: Call[None]) -> msgspec.Raw:
+    """``GET /v1/openapi.json``."""
+    return await asyncio.to_thread(_document)
+
+
+@cache
+def _document() -> msgspec.Raw:
+    from swarmlet.coordinator.api import openapi  # noqa: PLC0415 - it imports the routes, and few ask for it
+
+    return msgspec.Raw(msgspec.json.encode(openapi.document()))
 
 
 async def set_pairing(call: Call[PairingRequest]) -> ClusterView:

@@ -12,11 +12,12 @@ from swarmlet.model.objects import ObjectList, ObjectsRequest
 
 async def stored(call: Call[Any]) -> ObjectList:
     """``GET /v1/namespaces/{name}/objects``: the objects that pods can use; with ``prune`` what it leaves."""
+    is_pruned = call.query.flag("prune")
     if not await call.context.reader.read(objects.has_any, call.params["name"]):
         return ObjectList()
     from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - most clusters never need it
 
-    return await deploys.usable(call.context, call.params["name"], prune=call.query.flag("prune"))
+    return await deploys.usable(call.context, call.params["name"], prune=is_pruned)
 
 
 async def deploy(call: Call[ObjectsRequest]) -> DeploymentView:

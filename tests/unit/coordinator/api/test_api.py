@@ -203,6 +203,7 @@ def test_every_route_has_a_role() -> None:
 #: The requirement, written down a second time: which role each route needs. A new route needs a row here.
 NEEDED = {
     ("GET", "/v1/cluster"): Role.VIEWER,
+    ("GET", "/v1/openapi.json"): Role.VIEWER,
     ("GET", "/v1/metrics"): Role.SCRAPER,
     ("GET", "/v1/targets"): Role.SCRAPER,
     ("GET", "/v1/nodes/{ref}/metrics"): Role.SCRAPER,

@@ -30,6 +30,7 @@ SCOPE = "room=lab"
 OPEN = {
     ("GET", "/v1/cluster"),
     ("GET", "/v1/me"),
+    ("GET", "/v1/openapi.json"),
     ("GET", "/v1/folders"),
     ("GET", "/v1/nodes"),
     ("GET", "/v1/nodes/{ref}"),
