@@ -27,7 +27,12 @@ Object = dict[str, Any]
 
 _SCHEMAS: Final = "#/components/schemas/"
 _TEXT: Final = {"type": "string"}
-_FLAG: Final = {"type": "boolean", "default": False}
+#: Queries have further words for true and false, in small or capital letters.
+_WORDS: Final = {
+    "type": "string",
+    "pattern": "^([01]?|[Yy][Ee][Ss]|[Nn][Oo]|[Tt][Rr][Uu][Ee]|[Ff][Aa][Ll][Ss][Ee])$",
+}
+_FLAG: Final = {"anyOf": [{"type": "boolean"}, _WORDS], "default": False}
 
 
 def _number(low: int, high: int | None = None) -> Object:

@@ -16,6 +16,7 @@ from typing import Any
 from aiohttp import web
 
 from swarmlet.coordinator.control.listing import Listing
+from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.http import answers
 from swarmlet.errors import SwarmletError
 
@@ -115,8 +116,4 @@ async def until_stopped(
                 return
             yield chunk
     finally:
-        for task in (stopped, coming):
-            if task is not None and not task.done():
-                task.cancel()
-                with contextlib.suppress(asyncio.CancelledError):
-                    await task
+        await cancel_all([stopped] if coming is None else [stopped, coming])

@@ -10,8 +10,8 @@ import asyncio
 import contextlib
 import logging
 import shutil
-from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -55,6 +55,15 @@ class Watched(NamedTuple):
     machine: Clock
 
 
+@dataclass(slots=True)
+class _Waited:
+    """Seconds of checks since the election, since the main event loop ran, and since an entry was applied."""
+
+    starting_s: float = 0
+    busy_s: float = 0
+    stalled_s: float = 0
+
+
 class Watchdog:
     """The fitness of this coordinator to lead. Create it on the main event loop."""
 
@@ -71,8 +80,7 @@ class Watchdog:
         self.step = ""
         self._rest, self._rests = Rest(), False
         self._is_disk_full = False
-        #: Checks since the main event loop ran, since the election, and since the last applied entry.
-        self._checks = Counter[str]()
+        self._waited = _Waited()
         self._progress = (0, 0)
         self._hear: Callable[[], int | None] = lambda: None
         self._heard_nodes: int | None = None
@@ -136,7 +144,7 @@ class Watchdog:
         )
 
     def _beat(self) -> None:
-        self._checks["busy"] = 0
+        self._waited.busy_s = 0
         self._heard_nodes = self._hear()
 
     # ---- for any thread
@@ -155,10 +163,15 @@ class Watchdog:
 
     def give_away(self) -> bool:
         """Begin a handover if one is due and another coordinator can lead; return whether it was begun."""
-        checks = self._checks
-        seconds = {f"{name}_s": checks[name] * _CHECK_S for name in ("starting", "busy", "stalled")}
+        waited = self._waited
         now = Situation(
-            self._heirs(), self.trouble(), step=self.step, heard_nodes=self._heard_nodes, **seconds
+            self._heirs(),
+            self.trouble(),
+            step=self.step,
+            heard_nodes=self._heard_nodes,
+            starting_s=waited.starting_s,
+            busy_s=waited.busy_s,
+            stalled_s=waited.stalled_s,
         )
         due = leader_health.handover(now)
         if due is None:
@@ -222,12 +235,12 @@ class Watchdog:
             self.give_away()
 
     def _count_waiting(self) -> None:
-        checks, status = self._checks, self._parts.quorum.status()
+        waited, status = self._waited, self._parts.quorum.status()
         previous, self._progress = self._progress, (status["term"], self._parts.store.stats()["applied"])
         is_stalled = previous == self._progress and status["last"] > self._progress[1]
-        checks["stalled"] = checks["stalled"] + 1 if self._leads() and is_stalled else 0
-        checks["starting"] = checks["starting"] + 1 if self._leads() and not self.decides else 0
-        checks["busy"] += 1
+        waited.stalled_s = waited.stalled_s + _CHECK_S if self._leads() and is_stalled else 0
+        waited.starting_s = waited.starting_s + _CHECK_S if self._leads() and not self.decides else 0
+        waited.busy_s += _CHECK_S
         with contextlib.suppress(RuntimeError):  # that loop is closed
             self._main_loop.call_soon_threadsafe(self._beat)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_well
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF, Replicas, is_well
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -77,6 +77,11 @@ def state_of(
     if unconfirmed(workload, records, nodes):
         return WorkloadState.STOPPING
     return _state(workload, [latest[replica] for replica in workload.numbers if replica in latest])
+
+
+def is_seeking(workload: WorkloadRecord, replicas: Replicas) -> bool:
+    """Return whether a workload still starts, though it has failed: another node may have its command."""
+    return bool(replicas.seeking) and not workload.stopping
 
 
 def unconfirmed(

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import msgspec
+from msgspec.structs import replace
 
 from swarmlet.coordinator.store.command import Command
+from swarmlet.model.pulls import Pulled
+from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Rollout
 from swarmlet.model.workload import ClosedEnv, Observation, WorkloadSpec
 
@@ -55,6 +58,11 @@ class Adjust(msgspec.Struct, frozen=True):
     workload_id: str
     version: int
     spec: WorkloadSpec
+
+    @classmethod
+    def of_pulled(cls, row: WorkloadRecord, pulled: Pulled | msgspec.UnsetType) -> Adjust:
+        """Return the change that only stores what is known about the tags of a workload's images."""
+        return cls(row.workload_id, row.version, replace(row.spec, pulled=pulled, replicas=row.wanted))
 
 
 class Deploy(Command, frozen=True, kw_only=True, tag="deploy"):

@@ -117,15 +117,7 @@ async def pin_images(steps: Steps, digests: dict[str, str]) -> None:
     """Let the replicas of workloads that begin from now on go by these digests."""
     rows = [row for row in map(steps.cluster.workloads.get, digests) if row and not row.stopping]
     adjust = tuple(
-        Adjust(
-            row.workload_id,
-            row.version,
-            replace(
-                row.spec,
-                pulled=replace(row.spec.pulled or Pulled(), digest=digests[row.workload_id]),
-                replicas=row.wanted,
-            ),
-        )
+        Adjust.of_pulled(row, replace(row.spec.pulled or Pulled(), digest=digests[row.workload_id]))
         for row in rows
     )
     if adjust:

@@ -16,7 +16,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.losses import loss_on, why_lost
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import is_in_place, is_live
-from swarmlet.coordinator.state.workload_status import WorkloadStatus, workload_status
+from swarmlet.coordinator.state.workload_status import WorkloadStatus, is_seeking, workload_status
 from swarmlet.model.brief import PlaceRow, RunRow, WorkloadRow
 from swarmlet.model.coordinators import NO_ROOM
 from swarmlet.model.health import Health
@@ -44,7 +44,7 @@ def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadS
         cluster.of_workload(workload.workload_id) if workload.stopping else (),
         {uid for uid, health in cluster.health.items() if health is Health.FAILING},
     )
-    if cluster.whole.replicas(workload.workload_id).seeking and not workload.stopping:
+    if is_seeking(workload, cluster.whole.replicas(workload.workload_id)):
         status = status._replace(state=WorkloadState.STARTING, reason="", exit_code=None)
     if status.state is WorkloadState.STARTING and not status.reason and cluster.is_disk_full():
         return status._replace(reason=f"the coordinator's disk is full: {NO_ROOM}")

@@ -6,8 +6,6 @@ import asyncio
 from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
 from typing import Final
 
-from msgspec.structs import replace
-
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.control.images import pull_rules
@@ -131,8 +129,7 @@ async def note(context: Context, app: str, specs: Iterable[tuple[WorkloadRecord,
             and now.version == row.version
             and now.spec.pulled != spec.pulled
         ):
-            same = replace(now.spec, pulled=spec.pulled, replicas=now.wanted)
-            adjust.append(Adjust(row.workload_id, row.version, same))
+            adjust.append(Adjust.of_pulled(now, spec.pulled))
     if adjust:
         at_ms = context.services.clock.wall_ms()
         await context.writer.apply(Deploy(at_ms=at_ms, actor=context.actor, app=app, adjust=tuple(adjust)))

@@ -15,7 +15,7 @@ from swarmlet.coordinator.control.logs.replica_text import has_run, missing, unr
 from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.log_collector import LogCollector
 from swarmlet.coordinator.nodes.relay import GONE, BrokenStreamError
-from swarmlet.coordinator.state.workload_status import state_of
+from swarmlet.coordinator.state.workload_status import is_seeking, state_of
 from swarmlet.coordinator.views.kept_lines import KeptSource, kept_lines, not_here_yet
 from swarmlet.errors import Code, NotFoundError, SwarmletError
 from swarmlet.model.features import LINES
@@ -118,7 +118,7 @@ async def _kept_and_new(
 def _is_over(context: Context, row: WorkloadRecord) -> bool:
     cluster = context.services.cluster
     current = cluster.workloads.get(row.workload_id)
-    if current is not None and cluster.whole.replicas(row.workload_id).seeking:
+    if current is not None and is_seeking(current, cluster.whole.replicas(row.workload_id)):
         return False
     return current is None or state_of(current, cluster.latest(row.workload_id), cluster.nodes) in FINISHED
 
