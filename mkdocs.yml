@@ -55,6 +55,7 @@ nav:
       - Deploy file: docs/deploying.md
       - Settings: docs/operations.md
       - HTTP API: docs/api.md
+      - OpenAPI: openapi.json
       - Errors: docs/errors.md
       - Limits: docs/limits.md
       - Changelog: CHANGELOG.md

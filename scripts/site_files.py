@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
 
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
+
+from swarmlet.coordinator.api import openapi
 
 ROOT = Path(__file__).parent.parent
 #: The pages, and the other files that they link to.
@@ -14,11 +17,12 @@ _PATTERNS = ("*.md", "docs/**/*.*", "deploy/README.md", "deploy/prometheus/*")
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
-    """Return the theme's files, and those of the manual at their paths in the repository."""
+    """Return the theme's files, those of the manual at their paths in the repository, and OpenAPI."""
     theme = [file for file in files if file.src_dir != config.docs_dir]
     paths = sorted(path.relative_to(ROOT) for pattern in _PATTERNS for path in ROOT.glob(pattern))
     own = (File(str(path), str(ROOT), config.site_dir, config.use_directory_urls) for path in paths)
-    return Files([*theme, *own])
+    api = File.generated(config, "openapi.json", content=json.dumps(openapi.document(), indent=1))
+    return Files([*theme, *own, api])
 
 
 def on_page_markdown(markdown: str, **_others: object) -> str:
