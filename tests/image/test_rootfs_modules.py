@@ -6,7 +6,6 @@ import ast
 import fnmatch
 import marshal
 import os
-import re
 import subprocess
 import sys
 import tomllib
@@ -16,6 +15,7 @@ from types import CodeType
 from typing import Any
 
 import pytest
+from packaging.requirements import Requirement
 
 from tests.image.rootfs import IMAGE, ROOT, load
 
@@ -254,5 +254,6 @@ def test_a_package_that_nothing_brings_is_named_with_who_imports_it(tmp_path: Pa
 
 def test_every_package_the_agent_depends_on_is_brought() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    needed = {re.split(r"[<>=!~ ]", name)[0].lower().replace("-", "_") for name in project["dependencies"]}
+    required = [Requirement(line) for line in project["dependencies"]]
+    needed = {one.name.replace("-", "_") for one in required if not one.marker or one.marker.evaluate()}
     assert needed <= {name.lower().replace("-", "_") for name in MANIFEST["agent"]["packages"]}
