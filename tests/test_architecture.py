@@ -37,6 +37,7 @@ OWNERS = {
     "prometheus_client": {"report/metrics.py", "coordinator/views/metrics.py"},
     "h11": {"report/http.py"},
     "aiohttp": {f"coordinator/{folder}" for folder in ("api", "dashboard", "http", "kube", "peers")},
+    "jsonpatch": {"coordinator/kube/protocol/patches.py"},
     "cffi": {"hardware/nvml.py"},
     "yaml": {"cli/render.py", "manifests/document.py", "manifests/sizes.py"},
     "segno": {"cli/admin/tokens.py"},
@@ -71,6 +72,8 @@ def test_what_decides_imports_nothing_that_touches_the_world(path: Path) -> None
     touched = imports_of(path, typing_too=False) & WORLD
     if not re.search(r"\brandom\.(?!Random\b)", path.read_text()):
         touched -= {"random"}  # named only as the type of an argument: the caller owns the generator
+    if not re.search(r"import (pathlib|.*\bPath\b)", path.read_text()):
+        touched -= {"pathlib"}  # pure paths are texts
     assert not touched
 
 
@@ -85,8 +88,8 @@ def test_each_outside_thing_has_one_owner(thing: str) -> None:
     assert offenders == []
 
 
-def test_only_the_configuration_reads_the_environment() -> None:
-    allowed = {"config", "system", "cli", "workloads/containers/engine.py"}
+def test_only_settings_and_front_ends_read_the_environment() -> None:
+    allowed = {"config/", "system/", "cli/", "client/", "workloads/containers/engine.py"}
     offenders = [
         str(path.relative_to(PACKAGE))
         for path in PACKAGE.rglob("*.py")

@@ -57,7 +57,7 @@ def _run(words: list[str]) -> int:
             return render.fail(with_roots_service(failure))
         if failure.code != Code.COORDINATOR_NOT_RUNNING or "first" in failure.fields:
             return render.fail(failure)
-        from swarmlet.cli.server.ended import with_end  # noqa: PLC0415 - only when no coordinator answers
+        from swarmlet.cli.admin.contexts import with_end  # noqa: PLC0415 - only when no coordinator answers
 
         if (ended := with_end(failure, args)) or (place_of(args) and not _has_service()):
             return render.fail(ended or failure)

@@ -1,6 +1,6 @@
 """HTTP/1.1 as a client of the coordinator needs it, over any connected socket (RFC 9112).
 
-The library's ``http.client`` does the same and more; to load it takes longer than most commands.
+``http.client`` and ``h11`` do the same and more, but would slow every command: h11 has 15 modules.
 """
 
 from __future__ import annotations

@@ -32,9 +32,8 @@ from swarmlet.config.resolve import (
 from swarmlet.config.table import read_table
 from swarmlet.config.text_decoding import MOST_BYTES, UnclearError, value_of
 from swarmlet.errors import Code, error
-from swarmlet.model.mounts import has_own_disk
-from swarmlet.system.permissions import mountinfo
 from swarmlet.system.privilege import home_variables
+from swarmlet.system.similar_names import similar_file
 
 Settings = TypeVar("Settings", bound=msgspec.Struct)
 
@@ -242,8 +241,6 @@ def read_file(program: Program[Settings], config_file: str | None) -> Source:
         with open(path, "rb") as file:
             table = read_table(file.read(MOST_BYTES + 1))
     except (FileNotFoundError, NotADirectoryError):
-        from swarmlet.system.similar_names import similar_file  # noqa: PLC0415 - rarely needed
-
         similar = similar_file(path)
         if config_file is None:
             warning = f"the program does not read {similar}, only {path} in TOML"
@@ -277,7 +274,12 @@ def in_container(environ: Mapping[str, str] | None = None) -> bool:
         return True
     if os.path.exists("/run/.containerenv"):
         return True
-    return os.path.exists("/.dockerenv") and not has_own_disk(mountinfo())
+    if not os.path.exists("/.dockerenv"):
+        return False
+    from swarmlet.model.mounts import has_own_disk  # noqa: PLC0415 - for Docker alone
+    from swarmlet.system.permissions import mountinfo  # noqa: PLC0415
+
+    return not has_own_disk(mountinfo())
 
 
 def move_home(directory: str) -> None:

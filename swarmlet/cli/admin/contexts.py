@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
+import os
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 from swarmlet.cli.parser import Parser, add_common, add_output
@@ -11,11 +14,13 @@ from swarmlet.cli.render import Renderer
 from swarmlet.cli.settings import load_cluster_settings
 from swarmlet.cli.words import age
 from swarmlet.client import context_files
+from swarmlet.client.admin_socket import socket_of
 from swarmlet.client.api import Api
 from swarmlet.client.connection import CONTEXT, connect, default_context
 from swarmlet.client.context_files import LOCAL
 from swarmlet.clock import SystemClock
-from swarmlet.errors import Exit, SwarmletError
+from swarmlet.errors import Code, Exit, SwarmletError, error
+from swarmlet.model import places
 
 
 def add_choice(parser: argparse.ArgumentParser) -> None:
@@ -44,6 +49,19 @@ def api_of(args: argparse.Namespace, say: Callable[[str], None]) -> Api:
     """Return a client for the cluster that a command is for; raises as :func:`connect`."""
     name = meant(args)
     return connect(name, say, load_cluster_settings(args).config.data_dir if name == LOCAL else None)
+
+
+def with_end(failure: SwarmletError, args: argparse.Namespace) -> SwarmletError | None:
+    """Return the failure to reach this machine's coordinator with the reason, if that one ended for good."""
+    with contextlib.suppress(SwarmletError):
+        directory, socket = load_cluster_settings(args).config.data_dir, failure.fields["path"]
+        if socket_of(directory) == socket and os.path.exists(f"{directory}/{places.ENDED}"):  # noqa: PTH110 - raises nothing
+            from swarmlet.coordinator.host.ended import read_end  # noqa: PLC0415 - rarely needed
+
+            if end := read_end(Path(directory)):
+                detail = f"it ended because {end.what} ({end.code})"
+                return error(Code.COORDINATOR_NOT_RUNNING, path=socket, detail=detail, instead=end.next)
+    return None
 
 
 def add_ls(parser: Parser) -> None:

@@ -341,7 +341,8 @@ def test_only_output_of_workloads_and_what_is_ours_goes_around_it() -> None:
     }
     assert around == {
         ("logs.py", "output"),
-        ("attaching.py", "output"),
+        ("attach.py", "output"),
+        ("completion.py", "raw"),  # a script for the shell
         ("exec_command.py", "raw"),  # what a command in a replica writes
         ("coordinator.py", "raw"),  # metrics, which hold no word of a node
         ("tokens.py", "draw"),  # the QR code of a token

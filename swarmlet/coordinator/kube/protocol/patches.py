@@ -5,8 +5,12 @@ No function changes its arguments; a result may share parts with them.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Any, Final
+
+import jsonpatch
+import msgspec
+from jsonpointer import JsonPointerException, resolve_pointer
 
 #: Most levels of an object or a patch, and most values in it.
 MOST_DEPTH: Final = 40
@@ -28,6 +32,14 @@ _MERGE_KEYS: Final = {
     "ownerReferences": "uid",
     "conditions": "type",
 }
+#: The fields of each operation of a JSON patch that name a place.
+_POINTERS: Final = dict.fromkeys(("add", "remove", "replace", "test"), ("path",)) | dict.fromkeys(
+    ("move", "copy"), ("from", "path")
+)
+#: What the library raises for a place that the object does not have.
+_MISFITS: Final = (
+    jsonpatch.JsonPatchException, JsonPointerException, LookupError, TypeError, ValueError, RecursionError,
+)  # fmt: skip
 _ORDER: Final = "$setElementOrder/"
 _WITHOUT: Final = "$deleteFromPrimitiveList/"
 
@@ -105,77 +117,45 @@ def json_patch(target: Any, operations: Any) -> Any:
     """
     if not isinstance(operations, list) or len(operations) > MOST_OPERATIONS:
         raise PatchError(f"a JSON patch is a list of at most {MOST_OPERATIONS} operations")
-    values = size = 0
+    target, values, size = msgspec.to_builtins(target), 0, 0  # a copy, which the operations change
     for operation in operations:
-        if not isinstance(operation, dict):
-            raise PatchError("each operation of a JSON patch is an object with  op  and  path")
-        if operation.get("op") == "copy":
-            parts, characters = check_size(_at(target, _steps(operation.get("from"))))
-            values, size = values + parts, size + characters
-            if values > MOST_VALUES or size > MOST_COPIED:
-                raise PatchError(f"it copies more than {MOST_VALUES} values or {MOST_COPIED >> 20} MiB")
-        target = _operated(target, operation)
+        _check_form(operation)
+        # The library's own messages quote the object, which may have values that the sender must not see.
+        try:
+            if operation["op"] == "copy":
+                parts, characters = check_size(resolve_pointer(target, operation["from"]))
+                values, size = values + parts, size + characters
+                _check_copied(values, size)
+            target = jsonpatch.apply_patch(target, [msgspec.to_builtins(operation)], in_place=True)
+        except jsonpatch.JsonPatchTestFailed:
+            raise PatchError(f"the test of {operation['path'][:200]} failed") from None
+        except PatchError:
+            raise
+        except _MISFITS:
+            places = " or ".join(repr(operation[name][:200]) for name in _POINTERS[operation["op"]])
+            raise PatchError(f"the object has no {places}") from None
     check_size(target)
     return target
 
 
-def _operated(target: Any, operation: dict[str, Any]) -> Any:
-    verb, path = operation.get("op"), _steps(operation.get("path"))
-    if verb in ("move", "copy"):
-        source = _steps(operation.get("from"))
-        value = _at(target, source)
-        return _changed(_changed(target, source, "remove") if verb == "move" else target, path, "add", value)
-    if verb not in ("add", "replace", "remove", "test"):
+def _check_copied(values: int, size: int) -> None:
+    if values > MOST_VALUES or size > MOST_COPIED:
+        raise PatchError(f"it copies more than {MOST_VALUES} values or {MOST_COPIED >> 20} MiB")
+
+
+def _check_form(operation: object) -> None:
+    if not isinstance(operation, dict):
+        raise PatchError("each operation of a JSON patch is an object with  op  and  path")
+    verb = operation.get("op")
+    if not isinstance(verb, str) or verb not in _POINTERS:
         raise PatchError("op  may be add, remove, replace, move, copy or test")
-    if verb != "remove" and "value" not in operation:
+    if verb in {"add", "replace", "test"} and "value" not in operation:
         raise PatchError(f"the operation {verb} needs a  value")
-    if verb != "test":
-        return _changed(target, path, verb, operation.get("value"))
-    if _at(target, path) != operation["value"]:
-        raise PatchError(f"the test of {operation['path'][:200]} failed")
-    return target
-
-
-def _steps(pointer: object) -> list[str]:
-    if not isinstance(pointer, str) or pointer[:1] not in {"", "/"}:
-        raise PatchError("a path of a JSON patch begins with /")
-    if pointer.count("/") > MOST_DEPTH:
-        raise PatchError(f"a path has more than {MOST_DEPTH} levels")
-    return [step.replace("~1", "/").replace("~0", "~") for step in pointer.split("/")[1:]]
-
-
-def _place(holder: Any, step: str, *, is_new: bool = False) -> Any:
-    """Return the key or the index that a step names; a new one may lie behind the end of a list."""
-    if isinstance(holder, dict) and (is_new or step in holder):
-        return step
-    if isinstance(holder, list):
-        is_number = step.isascii() and step.isdigit() and len(step) < 9
-        index = int(step) if is_number else len(holder) if step == "-" else -1
-        if 0 <= index < len(holder) + is_new:
-            return index
-    raise PatchError(f"the object has no {step[:80]!r} at that path")
-
-
-def _at(target: Any, path: Sequence[str]) -> Any:
-    for step in path:
-        target = target[_place(target, step)]
-    return target
-
-
-def _changed(target: Any, path: Sequence[str], verb: str, value: Any = None) -> Any:
-    if not path:
-        return value
-    place = _place(target, path[0], is_new=verb == "add" and len(path) == 1)
-    changed = target.copy()
-    if len(path) > 1:
-        changed[place] = _changed(target[place], path[1:], verb, value)
-    elif verb == "remove":
-        del changed[place]
-    elif verb == "add" and isinstance(changed, list):
-        changed.insert(place, value)
-    else:
-        changed[place] = value
-    return changed
+    for pointer in map(operation.get, _POINTERS[verb]):
+        if not isinstance(pointer, str) or pointer[:1] not in {"", "/"}:
+            raise PatchError("a path of a JSON patch begins with /")
+        if pointer.count("/") > MOST_DEPTH:
+            raise PatchError(f"a path has more than {MOST_DEPTH} levels")
 
 
 # ---- strategic merge patch

@@ -51,8 +51,8 @@ def test_each_operation_of_a_json_patch(operation: dict[str, Any], result: objec
 @pytest.mark.parametrize(
     ("operations", "words"),
     [
-        ([{"op": "replace", "path": "/l/2", "value": 0}], "has no '2'"),
-        ([{"op": "remove", "path": "/l/-"}], "has no '-'"),
+        ([{"op": "replace", "path": "/l/2", "value": 0}], "has no '/l/2'"),
+        ([{"op": "remove", "path": "/l/-"}], "has no '/l/-'"),
         ([{"op": "test", "path": "/l/0", "value": 2}], "the test of /l/0 failed"),
         ([{"op": "add", "path": "l", "value": 0}], "begins with /"),
         ([{"op": "add", "path": "/m"}], "needs a  value"),
@@ -63,6 +63,19 @@ def test_each_operation_of_a_json_patch(operation: dict[str, Any], result: objec
 def test_a_json_patch_that_does_not_fit_says_why(operations: object, words: str) -> None:
     with pytest.raises(PatchError, match=words):
         json_patch({"l": [1, 2]}, operations)
+
+
+@pytest.mark.parametrize("verb", ["add", "remove", "replace", "test", "move", "copy"])
+@pytest.mark.parametrize("path", ["/env/x/y", "/env/PASS/0", "/env/PASS/9/9", "/none", "/l/7"])
+def test_a_json_patch_quotes_no_value_and_takes_no_text_apart(verb: str, path: str) -> None:
+    target = {"env": {"PASS": "marker"}, "l": []}
+    operation = {"op": verb, "from": path, "path": "/out/a" if path == "/none" else path, "value": "m"}
+    if verb in {"move", "copy"}:
+        operation["path"] = "/out"
+    with pytest.raises(PatchError) as refused:
+        json_patch(target, [operation])
+    assert "marker" not in str(refused.value)
+    assert target == {"env": {"PASS": "marker"}, "l": []}
 
 
 @pytest.mark.parametrize(
