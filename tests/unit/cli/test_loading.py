@@ -45,8 +45,8 @@ def command(program: str, *words: str) -> set[str]:
     [
         (("stratoswarm", "ps"), 173),
         (("stratoswarm", "nodes", "ls"), 175),
-        (("swarmlet", "status"), 191),
-        (("swarmlet", "health"), 158),
+        (("swarmlet", "status"), 192),
+        (("swarmlet", "health"), 159),
     ],
     ids=str,
 )
