@@ -28,7 +28,7 @@ with socket.create_server(("{PLACE}", 80)) as door:
 """
 ASK = f"""
 import encodings.idna, os, socket, sys
-from swarmlet.link.barring import bar, can_bar
+from swarmlet.link.metadata_block import bar, can_bar
 assert can_bar()
 for _ in range(2):  # the next agent finds the rules of the one before it
     bar(47_000, 1_000)

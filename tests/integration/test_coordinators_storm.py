@@ -1,7 +1,8 @@
 """Somebody always decides, once: through full disks, wrong clocks, cuts, ends, handovers and a restore.
 
-Each trouble comes once. ``make storm-coordinators SECONDS=3600`` goes on with all faults in random order, and
-``FAULTS=disk-leader,restore`` chooses some.
+An ordinary run has one trouble of each kind. ``make storm-coordinators SECONDS=3600`` has each trouble once,
+goes on with all faults in random order, and ends with the restore; ``FAULTS=disk-leader,restore`` chooses
+some.
 """
 
 from __future__ import annotations
@@ -25,7 +26,8 @@ from tests.integration.storm_observer import TIME_ERROR_S, Count, Observer
 
 #: The last tenth of the time is for the group in which a node votes (``test_coordinators_apart.py``).
 STORM_S = 0.9 * float(os.environ.get("STORM_SECONDS") or 0)
-CHOSEN = (os.environ.get("STORM_FAULTS") or ",".join([*FAULTS, "restore"])).split(",")
+_USUAL = [*FAULTS, "restore"] if STORM_S else ["disk-leader", "sigterm-leader", "jump-behind"]
+CHOSEN = (os.environ.get("STORM_FAULTS") or ",".join(_USUAL)).split(",")
 #: Seconds that the restore takes, and in which the cluster must be well after a fault.
 RESTORE_S, HEALS_S = 75, 60
 #: The longest pause of a writer in seconds: usually, and under load.

@@ -192,7 +192,7 @@ def test_a_user_who_may_not_read_the_program_is_not_become(bench: Bench, tmp_pat
         f"sys.exit(main({JOIN}))"
     )
     agent = bench.start(before=(sys.executable, "-c", program), binds={"/closed": closed})
-    assert "may not read /closed/swarmlet/config/becoming.py" in failed(agent, "SWL-312")
+    assert "may not read /closed/swarmlet/config/drop_privileges.py" in failed(agent, "SWL-312")
 
 
 def test_a_user_who_may_not_read_the_interpreter_is_not_become(bench: Bench, tmp_path: Path) -> None:

@@ -22,13 +22,13 @@ UID = 65_534
 #: What ``up --at-boot`` does when its service is up, or ``down --not-at-boot``, for a user with this home.
 STEP = f"""
 import pwd, sys
-from swarmlet.cli.admin import sudo_login
-from swarmlet.cli.admin.admin_socket import socket_of
-from swarmlet.cli.admin.client import Admin
+from swarmlet.cli.server import sudo_login
+from swarmlet.client.admin_socket import socket_of
+from swarmlet.client.api import Api
 from swarmlet.errors import SwarmletError
 from swarmlet.model.views import ClusterView
 step, directory, home = sys.argv[1:]
-user, admin = pwd.struct_passwd(("Ana", "x", {UID}, {UID}, "", home, "/bin/sh")), Admin(socket_of(directory))
+user, admin = pwd.struct_passwd(("Ana", "x", {UID}, {UID}, "", home, "/bin/sh")), Api(socket_of(directory))
 try:
     print(sudo_login.log_in(user, admin.get(ClusterView, "/v1/cluster"), admin) if step == "in" else sudo_login.log_out(user))
 except SwarmletError as failure:

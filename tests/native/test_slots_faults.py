@@ -227,8 +227,8 @@ def test_a_sector_that_cannot_be_read_is_damage_and_the_other_slot_is_used(tmp_p
 
 # ---- kill -9
 
-#: As many as C4 asks of renewals.
-KILLS = 1000
+#: Each forks a large process. ``make explore`` has new moments in each run.
+KILLS = 250
 
 
 def saves_until_killed(slots: SlotFile, chance: random.Random, told: int) -> None:

@@ -149,7 +149,7 @@ impl Driver {
         if self.behind == 0 || self.behind > MOST_BEHIND {
             self.shared
                 .leases()
-                .due(self.now, &mut |change| lapsed.push(change));
+                .due(self.polled_at, &mut |change| lapsed.push(change));
         }
         for change in lapsed {
             self.tell_transition(Some(change));

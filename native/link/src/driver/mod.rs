@@ -69,6 +69,8 @@ pub(crate) struct Driver {
     late: leases::Late,
     /// Rounds in a row that left sockets unread.
     behind: u32,
+    /// When this round began to ask for readiness: it reads all that arrived before. A pause may lie between that and `now`.
+    polled_at: Millis,
     stop_at: Option<Millis>,
     read_buffer: Vec<u8>,
     plain_buffer: Vec<u8>,
@@ -98,6 +100,7 @@ impl Driver {
             orphans: VecDeque::new(),
             late: leases::Late::default(),
             behind: 0,
+            polled_at: 0,
             stop_at: None,
             read_buffer: vec![0; READ_BUFFER],
             plain_buffer: vec![0; PLAIN_BUFFER],
@@ -110,6 +113,7 @@ impl Driver {
         loop {
             let busy = !self.ready.is_empty() || self.gossip_waits();
             let timeout = busy.then_some(std::time::Duration::ZERO);
+            self.polled_at = boot_ms();
             match self.poll.poll(&mut readiness, timeout) {
                 Err(cause) if cause.kind() == io::ErrorKind::Interrupted => continue,
                 other => other?,

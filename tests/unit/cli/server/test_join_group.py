@@ -20,9 +20,9 @@ def test_the_token_is_on_the_disk_before_the_invitation_is_sent(
     monkeypatch.setattr(
         os, "fsync", lambda handle: synced.append(Path(f"/proc/self/fd/{handle}").readlink().name)
     )
-    monkeypatch.setattr(login, "_authority", lambda _invitation: "")
+    monkeypatch.setattr(login, "authority_of", lambda _invitation: "")
     monkeypatch.setattr("swarmlet.link.tls.client_context", lambda _authority: None)
-    monkeypatch.setattr(login.Admin, "change", lambda *_: synced.append("sent"))
+    monkeypatch.setattr(login.Api, "change", lambda *_: synced.append("sent"))
     (tmp_path / "data").mkdir()
     invitation = invitation_text(Invitation(("127.0.0.1:1",), bytes(32), bytes(16)))
     login.admitted(invitation, print, tmp_path / "data" / places.JOIN_TOKEN)
