@@ -93,7 +93,9 @@ def received(
             if kind is Part.EXIT:
                 return
         if until is not None:
-            connection.settimeout(max(until - time.monotonic(), 0.001))
+            if (left_s := until - time.monotonic()) <= 0:
+                raise TimeoutError
+            connection.settimeout(left_s)
         try:
             buffered = connection.recv(PIECE)
         except ConnectionResetError:

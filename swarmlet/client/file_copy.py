@@ -38,8 +38,10 @@ class Remote:
         faults: What the replica could not copy, once it has finished.
     """
 
-    def __init__(self, api: Api, name: str, path: str, replica: int | None, *, into: bool) -> None:
-        """Open ``path`` in the workload ``name``.
+    def __init__(  # noqa: PLR0913 - as the request
+        self, api: Api, name: str, path: str, replica: int | None, *, into: bool, ref: str = ""
+    ) -> None:
+        """Open ``path`` in the workload ``name``, or in the one of that name with the id ``ref``.
 
         Raises:
             SwarmletError: It cannot be opened, or there is no such path.
@@ -49,7 +51,7 @@ class Remote:
         self.faults: list[str] = []
         self._into = into
         request = FilesRequest(path=as_text(path), into=into, replica=replica)
-        self.far, buffered = api.workloads.files(name, request)
+        self.far, buffered = api.workloads.files(ref or name, request)
         self._output = self._bytes(received(self.far, buffered, name, api))
         self._buffer = b""
         try:

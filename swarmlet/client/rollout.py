@@ -83,7 +83,7 @@ def follow(
                     # Those that need it would wait for as long as a person takes to decide.
                     reporter.say("the rest goes on without being watched; look: stratoswarm ps")
                     return
-            elif now - began > (limit := limit_s or _longest_s(item)):
+            elif now - began > (limit := _longest_s(item) if limit_s is None else limit_s):
                 raise wait.late(limit, item)
         time.sleep(_PAUSE_S if pending else 0)
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self
 
 import msgspec
 
-from swarmlet.client import rollout
 from swarmlet.client.connection import connect, connect_with_access, default_context
 from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.log_reporter import LogReporter
@@ -19,7 +19,7 @@ from swarmlet.client.transport import riding
 from swarmlet.client.workload import Workload
 from swarmlet.config.parse import near_miss
 from swarmlet.errors import usage_error
-from swarmlet.model.deployment_view import Change, DeploymentView
+from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.views import EventView, NodeView
 
@@ -45,7 +45,7 @@ msgspec.json.Decoder(DeployRequest)
 
 
 class Swarm:
-    """A cluster. Threads may share it, and every failure is a :class:`~swarmlet.errors.SwarmletError`.
+    """A cluster. Threads may share it, and its failures are :class:`~swarmlet.errors.SwarmletError`.
 
     Without arguments it is the cluster that ``stratoswarm`` would use.
 
@@ -60,7 +60,7 @@ class Swarm:
     def __init__(self, context: str | None = None, access: str | None = None) -> None:
         self._reporter = LogReporter()
         if access is None:
-            self.api = connect(context or default_context(), self._reporter.say)
+            self.api = connect(default_context() if context is None else context, self._reporter.say)
         else:
             self.api = connect_with_access(access, self._reporter.say, source="access")
 
@@ -143,17 +143,17 @@ class Swarm:
         """Make the changes of a plan, and return them; with ``wait`` once every workload runs.
 
         Raises:
-            WorkError: A workload failed, finds no node, or does not run after ``timeout`` seconds.
+            WorkError: A workload failed, finds no node or port, or is late: images and workloads may each
+                take ``timeout`` seconds.
         """
-        from swarmlet.client.deploy.plan import apply  # noqa: PLC0415 - as above
+        from swarmlet.client.deploy.plan import apply, until_running  # noqa: PLC0415 - as above
 
+        plan = replace(plan, options=plan.options._replace(timeout_s=timeout))
         view = apply(plan)
         for warning in view.warnings:
             self._reporter.warn(warning)
-        changes = [item for item in view.items if wait and item.change is not Change.GONE]
-        for outcome in rollout.follow(self.api, changes, self._reporter, timeout):
-            if outcome.failure is not None:
-                raise outcome.failure
+        if wait:
+            until_running(plan, view.items)
         return view
 
     def deploy(
@@ -188,6 +188,7 @@ def _workload_fields(
     command: Sequence[AnyPath] | str, python: AnyPath | None, name: str | None, fields: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return the fields that a deploy file would have for the arguments of :meth:`Swarm.run`."""
+    fields = {field: value for field, value in fields.items() if value is not None}
     given: dict[str, Any] = {} if _LIFE & fields.keys() else {"mode": "batch", "logs": _KEPT}
     if python is not None:
         if isinstance(command, str):

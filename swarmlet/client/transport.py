@@ -119,7 +119,7 @@ class Transport:
         try:
             return _decode(kind, riding(repeat, self._say, most_s=self._restart_s)())
         except SwarmletError as failure:
-            if failure.code != Code.COORDINATOR_NOT_RUNNING:
+            if failure.code not in AWAY:
                 raise
             look = "stratoswarm ps --all, stratoswarm nodes ls --all, or  stratoswarm audit"
             raise error(

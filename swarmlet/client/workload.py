@@ -117,10 +117,10 @@ class Workload:
         """
         if not command or not all(isinstance(word, str) for word in command):
             raise usage_error("exec takes a command, each word as an argument", 'exec("ls", "-l")')
+        until = None if timeout is None else time.monotonic() + timeout
         self._wait_for(lambda view: view.running > 0, timeout)
         request = ExecRequest(command=command, replica=replica)
         connection, buffered = self._api.workloads.exec(self.view.workload_id, request)
-        until = None if timeout is None else time.monotonic() + timeout
         streams: defaultdict[Part, bytearray] = defaultdict(bytearray)
         with connection:
             PartSender(connection).send_all([input.encode() if isinstance(input, str) else input])
@@ -176,7 +176,7 @@ class Workload:
 
     def _remote(self, path: str, replica: int | None, *, into: bool) -> file_copy.Remote:
         self._wait_for(lambda view: view.running > 0, None)
-        return file_copy.Remote(self._api, self.name, path, replica, into=into)
+        return file_copy.Remote(self._api, self.name, path, replica, into=into, ref=self.view.workload_id)
 
     def _lines(self, **query: str) -> Iterator[Line]:
         self._wait_for(lambda view: bool(view.assignments), None)  # until then its output is refused

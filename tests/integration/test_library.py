@@ -132,7 +132,7 @@ def test_a_failure_has_its_exit_code_and_both_streams(swarm: Swarm) -> None:
     with pytest.raises(subprocess.CalledProcessError) as failed:
         job.output()
     assert (failed.value.returncode, failed.value.stdout, failed.value.stderr) == (3, "half\n", "broken\n")
-    assert swarm.run(["sh", "-c", "echo $SWARM_INDEX"], count=3).output() == "0\n1\n2\n"
+    assert swarm.run(["sh", "-c", "echo $SWARM_INDEX"], count=3, restart=None).output() == "0\n1\n2\n"
     with pytest.raises(WorkError) as unfit:
         swarm.run(["true"], constraints=["room==moon"]).output()
     assert unfit.value.code == Code.NO_NODE_FITS
@@ -145,7 +145,7 @@ def test_a_service_is_entered_scaled_and_stopped(swarm: Swarm) -> None:
     assert idle.exec("cat", input=data).stdout == data
     assert idle.exec("sh", "-c", "exit 4", input=data).returncode == 4
     with pytest.raises(subprocess.TimeoutExpired):
-        idle.exec("sleep", "600", timeout=0.2)
+        idle.exec("yes", timeout=2)
     with pytest.raises(SwarmletError) as missing:
         idle.download("nothing")
     assert missing.value.code == Code.COPY_FAILED

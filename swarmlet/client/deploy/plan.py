@@ -121,11 +121,12 @@ def _deploy(plan: Plan, follow: Follow | None, *, dry_run: bool) -> DeploymentVi
     kept_secrets.keep(plan.api, {} if dry_run else plan.bundle.secrets)
     if plan.adoption is None or dry_run:
         return plan.api.deployments.apply(request)
-    changes = plan.adoption.run(request, follow or partial(_until_well, plan))
+    changes = plan.adoption.run(request, follow or partial(until_running, plan))
     return DeploymentView(app=request.app, items=tuple(changes), dry_run=False)
 
 
-def _until_well(plan: Plan, changes: Iterable[ChangeView]) -> Exit:
+def until_running(plan: Plan, changes: Iterable[ChangeView]) -> Exit:
+    """Wait until the changed workloads run and their published ports are open; raise the first failure."""
     kept = [change for change in changes if change.change is not Change.GONE]
     for result in rollout.follow(plan.api, kept, plan.reporter, plan.options.timeout_s):
         if failure := result.failure or ports.not_open(plan.api, result.item, plan.reporter, is_new=False):

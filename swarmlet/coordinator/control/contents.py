@@ -70,6 +70,8 @@ async def add(context: Context, digest: str, offset: int, size: int | None, body
             held = await asyncio.to_thread(store, offset + sent, size, tap.pieces())
             if not tap.left or tap.is_cut or held != offset + body.length - tap.left:
                 break  # another client uploads the same file, or the file was stored already
+            if sent == body.length - tap.left and (await progress(context, digest)).whole:
+                break  # the sender takes the stored file for the beginning of a longer one
     finally:
         tap.close()
     if held == size and context.services.group is not None:

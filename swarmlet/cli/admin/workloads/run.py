@@ -103,7 +103,7 @@ def _submit(
     if args.wait or item.state is WorkloadState.FAILED:
         then = f"; next: {wait.why_failed(item)}" if item.state is WorkloadState.FAILED else ""
         render.say(_outcome(item) + then)
-        return _own_code(item) if args.wait else Exit.FAILED
+        return wait.exit_code_of(item) if args.wait else Exit.FAILED
     return check_open(api, item, render, is_new=True)
 
 
@@ -179,7 +179,7 @@ def _attached(  # noqa: PLR0913 - as _followed
     _advise_of_file(item, missing, render)
     if item.state is not WorkloadState.SUCCEEDED:
         render.say(_outcome(item))
-    return _own_code(item)
+    return wait.exit_code_of(item)
 
 
 def _refuse_unstarted(item: WorkloadView, request: SubmitRequest, render: Renderer) -> None:
@@ -205,9 +205,3 @@ def _show_submitted(item: WorkloadView, output: str, render: Renderer) -> None:
 
 def _outcome(item: WorkloadView) -> str:
     return f"{item.name} {item.state}" + (f": {item.reason}" if item.reason else "")
-
-
-def _own_code(item: WorkloadView) -> Exit | int:
-    if item.exit_code is not None:
-        return item.exit_code
-    return Exit.DONE if item.state is WorkloadState.SUCCEEDED else Exit.FAILED

@@ -7,6 +7,7 @@ if a workload of their part has it, or once they have sent all of it themselves.
 from __future__ import annotations
 
 import hashlib
+import threading
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator
 from typing import Final
@@ -26,6 +27,7 @@ class Proof:
     def __init__(self, digest: str) -> None:
         self._digest = digest
         self._hash = hashlib.sha256()
+        self._adding = threading.Lock()
         self.held = 0
         self.is_whole = False
 
@@ -35,9 +37,10 @@ class Proof:
         Raises:
             SwarmletError: As :meth:`Content.add`, also for a file that is stored already.
         """
-        if offset != self.held:
-            return self.held
+        with self._adding:
+            return self._add(content, offset, size, pieces) if offset == self.held else self.held
 
+    def _add(self, content: Content, offset: int, size: int, pieces: Iterable[_Piece]) -> int:
         def hashed() -> Iterator[_Piece]:
             for piece in pieces:
                 self._hash.update(piece)

@@ -270,3 +270,5 @@ async def test_a_file_of_others_counts_for_a_limited_person_once_she_has_sent_it
         await send(theirs, theirs[5:], 5)
         await send(hers, hers)
         assert await use(theirs) == await use(hers) == (True, True)
+        longer = f"/v1/content/{hashlib.sha256(hers).hexdigest()}?size=99&offset={len(hers)}"
+        assert (await one.far.ask("PUT", longer, one.token, b"more"))[0] == 200
