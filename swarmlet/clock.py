@@ -44,6 +44,8 @@ class SystemClock:
 
     def boot(self) -> float:
         """Return seconds since boot, suspend included."""
+        if not hasattr(time, "CLOCK_BOOTTIME"):  # commands on macOS and Windows hold no lease
+            return time.monotonic()
         return time.clock_gettime(time.CLOCK_BOOTTIME)
 
     def wall_ms(self) -> int:

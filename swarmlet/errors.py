@@ -614,6 +614,11 @@ class Code:
         "{detail}",
         NOTHING, "{hint}",
     )
+    NEEDS_LINUX: Final = _entry(
+        "SWL-407", UsageError, Exit.USAGE,
+        "{feature} needs Linux: {system} can be no node or coordinator yet",
+        NOTHING, "run it on Linux; here stratoswarm works with a cluster on another machine, after  stratoswarm login INVITATION",
+    )
     # ---- 5xx workloads
     NO_NODE_FITS: Final = _entry(
         "SWL-500", WorkError, Exit.NO_NODE_FITS,

@@ -30,6 +30,7 @@ OWNERS = {
         "coordinator/backups/sealed.py",
         "coordinator/sealing/nodes.py",
         "coordinator/sealing/values.py",
+        "tokens/seed.py",
     },
     "docker": {"workloads/containers/docker_sdk.py"},
     "sqlite3": {"coordinator/store"},

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # wheels/make.sh [PLATFORM...]: what `make wheels` runs. Builds the wheels in Docker, one platform after another, and the
-# source distribution; collects what Swarmlet needs from PyPI, prints the sizes and verifies everything.
+# source distribution; makes those for macOS and Windows of the first; collects what Swarmlet needs from PyPI, prints the
+# sizes and verifies everything.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 python=${PYTHON:-python3}
@@ -21,6 +22,7 @@ for platform in "$@" sdist; do
     fail "$platform could not be built" 'the lines above say why'; }
   printf 'wheels: %s, %d s\n' "$platform" $((SECONDS - started))
 done
+[ "$1" = sdist ] || "$python" wheels/client.py wheels/swarmlet-*-"$1".whl --into wheels
 wheels/collect.sh
 ls -l wheels/swarmlet-* | awk '{ printf "%10d bytes  %s\n", $5, $9 }'
 

@@ -1,6 +1,6 @@
 """Check wheels before anybody gets them: one line for each check, exit status 1 when one does not hold.
 
-``verify.py [--python PATH]... [--install] [WHEEL...]``; without names, every wheel of Swarmlet's here.
+``verify.py [--python PATH]... [--install] [WHEEL...]``; without names, every wheel for Linux here.
 ``--python`` names an interpreter of any machine and C library (``interpreters.sh`` unpacks some); the wheels
 that fit it are imported by it, under qemu where it is foreign. ``--install`` installs from this folder alone.
 """
@@ -96,7 +96,7 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--python", action="append", default=[], type=Path, metavar="PATH")
     parser.add_argument("--install", action="store_true")
     asked = parser.parse_args(arguments)
-    wheels = asked.wheels or sorted(HERE.glob("swarmlet-*.whl"))
+    wheels = asked.wheels or sorted(HERE.glob("swarmlet-*-abi3-*.whl"))
     if not wheels:
         sys.stderr.write("wheels: there is no wheel here to verify\n  next: make wheels\n")
         return 1

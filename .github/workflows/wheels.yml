@@ -1,13 +1,14 @@
 # Six wheels, each built and used in the oldest C library it promises, and the source distribution. They are what a
 # release publishes. `cross` builds the same six as a developer does, without emulation, and uses them under qemu.
+# The three for macOS and Windows are made of one of the six, and each is installed and used on its system.
 name: wheels
 
 on:
   push:
     branches: [main]
-    paths: [native/**, wheels/**, Cargo.*, pyproject.toml, .github/workflows/wheels.yml, .github/requirements/cibuildwheel.txt]
+    paths: [native/**, wheels/**, swarmlet/system/**, Cargo.*, pyproject.toml, .github/workflows/wheels.yml, .github/requirements/cibuildwheel.txt]
   pull_request:
-    paths: [native/**, wheels/**, Cargo.*, pyproject.toml, .github/workflows/wheels.yml, .github/requirements/cibuildwheel.txt]
+    paths: [native/**, wheels/**, swarmlet/system/**, Cargo.*, pyproject.toml, .github/workflows/wheels.yml, .github/requirements/cibuildwheel.txt]
   workflow_call:
 
 permissions: {}
@@ -64,6 +65,66 @@ jobs:
           path: out/*.whl
           if-no-files-found: error
           retention-days: 7
+
+  client:
+    name: wheels for macOS and Windows
+    needs: wheel
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: read # to check out
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: wheel-cp311-manylinux_x86_64
+          path: linux
+      - name: Make them
+        run: python3 wheels/client.py linux/*.whl --into out
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: wheel-client
+          path: out/*.whl
+          if-no-files-found: error
+          retention-days: 7
+
+  client-use:
+    name: ${{ matrix.platform }} on ${{ matrix.runner }}
+    needs: client
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 15
+    permissions:
+      contents: read # to check out
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { platform: macosx_11_0_universal2, runner: macos-15, python: "3.11" }
+          - { platform: macosx_11_0_universal2, runner: macos-15-intel, python: "3.13" }
+          - { platform: win_amd64, runner: windows-2025, python: "3.11" }
+          - { platform: win_arm64, runner: windows-11-arm, python: "3.13" }
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+          sparse-checkout: wheels
+      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+        with:
+          python-version: ${{ matrix.python }}
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: wheel-client
+          path: out
+      - name: Install the wheel and use it
+        shell: bash
+        run: |
+          python -m pip install --quiet --only-binary :all: out/swarmlet-*-"$PLATFORM".whl
+          stratoswarm --version
+          python -P wheels/client_use.py
+        env:
+          PLATFORM: ${{ matrix.platform }}
 
   sdist:
     name: source distribution

@@ -20,6 +20,7 @@ from swarmlet.config import service_settings
 from swarmlet.config.cluster_settings import SETTINGS
 from swarmlet.config.load import find_place
 from swarmlet.errors import Code, SwarmletError
+from swarmlet.system import portable
 
 _ADMIN_SETTINGS = frozenset({"data_dir"})
 _NONE: frozenset[str] = frozenset()
@@ -29,6 +30,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Run ``stratoswarm`` with ``argv`` and return its exit code."""
     words = list(sys.argv[1:] if argv is None else argv)
     hide_tokens()
+    portable.prepare_output()
     return guarded(words, lambda: _run(words))
 
 
@@ -49,13 +51,12 @@ def _run(words: list[str]) -> int:
     except SwarmletError as failure:
         if args.debug:
             raise
-        if failure.code == Code.COORDINATOR_NOT_RUNNING and failure.fields.get("path", "").startswith(
-            "127.0.0.1:"
-        ):
+        is_missed_here = failure.code == Code.COORDINATOR_NOT_RUNNING and portable.IS_LINUX
+        if is_missed_here and failure.fields.get("path", "").startswith("127.0.0.1:"):
             from swarmlet.cli.server.other_clusters import with_roots_service  # noqa: PLC0415 - as below
 
             return render.fail(with_roots_service(failure))
-        if failure.code != Code.COORDINATOR_NOT_RUNNING or "first" in failure.fields:
+        if not is_missed_here or "first" in failure.fields:
             return render.fail(failure)
         from swarmlet.cli.admin.contexts import with_end  # noqa: PLC0415 - only when no coordinator answers
 
@@ -209,11 +210,11 @@ def _cluster(commands: argparse._SubParsersAction[Parser]) -> None:
         "admin.cluster_update.add_update",
         "give the coordinators a release, and then the nodes",
     )
-    _admin(group, "status", "server.coordinator.add_status", "show the cluster and its coordinator")
+    _admin(group, "status", "admin.cluster_status.add_status", "show the cluster and its coordinator")
     _admin(
         group,
         "metrics",
-        "server.coordinator.add_metrics",
+        "admin.cluster_status.add_metrics",
         "print the cluster's metrics in Prometheus' format",
     )
     _admin(group, "create-join-token", "admin.tokens.add_create", "make a token that lets devices join")
@@ -358,6 +359,8 @@ def _local(
 
 def _fill(parser: Parser, add: str, only: frozenset[str] | None, *, asks: bool = False, **meant: Any) -> None:
     """Load the module of one command when it is needed: all together take a quarter of a second."""
+    if add.startswith("server.") and not portable.IS_LINUX:
+        raise portable.needs_linux(parser.prog)
     loaded(f"swarmlet.cli.{add}")(parser, **meant)
     parser.set_defaults(local=not asks)
     if asks:

@@ -24,6 +24,10 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def _run(words: list[str]) -> int:
+    if sys.platform != "linux" and words != ["--version"]:
+        from swarmlet.system.portable import needs_linux  # noqa: PLC0415 - an agent does without
+
+        raise needs_linux("swarmlet")
     args, rest = parse(build(), words)
     if rest:
         raise usage_error(f"this command takes nothing after  -- : {rest[0]}", "swarmlet --help")

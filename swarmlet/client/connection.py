@@ -14,6 +14,7 @@ from swarmlet.client.context_files import LOCAL
 from swarmlet.client.endpoints import There
 from swarmlet.config.load import CLUSTER, load
 from swarmlet.errors import Code, error, usage_error
+from swarmlet.system import portable
 
 if TYPE_CHECKING:
     from swarmlet.tokens.access import Invitation
@@ -47,6 +48,12 @@ def connect(context: str, say: Say, data_dir: str | None = None) -> Api:
     """
     if context == ACCESS:
         return connect_with_access(_access_of_variables(), say, source=ACCESS)
+    if context == LOCAL and not portable.IS_LINUX:
+        detail = f"{portable.NAME} can be no coordinator yet, and no cluster on another machine is chosen"
+        hint = f"stratoswarm login INVITATION, or set {ACCESS}"
+        if known := context_files.names():
+            hint = f"stratoswarm context use {known[0]};  or  {hint}"
+        raise error(Code.CONTEXT_UNUSABLE, name=LOCAL, detail=detail, hint=hint)
     if context == LOCAL:
         directory = data_dir or load(CLUSTER).config.data_dir
         check_directory(directory)

@@ -2,14 +2,13 @@
 
 ::
 
-    ~/.config/stratoswarm/
+    ~/.config/stratoswarm/        on Windows in %APPDATA%
         chosen                    the name of the context that commands use
         contexts/NAME/            0700; appears whole or not at all
             context.json          addresses of the cluster, its name, the user's name there
             ca.pem                checks its certificate; empty for one that the system trusts
             token                 0600
 """
-# ruff: noqa: PTH111 - a path that begins with ~ is none of pathlib's
 
 from __future__ import annotations
 
@@ -24,6 +23,7 @@ import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.names import is_node_name
+from swarmlet.system import portable
 
 #: The context of this machine's own cluster.
 LOCAL: Final = "local"
@@ -55,8 +55,8 @@ def directory() -> Path:
     Raises:
         SwarmletError: ``SWL-711``: the user's home is unknown.
     """
-    base = os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")
-    if not base.startswith("/"):
+    base = Path(portable.config_home())
+    if not base.is_absolute():
         hint = "set HOME, or XDG_CONFIG_HOME, to a directory of yours"
         raise error(
             Code.CONTEXT_UNUSABLE,
@@ -64,7 +64,7 @@ def directory() -> Path:
             detail="this machine does not know your home",
             hint=hint,
         )
-    return Path(base) / "stratoswarm"
+    return base / "stratoswarm"
 
 
 def names() -> tuple[str, ...]:
@@ -74,6 +74,11 @@ def names() -> tuple[str, ...]:
             sorted(entry.name for entry in (directory() / "contexts").iterdir() if is_node_name(entry.name))
         )
     return ()
+
+
+def usable() -> tuple[str, ...]:
+    """Return the names of all contexts, and first that of this machine's cluster if it can have one."""
+    return (LOCAL, *names()) if portable.IS_LINUX else names()
 
 
 def chosen() -> str:
@@ -106,11 +111,10 @@ def read(name: str) -> Context:
     Raises:
         SwarmletError: ``SWL-711``: there is none, others can read its token, or it is damaged.
     """
-    known = ", ".join((LOCAL, *names()))
+    known = ", ".join(usable())
     if name not in names():
-        raise error(
-            Code.CONTEXT_UNUSABLE, name=name, detail="there is none", hint=f"choose one of these: {known}"
-        )
+        hint = f"choose one of these: {known}" if known else "stratoswarm login INVITATION"
+        raise error(Code.CONTEXT_UNUSABLE, name=name, detail="there is none", hint=hint)
     folder = directory() / "contexts" / name
     try:
         _refuse_open(name, folder)
@@ -127,7 +131,9 @@ def read(name: str) -> Context:
 
 
 def _refuse_open(name: str, folder: Path) -> None:
-    """Refuse a token that others may have read or changed."""
+    """Refuse a token that others may have read or changed; Windows keeps others out of a user's profile."""
+    if not portable.HAS_MODES:
+        return
     for path in (folder, folder / _TOKEN, folder / _FACTS, folder / _AUTHORITY):
         status = path.stat()
         if status.st_uid not in {os.geteuid(), 0} or stat.S_IMODE(status.st_mode) & 0o077:
@@ -160,7 +166,7 @@ def drafted(authority: str, token: str) -> Iterator[Path]:
             _write(draft / _AUTHORITY, authority)
             _write(draft / _TOKEN, token + "\n")
             _write(draft / _FACTS, " " * _FACTS_ROOM)
-            if refusal := lost(str(draft / _TOKEN)):
+            if portable.HAS_MODES and (refusal := lost(str(draft / _TOKEN))):
                 detail = f"{contexts} is on {refusal.fields['system']}, where {refusal.fields['detail']}"
                 raise error(
                     Code.CONTEXT_UNUSABLE,
@@ -206,7 +212,7 @@ def _remove(folder: Path, *, is_sure: bool = False) -> None:
 
 
 def _write(path: Path, text: str) -> None:
-    handle = os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY | os.O_CLOEXEC, 0o600)
+    handle = os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600)
     with open(handle, "w", encoding="utf-8") as file:  # noqa: PTH123 - a descriptor
         file.write(text)
         file.flush()

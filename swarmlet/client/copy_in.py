@@ -15,6 +15,7 @@ from typing import IO, Any, Final
 from swarmlet.client.folder_archive import special
 from swarmlet.client.inputs import descriptor_of, open_input
 from swarmlet.model.tar_limits import BoundedTar
+from swarmlet.system import portable
 
 _READ_BYTES: Final = 256 * 1024
 #: Files of /proc and /sys claim no bytes or one page, whatever they hold.
@@ -117,7 +118,7 @@ def _entry(
             yield from _unmeasured(pipe, one)
         return []
     status = os.stat(path, follow_symlinks=follow)  # noqa: PTH116 - Path drops "/"
-    mode = status.st_mode
+    mode = portable.mode_of(path, status)
     one.mode, one.mtime = mode & 0o755, max(int(status.st_mtime), 0)
     if stat.S_ISDIR(mode):
         one.type, one.mode = tarfile.DIRTYPE, one.mode | 0o700
@@ -129,7 +130,7 @@ def _entry(
             size = os.fstat(file.fileno()).st_size
             yield from _content(file, one, size) if size > _PAGE_BYTES else _unmeasured(file, one)
     elif stat.S_ISLNK(mode):
-        one.type, one.linkname = tarfile.SYMTYPE, os.readlink(path)  # noqa: PTH115 - as above
+        one.type, one.linkname = tarfile.SYMTYPE, portable.with_slashes(os.readlink(path))  # noqa: PTH115 - as above
         last.append(one)
     elif stat.S_ISFIFO(mode):
         one.type = tarfile.FIFOTYPE

@@ -18,6 +18,7 @@ from typing import IO, NamedTuple, Protocol
 
 from swarmlet.errors import Code, error
 from swarmlet.model.tar_limits import BoundedTar
+from swarmlet.system import portable
 
 
 class Source(Protocol):
@@ -128,6 +129,8 @@ def _write(archive: tarfile.TarFile, member: tarfile.TarInfo, top: Path, written
     Raises:
         OSError: It cannot be written, or must not be.
     """
+    portable.check_name(member.name)
+    portable.check_name(member.linkname)
     path = top / member.name
     replaces = member.issym() or member.isfifo()
     if ".." in path.parts or not _is_inside(path.parent if replaces else path, top):
@@ -143,7 +146,7 @@ def _write(archive: tarfile.TarFile, member: tarfile.TarInfo, top: Path, written
         if member.issym():
             path.symlink_to(member.linkname)
         else:
-            os.mkfifo(path, member.mode & 0o755)
+            portable.make_pipe(path, member.mode & 0o755)
         written.discard(path)
     else:
         with _content(archive, member, top, written) as content:

@@ -6,6 +6,7 @@ import os
 import posixpath
 import re
 import shlex
+import sys
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
@@ -20,6 +21,7 @@ from swarmlet.model import parts
 from swarmlet.model.names import few
 from swarmlet.model.parts import Part
 from swarmlet.model.requests import FilesRequest
+from swarmlet.system import portable
 from swarmlet.workloads.file_copy import as_text
 
 #: Bytes of a replica's errors that are kept.
@@ -81,7 +83,11 @@ class Remote:
             why = "its image has no sh or no tar, which copying needs"
             hint = "add them to the image, or bring files at the start:  stratoswarm run --file FILE IMAGE"
             raise error(Code.COPY_FAILED, workload=self.name, path=self.path, detail=why, hint=hint)
-        lines = [line.removeprefix("tar: ") for line in os.fsdecode(errors).split("\n") if line]
+        lines = [
+            line.removeprefix("tar: ")
+            for line in errors.decode(sys.getfilesystemencoding(), "surrogateescape").split("\n")
+            if line
+        ]
         self.faults = [line for line in lines if (code and not _NO_FAULT.search(line)) or " ignored" in line]
         if len(errors) == _MOST_WORDS:
             self.faults[-1:] = ["more files than can be named here"]
@@ -141,7 +147,7 @@ def download(remote: Remote, target: str, remarks: Remarks) -> None:
     with remote.far:
         if not remote.is_folder and remote.path.endswith("/"):
             raise remote.refused("it is no folder")
-        if not remote.is_folder and target.endswith("/") and not local.is_dir():
+        if not remote.is_folder and target.endswith(("/", os.sep)) and not local.is_dir():
             raise _no_folder(local)
         fetch(local / _own_name(remote.path) if local.is_dir() else local, remote, remarks)
 
@@ -155,7 +161,7 @@ def upload(sources: Sequence[str], remote: Remote, left_out: list[str], *, sever
 def refuse_target(target: str, sources: int) -> None:
     """Refuse a ``target`` to which so many sources cannot be copied."""
     path = Path(target)
-    needed = path if sources > 1 or not _own_name(target) else path.parent
+    needed = path if sources > 1 or not _own_name(portable.with_slashes(target)) else path.parent
     try:
         if not needed.is_dir():
             raise _no_folder(needed)
@@ -201,7 +207,7 @@ def _named(sources: Sequence[str], remote: Remote, *, several: bool) -> list[tup
         SwarmletError: The target has to be a folder, and is none.
     """
     if remote.is_folder:
-        return [(source, _own_name(source)) for source in sources]
+        return [(source, _own_name(portable.with_slashes(source))) for source in sources]
     if several:
         detail = f"{remote.path} is no folder in the workload, and there are several files to copy"
         raise usage_error(detail, "name a folder that is there")

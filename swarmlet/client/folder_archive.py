@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from swarmlet.errors import SwarmletError, usage_error
+from swarmlet.system import portable
 
 #: Files that tools leave in a folder, and that no program needs on a node.
 LEFT_OUT: Final = frozenset({
@@ -79,7 +80,7 @@ def entries(folder: Path) -> list[FolderEntry]:
 
 def _entry(folder: Path, path: str) -> FolderEntry:
     status = (folder / path).lstat()
-    mode = status.st_mode
+    mode = portable.mode_of(folder / path, status)
     if stat.S_ISREG(mode):
         return FolderEntry(path, mode, status.st_size)
     if stat.S_ISDIR(mode):
@@ -88,9 +89,9 @@ def _entry(folder: Path, path: str) -> FolderEntry:
         raise _refused(
             folder / path, f"is neither a file nor a folder, but {special(mode)}", "remove it there"
         )
-    leads_to = str((folder / path).readlink())
+    leads_to = (folder / path).readlink().as_posix()
     end = posixpath.normpath(posixpath.join(posixpath.dirname(path), leads_to))
-    if leads_to.startswith("/") or end == ".." or end.startswith("../"):
+    if Path(leads_to).anchor or end == ".." or end.startswith("../"):
         detail = f"is a link to {leads_to}, which is not brought along"
         raise _refused(folder / path, detail, "put a copy in its place")
     return FolderEntry(path, mode, leads_to=leads_to)

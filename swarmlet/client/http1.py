@@ -6,12 +6,12 @@
 from __future__ import annotations
 
 import io
-import select
 import socket
 from collections.abc import Iterator, Mapping
 from typing import Final
 
 from swarmlet.client.endpoints import Way
+from swarmlet.system import portable
 
 #: The longest line of a head, the most lines of one, and the digits of a chunk's length.
 _LONGEST, _MOST, _DIGITS = 65_536, 200, 16
@@ -120,9 +120,7 @@ class Connection:
         """Return whether there is no connection, or the coordinator has ended it."""
         if self._socket is None:
             return True
-        ready = select.poll()  # select() cannot take a descriptor above 1023
-        ready.register(self._socket, select.POLLIN)
-        return bool(ready.poll(0))
+        return portable.readiness(self._socket)()
 
     def request(self, method: str, path: str, payload: Payload, headers: Mapping[str, str]) -> None:
         """Send a request; for a payload in pieces, ``headers`` have its length."""

@@ -9,6 +9,7 @@ from typing import BinaryIO
 
 from swarmlet.config.text_decoding import MOST_BYTES, UnclearError, text_of
 from swarmlet.errors import usage_error
+from swarmlet.system import portable
 
 
 def descriptor_of(path: str) -> int | None:
@@ -36,7 +37,7 @@ def open_input(path: str) -> BinaryIO:
     descriptor = descriptor_of(path)
     if descriptor is None:
         return open(os.path.expanduser(path), "rb")  # noqa: PTH111, PTH123 - pathlib is slow to load
-    os.set_blocking(descriptor, True)  # else a read ends with what has arrived so far
+    portable.make_blocking(descriptor)  # else a read ends with what has arrived so far
     return open(descriptor, "rb", closefd=False)
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import os
 import posixpath
 import shlex
 import weakref
@@ -21,6 +20,7 @@ from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model.spec import File
 from swarmlet.model.uploads import ContentView
 from swarmlet.model.workload_requests import SubmitRequest
+from swarmlet.system import portable
 
 #: Bytes of a part.
 _PART: Final = 1024 * 1024
@@ -131,7 +131,7 @@ def brought(
             request = replace(request, command=_program(local))
         uploads.append(local)
     for word in files:
-        name, _, target = word.partition(":")
+        name, _, target = portable.partition_path(word)
         if request.image is not None:
             target = target.lstrip("/")
         uploads.append(look(Path(name), target or own_name(Path(name))))
@@ -153,8 +153,8 @@ def _refuse_unexecutable(program: str, uploads: Sequence[Local]) -> None:
                 continue
         elif posixpath.normpath(target) != wanted:
             continue
-        if not source.stat().st_mode & 0o111:
-            hint = f"chmod +x {shlex.quote(str(source))}"
+        if not portable.mode_of(source, source.stat()) & 0o111:
+            hint = portable.how_to_make_executable(shlex.quote(str(source)))
             raise usage_error(f"{source} is not executable, and it is what runs", hint)
         return
 
@@ -167,7 +167,8 @@ def _program(local: Local) -> tuple[str, ...]:
     hint = f"{named} ./start.sh"
     if not local.request.unpack:
         file = shlex.quote(local.request.path)
-        hint = f"chmod +x {shlex.quote(local.name)}, or say what runs it:  {named} sh {file}"
+        mend = portable.how_to_make_executable(shlex.quote(local.name))
+        hint = f"{mend}, or say what runs it:  {named} sh {file}"
     raise usage_error(f"{local.name} is {what}, and nothing says what runs there", hint)
 
 
@@ -201,7 +202,7 @@ def look(path: Path, target: str) -> Local:
             )
             return Local(request, str(path), read)
         digest, size = _measure(_parts_of(path))
-        request = File(path=target, digest=digest, size=size, executable=os.access(path, os.X_OK))
+        request = File(path=target, digest=digest, size=size, executable=portable.is_executable(path))
         return Local(request, str(path), lambda: _parts_of(path))
     except OSError as failure:
         raise _unreadable(path, failure) from failure
@@ -222,7 +223,7 @@ def _copied(path: Path) -> Local:
     weakref.finalize(read, copy.close)
     digest, size = _measure(read())
     return Local(
-        File(path=".", digest=digest, size=size, executable=os.access(path, os.X_OK)), str(path), read
+        File(path=".", digest=digest, size=size, executable=portable.is_executable(path)), str(path), read
     )
 
 

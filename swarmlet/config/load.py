@@ -32,7 +32,6 @@ from swarmlet.config.resolve import (
 from swarmlet.config.table import read_table
 from swarmlet.config.text_decoding import MOST_BYTES, UnclearError, value_of
 from swarmlet.errors import Code, error
-from swarmlet.system.privilege import home_variables
 from swarmlet.system.similar_names import similar_file
 
 Settings = TypeVar("Settings", bound=msgspec.Struct)
@@ -284,6 +283,8 @@ def in_container(environ: Mapping[str, str] | None = None) -> bool:
 
 def move_home(directory: str) -> None:
     """Make ``directory`` the home of this process, after it changed to another user."""
+    from swarmlet.system.privilege import home_variables  # noqa: PLC0415 - few commands change the user
+
     os.environ.update(home_variables(os.environ, directory))
 
 

@@ -7,18 +7,19 @@ the other continues. Two threads copy the bytes until both sides have closed the
 from __future__ import annotations
 
 import contextlib
-import select
+import errno
 import socket
 import threading
 from typing import Final, Protocol
 
 from swarmlet.link.tls import Context, Tunnel
 from swarmlet.model.address import Address
+from swarmlet.system import portable
 
 _PIECE: Final = 64 * 1024
 #: Seconds of silence after which the kernel probes the other machine, seconds between probes, and their
 #: number.
-_KEEP: Final = ((socket.TCP_KEEPIDLE, 20), (socket.TCP_KEEPINTVL, 10), (socket.TCP_KEEPCNT, 4))
+_KEEP: Final = portable.keepalive_options(20, 10, 4)
 
 
 class Options(Protocol):
@@ -48,14 +49,18 @@ def dial(address: Address, context: Context, timeout_s: float) -> socket.socket:
         raise
     client, relayed = socket.socketpair()
     threading.Thread(target=_Relay(tunnel, server, relayed).run, daemon=True).start()
-    return client
+    return portable.interruptible(client)
 
 
 def notice_silence(connection: Options) -> None:
     """Let the kernel end a connection whose other machine has disappeared."""
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for option, value in _KEEP:
-        connection.setsockopt(socket.IPPROTO_TCP, option, value)
+        try:
+            connection.setsockopt(socket.IPPROTO_TCP, option, value)
+        except OSError as failure:
+            if failure.errno != errno.ENOPROTOOPT:  # an older system keeps its own times
+                raise
 
 
 def _shake(tunnel: Tunnel, server: socket.socket) -> None:
@@ -83,9 +88,11 @@ class _Relay:
         outward.start()
         with contextlib.suppress(OSError):
             self._inward()
-        for sock in (self._client, self._server):
-            with contextlib.suppress(OSError):
-                sock.shutdown(socket.SHUT_RDWR)  # the other thread waits for one of the sockets
+        # The other thread waits for one of the sockets.
+        with contextlib.suppress(OSError):
+            self._server.shutdown(socket.SHUT_RDWR)
+        with contextlib.suppress(OSError):
+            portable.end_pair(self._client)
         outward.join()
         self._client.close()
         self._server.close()
@@ -112,7 +119,5 @@ class _Relay:
             with self._tunnel_lock:
                 encrypted = self._tunnel.end()
             self._server.sendall(encrypted)
-            poll = select.poll()
-            poll.register(self._client, 0)  # the reader of the other end may still read
-            poll.poll()
-            self._server.shutdown(socket.SHUT_RDWR)
+            if portable.wait_for_close(self._client):  # the reader of the other end may still read
+                self._server.shutdown(socket.SHUT_RDWR)

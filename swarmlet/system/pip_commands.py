@@ -9,10 +9,15 @@ from typing import Final
 
 from swarmlet.errors import Code, SwarmletError, error
 
-#: The files by which tools mark their environments, and their commands to add an extra and to uninstall.
+#: The files by which tools mark their environments, and their commands to add an extra, to uninstall, and
+#: to add a package.
 _TOOLS: Final = {
-    "pipx_metadata.json": ("pipx install --force {}", "pipx uninstall swarmlet"),
-    "uv-receipt.toml": ("uv tool install --force {}", "uv tool uninstall swarmlet"),
+    "pipx_metadata.json": ("pipx install --force {}", "pipx uninstall swarmlet", "pipx inject swarmlet {}"),
+    "uv-receipt.toml": (
+        "uv tool install --force {}",
+        "uv tool uninstall swarmlet",
+        "uv tool install --force swarmlet --with {}",
+    ),
 }
 #: The packages of the extra ``coordinator`` without which commands fail, by their modules.
 PACKAGES: Final = {"cryptography": "cryptography", "aiohttp": "aiohttp", "yaml": "pyyaml", "segno": "segno"}
@@ -21,6 +26,8 @@ PACKAGES: Final = {"cryptography": "cryptography", "aiohttp": "aiohttp", "yaml":
 def missing_package(feature: str, module: str) -> SwarmletError:
     """Return the error for a module of :data:`PACKAGES` that is not installed (``SWL-403``)."""
     command = _commands()[0].format("'swarmlet[coordinator]'")
+    if sys.platform != "linux":  # where the extra has nothing of a coordinator
+        command = _commands()[2].format(PACKAGES[module])
     return error(
         Code.EXTRA_MISSING, feature=feature, package=PACKAGES[module], extra="coordinator", instead=command
     )
@@ -31,11 +38,12 @@ def uninstall_command() -> str:
     return _commands()[1]
 
 
-def _commands() -> tuple[str, str]:
+def _commands() -> tuple[str, str, str]:
     for mark, commands in _TOOLS.items():
         if os.path.exists(f"{sys.prefix}/{mark}"):  # noqa: PTH110
             return commands
     # Outside an active virtual environment  pip  is the system's.
     is_usual = sys.prefix in {sys.base_prefix, os.environ.get("VIRTUAL_ENV")}
     pip = "pip" if is_usual else f"{shlex.quote(sys.executable)} -m pip"
-    return pip.replace("{", "{{").replace("}", "}}") + " install {}", f"{pip} uninstall swarmlet"
+    install = pip.replace("{", "{{").replace("}", "}}") + " install {}"
+    return install, f"{pip} uninstall swarmlet", install

@@ -35,7 +35,7 @@ def sync(path: str | Path) -> None:
     Raises:
         OSError: The data cannot be flushed.
     """
-    handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    handle = os.open(path, os.O_RDONLY)
     try:
         os.fsync(handle)
     finally:

@@ -20,6 +20,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.errors import Code, error
+from swarmlet.system import portable
 from swarmlet.system.private_files import sync
 from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.listing import ListingCheck, trees_of
@@ -171,7 +172,7 @@ def check_archive(file: IO[bytes], path: str) -> Archive:
         SwarmletError: ``SWL-573``: it is no backup, cut off or altered; ``SWL-574``: its format is newer.
         OSError: It cannot be read.
     """
-    start = os.pread(file.fileno(), 8, 0)
+    start = portable.read_at(file.fileno(), 8, 0)
     if program := next((program for magic, program in _PACKED.items() if start.startswith(magic)), ""):
         detail = f"it was packed once more: unpack it with  {program} < {shlex.quote(path)} > backup.tar"
         raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail=detail)
@@ -180,8 +181,8 @@ def check_archive(file: IO[bytes], path: str) -> Archive:
         offsets, last = _find_trees(members(file.fileno(), offset), manifest, path)
     except DamagedError:
         raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it is cut off or damaged") from None
-    expected = os.pread(file.fileno(), 64, last.content_offset)
-    rest = os.pread(file.fileno(), len(END) + 1, last.content_offset + BLOCK)
+    expected = portable.read_at(file.fileno(), 64, last.content_offset)
+    rest = portable.read_at(file.fileno(), len(END) + 1, last.content_offset + BLOCK)
     if _sha256(file, last.offset).encode() != expected or rest.strip(b"\0"):
         raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it was altered, or its disk is damaged")
     if len(offsets) != len(manifest.trees):
@@ -223,5 +224,5 @@ def _find_trees(found: Iterator[Member], manifest: Manifest, path: str) -> tuple
 def _sha256(file: IO[bytes], size: int) -> str:
     checksum = hashlib.sha256()
     for offset in range(0, size, CHUNK):
-        checksum.update(os.pread(file.fileno(), min(CHUNK, size - offset), offset))
+        checksum.update(portable.read_at(file.fileno(), min(CHUNK, size - offset), offset))
     return checksum.hexdigest()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import select
 import socket
 from collections.abc import Callable, Iterator
 from typing import Final, TypeVar
@@ -11,6 +10,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error, retold
+from swarmlet.system import portable
 from swarmlet.transfer.messages import LENGTH, MOST_BYTES, AnyMessage, Failed, Message, packed
 
 #: Seconds in which the other side may read a failure.
@@ -54,8 +54,7 @@ class Channel:
         connection.settimeout(None)
         self._connection = connection
         self._received = bytearray(received)
-        self._poll = select.poll()
-        self._poll.register(connection, select.POLLIN)
+        self._is_readable = portable.readiness(connection)
         self._is_aborted = False
 
     def send(self, data: bytes) -> None:
@@ -78,7 +77,7 @@ class Channel:
         """
         if self._is_aborted:
             raise interrupted()
-        if self._poll.poll(0):
+        if self._is_readable():
             self.expect(Failed)
 
     def receive(self) -> AnyMessage:

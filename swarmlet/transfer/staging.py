@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import fcntl
 import os
 import struct
 import time
@@ -16,6 +15,7 @@ from collections.abc import Iterable, Iterator
 from typing import IO, Final
 
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.system import portable
 from swarmlet.transfer.channel import read_message
 from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.messages import DIGEST, Entry, Have, Tree, digest_of, split
@@ -40,17 +40,18 @@ def staging(path: str) -> Iterator[Staging]:
     try:
         with contextlib.suppress(FileExistsError):
             os.mkdir(path, 0o700)  # noqa: PTH102 - as all here
-        folder = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
-        try:
-            _lock(folder, path)
+        with contextlib.ExitStack() as stack:
+            folder = None
+            if portable.HAS_OPEN_DIRECTORIES:
+                folder = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
+                stack.callback(os.close, folder)
+            _lock(folder, path, stack)
             with contextlib.closing(Staging(path, folder)) as opened:
                 try:
                     yield opened
                 finally:
                     with contextlib.suppress(OSError):  # it stays unless it is empty
                         os.rmdir(path)  # noqa: PTH106 - as above
-        finally:
-            os.close(folder)
     except OSError as failure:
         raise unwritable(os.path.dirname(path), failure) from failure  # noqa: PTH120 - as above
 
@@ -64,11 +65,11 @@ def unwritable(path: str, failure: OSError) -> SwarmletError:
     )
 
 
-def _lock(folder: int, path: str) -> None:
+def _lock(folder: int | None, path: str, stack: contextlib.ExitStack) -> None:
     until = time.monotonic() + _LOCK_S
     while True:
         try:
-            return fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return portable.lock_directory(path, folder, stack)
         except BlockingIOError:
             if time.monotonic() >= until:
                 raise error(Code.COPY_UNDER_WAY, detail=f"another copy is being written to {path}") from None
@@ -80,7 +81,8 @@ def _lock(folder: int, path: str) -> None:
 class Staging:
     """The chunks and listings in one directory."""
 
-    def __init__(self, path: str, folder: int) -> None:
+    def __init__(self, path: str, folder: int | None) -> None:
+        """Use the directory by its descriptor ``folder``, or by its path where directories have none."""
         self.path = path
         self._folder = folder
         #: The place of each chunk's head: its segment times 2**32, plus its offset there.
@@ -88,16 +90,22 @@ class Staging:
         self._writing: IO[bytes] | None = None
         #: Bytes of all chunks.
         self.size = 0
-        names = (name.removesuffix(_CHUNKS) for name in os.listdir(folder) if name.endswith(_CHUNKS))
+        names = (name.removesuffix(_CHUNKS) for name in self._names() if name.endswith(_CHUNKS))
         self._segments = sorted(int(name) for name in names if name.isdecimal())
         for segment in self._segments:
             self._index(segment)
+
+    def _names(self) -> list[str]:
+        return os.listdir(self.path if self._folder is None else self._folder)  # noqa: PTH208 - a descriptor
+
+    def _at(self, name: str) -> str:
+        return os.path.join(self.path, name) if self._folder is None else name  # noqa: PTH118 - a text
 
     def _index(self, segment: int) -> None:
         """Add the chunks of a segment; its last one may be cut off."""
         with self.open(f"{segment}{_CHUNKS}") as file:
             size, offset = os.fstat(file.fileno()).st_size, 0
-            while len(head := os.pread(file.fileno(), _HEAD.size, offset)) == _HEAD.size:
+            while len(head := portable.read_at(file.fileno(), _HEAD.size, offset)) == _HEAD.size:
                 digest, length = _HEAD.unpack(head)
                 if not length or offset + _HEAD.size + length > size:
                     break
@@ -107,29 +115,28 @@ class Staging:
 
     def open(self, name: str) -> IO[bytes]:
         """Open a file of the directory to read."""
-        flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
-        return os.fdopen(os.open(name, flags, dir_fd=self._folder), "rb")
+        flags = os.O_RDONLY | portable.PLAIN_FILE
+        return os.fdopen(os.open(self._at(name), flags, dir_fd=self._folder), "rb")
 
     def create(self, name: str) -> IO[bytes]:
         """Create a file that only its owner may read, in the place of an earlier one."""
         self.delete(name)
-        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
-        return os.fdopen(os.open(name, flags, 0o600, dir_fd=self._folder), "wb")
+        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL
+        return os.fdopen(os.open(self._at(name), flags, 0o600, dir_fd=self._folder), "wb")
 
     def rename(self, name: str, path: str) -> None:
         """Rename a file of the directory; ``path`` is absolute, or another name in the directory."""
-        os.rename(name, path, src_dir_fd=self._folder, dst_dir_fd=self._folder)
+        os.replace(self._at(name), self._at(path), src_dir_fd=self._folder, dst_dir_fd=self._folder)
 
     def delete(self, name: str) -> None:
         """Delete a file of the directory, if it exists."""
         with contextlib.suppress(FileNotFoundError):
-            os.unlink(name, dir_fd=self._folder)
+            os.unlink(self._at(name), dir_fd=self._folder)
 
     @property
     def free(self) -> int:
         """The bytes that are free on its disk."""
-        status = os.statvfs(self._folder)
-        return status.f_bavail * status.f_frsize
+        return portable.free_bytes(self.path, self._folder)
 
     # ---- chunks
 
@@ -160,7 +167,7 @@ class Staging:
         """Delete all files of the directory."""
         with contextlib.suppress(OSError):
             self.close()
-        for name in os.listdir(self._folder):  # noqa: PTH208 - by its descriptor
+        for name in self._names():
             self.delete(name)
 
     # ---- listings
@@ -234,8 +241,10 @@ class Contents:
     def _read(self, digest: bytes) -> bytes:
         segment, offset = divmod(self._places[digest], 1 << 32)
         with self._staged.open(f"{segment}{_CHUNKS}") as file:
-            head = os.pread(file.fileno(), _HEAD.size, offset).ljust(_HEAD.size, b"\0")
-            data = os.pread(file.fileno(), min(_HEAD.unpack(head)[1], _SEGMENT_BYTES), offset + _HEAD.size)
+            head = portable.read_at(file.fileno(), _HEAD.size, offset).ljust(_HEAD.size, b"\0")
+            data = portable.read_at(
+                file.fileno(), min(_HEAD.unpack(head)[1], _SEGMENT_BYTES), offset + _HEAD.size
+            )
         if digest_of(data) != digest:
             self._staged.delete(f"{segment}{_CHUNKS}")
             raise error(

@@ -15,6 +15,7 @@ from urllib.parse import unquote_to_bytes
 
 from msgspec.structs import replace
 
+from swarmlet.system import portable
 from swarmlet.transfer.holes import MOST_HOLES, chunk_ranges, data_ranges, data_size, holes_between
 from swarmlet.transfer.messages import Entry, EntryKind
 
@@ -50,8 +51,20 @@ class Member(NamedTuple):
         """Yield the chunks of its content."""
         offset = self.content_offset
         for _, length in chunk_ranges(self.entry):
-            yield os.pread(file, length, offset)
+            yield portable.read_at(file, length, offset)
             offset += length
+
+
+def _device(major: int, minor: int) -> int:
+    """Return the number of a device as Linux makes it (makedev(3)); ``ValueError`` if it has none."""
+    if not (0 <= major < 2**32 and 0 <= minor < 2**32):
+        raise ValueError("it is no device")
+    return major >> 12 << 44 | minor >> 8 << 20 | (major & 0xFFF) << 8 | minor & 0xFF
+
+
+def _device_numbers(device: int) -> tuple[int, int]:
+    """Return the major and the minor number of a device of Linux."""
+    return device >> 32 & 0xFFFFF000 | device >> 8 & 0xFFF, device >> 12 & 0xFFFFFF00 | device & 0xFF
 
 
 # ---- writing
@@ -81,7 +94,7 @@ def member_bytes(entry: Entry, root: bytes, content: Iterable[bytes]) -> Iterato
     if entry.nanoseconds or block.mtime != entry.mtime:
         records[b"mtime"] = b"%s%d.%09d" % (b"-" * (entry.mtime < 0), *divmod(abs(entry.mtime_ns), 10**9))
     block.type = tarfile.REGTYPE if entry.kind is EntryKind.SOCKET else entry.kind.encode()
-    block.devmajor, block.devminor = os.major(entry.device) % _SHORT, os.minor(entry.device) % _SHORT
+    block.devmajor, block.devminor = (number % _SHORT for number in _device_numbers(entry.device))
     yield _extended(records | _SOCKET if entry.kind is EntryKind.SOCKET else records, path)
     yield block.tobuf(tarfile.USTAR_FORMAT, "ascii") + ranges
     yield from content
@@ -161,7 +174,7 @@ def _member_at(file: int, offset: int) -> Member:
     if block.type == tarfile.XHDTYPE:
         if not 0 <= block.size <= MOST_HEADER:
             raise DamagedError
-        records = _records(os.pread(file, block.size, start))
+        records = _records(portable.read_at(file, block.size, start))
         start += block.size + -block.size % BLOCK
         block, start = _block_at(file, start), start + BLOCK
     entry = _entry(block, records)
@@ -175,7 +188,7 @@ def _member_at(file: int, offset: int) -> Member:
 
 
 def _block_at(file: int, offset: int) -> tarfile.TarInfo:
-    return tarfile.TarInfo.frombuf(os.pread(file, BLOCK, offset), "ascii", "surrogateescape")
+    return tarfile.TarInfo.frombuf(portable.read_at(file, BLOCK, offset), "ascii", "surrogateescape")
 
 
 def _records(data: bytes) -> dict[bytes, bytes]:
@@ -215,7 +228,7 @@ def _entry(block: tarfile.TarInfo, records: Mapping[bytes, bytes]) -> Entry:
             if key.startswith(_ATTRIBUTE)
         },
         holes=b"",
-        device=os.makedev(block.devmajor, block.devminor),
+        device=_device(block.devmajor, block.devminor),
     )
 
 
@@ -227,7 +240,7 @@ def _sparse_entry(file: int, start: int, entry: Entry, records: Mapping[bytes, b
         nonlocal end
         rest = b""
         while len(rest) < BLOCK and end < start + entry.size:
-            *lines, rest = (rest + os.pread(file, BLOCK, end)).split(b"\n")
+            *lines, rest = (rest + portable.read_at(file, BLOCK, end)).split(b"\n")
             end += BLOCK
             yield from map(int, lines)
         raise DamagedError

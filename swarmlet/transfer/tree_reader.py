@@ -18,7 +18,6 @@ from swarmlet.transfer.messages import Entry, EntryKind
 
 #: Seconds after which the times of a file show every change: writes to mapped memory show late.
 _SETTLED_S: Final = 600
-_NO_LINK: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 #: Failures for a file that was removed or replaced while its directory was read.
 _REPLACED: Final = frozenset(
     {errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.EINVAL, errno.ENXIO, errno.ENODATA}
@@ -136,7 +135,9 @@ class _Walk:
 
 @contextlib.contextmanager
 def _opened(name: str | bytes, folder: int | None, flags: int = 0) -> Iterator[int]:
-    descriptor = os.open(name, _NO_LINK | flags, dir_fd=folder)
+    descriptor = os.open(
+        name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC | flags, dir_fd=folder
+    )
     try:
         yield descriptor
     finally:

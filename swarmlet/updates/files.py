@@ -6,7 +6,6 @@ import logging
 from pathlib import Path
 from typing import NamedTuple
 
-from swarmlet import _native
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import releases
 from swarmlet.model.digest import Growing
@@ -27,8 +26,13 @@ class ProgramFile(NamedTuple):
 
 def is_signed(release: Release) -> bool:
     """Return whether the key that a release names has signed it; whom to trust is for the caller to say."""
+    try:
+        from swarmlet._native import verify  # noqa: PLC0415 - macOS and Windows have no native part
+    except ImportError:
+        from swarmlet.tokens.seed import verify  # noqa: PLC0415 - loads OpenSSL
+
     text = releases.signed_text(release).encode()
-    return _native.verify(bytes.fromhex(release.key), text, bytes.fromhex(release.signature))
+    return verify(bytes.fromhex(release.key), text, bytes.fromhex(release.signature))
 
 
 def describe(path: Path) -> ProgramFile:

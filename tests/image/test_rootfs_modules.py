@@ -96,7 +96,7 @@ def test_the_walk_finds_what_the_agent_imports_lazily_and_nothing_of_the_coordin
 
 def test_the_clusters_side_imports_nothing_that_its_image_leaves_out() -> None:
     """Its image is not built for every change, and a module that is missing there ends a command."""
-    optional = {"cffi", "_sha256"}  # their imports are tried
+    optional = {"cffi", "_sha256", "swarmlet.system.windows"}  # their imports are tried, or not for Linux
     for name, source in modules.sources([ROOT / "swarmlet"]).items():
         imported = modules.imported(ast.parse(source.path.read_text()), f"swarmlet.{name}", source.package)
         assert not set(imported) & MANIFEST["left_out"].keys() - optional, name

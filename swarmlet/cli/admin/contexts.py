@@ -21,6 +21,7 @@ from swarmlet.client.context_files import LOCAL
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, SwarmletError, error
 from swarmlet.model import places
+from swarmlet.system import portable
 
 
 def add_choice(parser: argparse.ArgumentParser) -> None:
@@ -48,7 +49,8 @@ def meant(args: argparse.Namespace) -> str:
 def api_of(args: argparse.Namespace, say: Callable[[str], None]) -> Api:
     """Return a client for the cluster that a command is for; raises as :func:`connect`."""
     name = meant(args)
-    return connect(name, say, load_cluster_settings(args).config.data_dir if name == LOCAL else None)
+    is_here = name == LOCAL and portable.IS_LINUX
+    return connect(name, say, load_cluster_settings(args).config.data_dir if is_here else None)
 
 
 def with_end(failure: SwarmletError, args: argparse.Namespace) -> SwarmletError | None:
@@ -88,7 +90,7 @@ def add_rm(parser: Parser) -> None:
 def ls(args: argparse.Namespace, render: Renderer) -> Exit:
     """List the clusters that this user can use from here."""
     chosen, now_ms = meant(args), SystemClock().wall_ms()
-    items = [_item(name, chosen) for name in (LOCAL, *context_files.names())]
+    items = [_item(name, chosen) for name in context_files.usable()]
 
     def row(item: dict[str, Any]) -> list[str]:
         until = item.get("expires_ms")
@@ -138,6 +140,7 @@ def remove(args: argparse.Namespace, render: Renderer) -> Exit:
     context_files.forget(args.name)
     if context_files.chosen() == args.name:
         context_files.choose(LOCAL)
-        render.say(f"commands use the context {LOCAL} again")
+        if portable.IS_LINUX:
+            render.say(f"commands use the context {LOCAL} again")
     render.out(f"{args.name} removed")
     return Exit.DONE

@@ -18,6 +18,7 @@ from swarmlet.client.api import Api
 from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.model.people import Granted, PrincipalKind
 from swarmlet.model.places import KUBERNETES
+from swarmlet.system import portable
 from swarmlet.tokens.durations import length_of_time
 
 #: The robot for an administrator of the coordinator's own machine.
@@ -168,7 +169,7 @@ def _write(draft: Path, path: Path, text: str) -> None:
             file.write(text)
             file.flush()
             os.fsync(file.fileno())
-        if os.geteuid() == 0 and path.exists():
+        if portable.is_root() and path.exists():
             os.chown(draft, path.stat().st_uid, path.stat().st_gid)
         draft.replace(path)
     except OSError as failure:

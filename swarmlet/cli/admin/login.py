@@ -21,6 +21,7 @@ from swarmlet.client.inputs import piped_text
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model.names import is_node_name, to_node_name, with_number
 from swarmlet.model.people import Granted, LoginRequest
+from swarmlet.system import portable
 from swarmlet.system.private_files import save, sync
 from swarmlet.tokens.access import TOKEN, Invitation, digest_of, read_pasted_invitation, token_text
 
@@ -54,9 +55,8 @@ def login(args: argparse.Namespace, render: Renderer) -> Exit:
     name, role, facts = _by_token(args, render) if args.server else _by_invitation(args, render)
     context_files.choose(name)
     render.out(f"logged in to {facts.cluster} as {facts.user} ({role.value})")
-    render.say(
-        f"commands use it from now on; for the cluster of this machine: stratoswarm context use {LOCAL}"
-    )
+    way_back = f"; for the cluster of this machine: stratoswarm context use {LOCAL}"
+    render.say(f"commands use it from now on{way_back if portable.IS_LINUX else ''}")
     render.say("next: stratoswarm nodes ls")
     return Exit.DONE
 

@@ -9,7 +9,6 @@ from typing import Any
 
 from msgspec import UNSET
 
-from swarmlet._native import TokenSeed
 from swarmlet.cli.output import join_command, listing, recipes, tables
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
@@ -19,6 +18,7 @@ from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.brief import Page, TokenRow
 from swarmlet.model.requests import MintRequest, RevokeRequest
 from swarmlet.model.views import MintedView, TokenList, TokenView
+from swarmlet.system import portable
 from swarmlet.system.pip_commands import missing_package
 from swarmlet.tokens.durations import length_of_time
 
@@ -106,6 +106,11 @@ def add_create(parser: Parser) -> None:
 
 def mint(api: Api, request: Callable[..., MintRequest]) -> tuple[MintedView, str]:
     """Mint a token. ``request`` builds the request from the public key; the private key stays here."""
+    if portable.IS_LINUX:
+        from swarmlet._native import TokenSeed  # noqa: PLC0415 - other systems have no native part
+    else:
+        from swarmlet.tokens.seed import TokenSeed  # type: ignore[assignment]  # noqa: PLC0415 - loads OpenSSL
+
     seed = TokenSeed.generate()
     minted = api.tokens.create(request(public_key=seed.public_key))
     return minted, seed.assemble(minted.signed)

@@ -14,7 +14,6 @@ import socket
 import sys
 import threading
 import webbrowser
-from collections.abc import Callable
 from functools import partial
 from typing import Final
 
@@ -32,6 +31,7 @@ from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error, invalid_request, usage_error
 from swarmlet.model.people import PrincipalKind
 from swarmlet.model.requests import MintRequest
+from swarmlet.system import portable
 from swarmlet.system.port_holders import holder_of
 from swarmlet.tokens.durations import length_of_time
 
@@ -71,9 +71,8 @@ def ui(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 def _listener(port: int) -> socket.socket:
     if not 0 <= port < 65536:
         raise usage_error(f"--port {port}: a port is a number from 1 to 65535", "--port 8080")
-    listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+    listener = portable.server_socket(socket.AF_INET)
     try:
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind((_HERE, port))
     except OSError as failure:
         listener.close()
@@ -102,7 +101,7 @@ async def _serve(listener: socket.socket, api: Api, render: Renderer, *, is_open
     relay = Relay(behind, sessions, f"{_HERE}:{port}", partial(invite, api))
     async with relay.serving(listener):
         render.out(address())
-        if is_opened and _has_screen():
+        if is_opened and portable.has_screen():
             # A browser may take its time, and some stay in the foreground.
             threading.Thread(target=webbrowser.open, args=(address(),), daemon=True).start()
         elif os.environ.get("SSH_CONNECTION"):
@@ -110,27 +109,9 @@ async def _serve(listener: socket.socket, api: Api, render: Renderer, *, is_open
             render.say(f"from another machine: run  {tunnel}  there, then open the address there")
         if sys.stdin is not None and sys.stdin.isatty():
             render.say("press Enter for another address: each works once, within 10 minutes")
-            _at_enter(lambda: render.out(address()))
+            portable.on_enter(lambda: render.out(address()))
         with contextlib.suppress(asyncio.CancelledError):
             await asyncio.Event().wait()
-
-
-def _at_enter(act: Callable[[], None]) -> None:
-    """Call ``act`` whenever somebody presses Enter on the terminal."""
-    loop, terminal = asyncio.get_running_loop(), sys.stdin.fileno()
-
-    def pressed() -> None:
-        # A command in the background that reads from its terminal is stopped, and the page with it.
-        if os.tcgetpgrp(terminal) == os.getpgrp() and sys.stdin.readline():
-            act()
-        else:
-            loop.remove_reader(terminal)
-
-    loop.add_reader(terminal, pressed)
-
-
-def _has_screen() -> bool:
-    return any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY"))
 
 
 #: How long a browser stays signed in.

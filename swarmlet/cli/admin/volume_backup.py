@@ -108,7 +108,7 @@ def _path_of(args: argparse.Namespace, plan: BackupPlan) -> Path:
         SwarmletError: ``SWL-400``: there is such a file, or no folder for it.
     """
     target = args.target or "."
-    is_folder = Path(target).is_dir() or target.endswith("/")
+    is_folder = Path(target).is_dir() or target.endswith(("/", os.sep))
     path = Path(target, archive.file_name(plan.name, plan.now_ms)) if is_folder else Path(target)
     if target == "-" or os.path.lexists(path):
         detail = "a backup is no stream: it needs a file" if target == "-" else f"{path} is there already"

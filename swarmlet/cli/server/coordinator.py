@@ -1,4 +1,4 @@
-"""``stratoswarm up`` and ``cluster init|start|status|metrics``."""
+"""``stratoswarm up`` and ``cluster init|start``."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 
 from swarmlet.cli.admin.contexts import meant
 from swarmlet.cli.output import join_command
-from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.server import at_boot, up, up_log
 from swarmlet.cli.server.up_record import Record, writing
@@ -41,7 +41,7 @@ _NODE_ENDED = "the local node ended with exit code"
 _MEND = "next: solve the node's problem above, then  stratoswarm down  and  stratoswarm up"
 
 
-# ---- init, start, status
+# ---- init, start
 
 
 def add_init(parser: Parser) -> None:
@@ -122,57 +122,6 @@ def start(args: argparse.Namespace, render: Renderer) -> Exit | int:
     for warning in loaded.warnings:
         render.warn(warning)
     return run_coordinator(loaded, accept_clock=args.accept_clock)
-
-
-def add_status(parser: Parser) -> None:
-    """Add the options of ``cluster status``."""
-    add_common(parser)
-    add_output(parser, ("table", "json", "yaml"))
-    parser.set_defaults(run=status)
-
-
-def status(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
-    """Show the cluster and the coordinator that answers."""
-    cluster = api.cluster.get()
-    if args.output != "table":
-        render.emit(cluster, args.output, table=lambda _wide: ([], []), names=list)
-        return Exit.DONE
-    counts = {
-        "nodes": ", ".join(f"{count} {state}" for state, count in sorted(cluster.nodes.items())) or "none",
-        "workloads": ", ".join(f"{count} {state}" for state, count in sorted(cluster.workloads.items()))
-        or "none",
-    }
-    facts = [
-        ("cluster", f"{cluster.name} ({cluster.cluster_id})"),
-        ("key", cluster.fingerprint),
-        ("reached at", ", ".join(cluster.endpoints)),
-        ("listens on", ", ".join(cluster.listeners)),
-        ("people", ", ".join(cluster.api) or "only on its own machine"),
-        *counts.items(),
-        ("pairing", "on: devices without a token may ask" if cluster.pairing else "off"),
-        ("since", instant(cluster.started_ms)),
-        ("directory", cluster.directory),
-        ("version", cluster.version),
-    ]
-    for label, value in facts:
-        if value:  # users of a part of the cluster get fewer facts
-            render.out(f"{label + ':':<12}{value}")
-    for note in (*cluster.notes, *filter(None, [cluster.reassignment_suspended])):
-        render.warn(note)
-    return Exit.DONE
-
-
-def add_metrics(parser: Parser) -> None:
-    """Add the options of ``cluster metrics``."""
-    add_common(parser)
-    parser.set_defaults(run=metrics)
-
-
-def metrics(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
-    """Print the cluster's metrics in Prometheus' text format, for a file that a collector picks up."""
-    for chunk in api.cluster.metrics():
-        render.raw(chunk)
-    return Exit.DONE
 
 
 # ---- up

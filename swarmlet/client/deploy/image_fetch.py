@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Iterable, Iterator
-from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -20,6 +18,7 @@ from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model import cron
 from swarmlet.model.pulls import Arriving, FetchLine, Finding
 from swarmlet.model.requests import DeployRequest
+from swarmlet.system import portable
 
 #: Words for ``--every``, as cron has them.
 _TIMES: Final = {**cron.WORDS, "off": ""}
@@ -50,9 +49,7 @@ def with_options(request: DeployRequest, options: DeployOptions) -> DeployReques
 
 def _own_zone() -> str:
     """Return the name of this machine's time zone; UTC if it has none by name."""
-    named = os.environ.get("TZ", "").removeprefix(":") or "/etc/localtime"
-    if named.startswith("/"):
-        named = str(Path(named).resolve()).partition("/zoneinfo/")[2].removeprefix("posix/")
+    named = portable.time_zone()
     return named if "/" in named and "," not in named and named != "Etc/UTC" else "UTC"
 
 

@@ -18,6 +18,7 @@ from swarmlet.model.names import to_node_name
 from swarmlet.model.paths import is_in
 from swarmlet.model.sizes import amount
 from swarmlet.model.spec import Access, File
+from swarmlet.system import portable
 
 #: Most bytes of a folder that is copied: the coordinator and the node each keep it.
 _MOST_BYTES: Final = 1_000_000_000
@@ -35,11 +36,11 @@ class LocalFolder:
     @property
     def current(self) -> str:
         """The working directory."""
-        return str(Path.cwd())
+        return Path.cwd().as_posix()
 
     def absolute(self, path: str) -> str:
         """Return a path from the root; links stay in it."""
-        return str(self._root / os.path.expanduser(path))
+        return (self._root / os.path.expanduser(path)).as_posix()
 
     def relative(self, path: str) -> str:
         """Return a path that the user named as a file in this folder would name it."""
@@ -81,10 +82,11 @@ class LocalFolder:
     def access(self, path: str) -> Access:
         """Return the mode and the owner of a file."""
         try:
-            status = os.stat(os.path.join(self.typed, os.path.expanduser(path)))
+            full_path = os.path.join(self.typed, os.path.expanduser(path))
+            status = os.stat(full_path)
+            return Access(portable.mode_of(full_path, status) & 0o777, status.st_uid, status.st_gid)
         except OSError:  # it is refused when it is read
             return Access()
-        return Access(status.st_mode & 0o777, status.st_uid, status.st_gid)
 
     def trouble(self, path: str) -> str:
         """Return why a folder cannot be brought to a node; empty when it can."""
@@ -107,13 +109,16 @@ class LocalFolder:
     def whole(self, path: str) -> str:
         """Return a path without ``~``; one beside the file as the user's shell needs it."""
         if path.startswith(("/", "~")):
-            return os.path.normpath(os.path.expanduser(path))
-        return os.path.relpath(os.path.join(self.typed, path))
+            return portable.with_slashes(os.path.normpath(os.path.expanduser(path)))
+        try:
+            return portable.with_slashes(os.path.relpath(os.path.join(self.typed, path)))
+        except ValueError:  # it is on another drive
+            return self.absolute(path)
 
     def real(self, path: str) -> str:
         """Return a path from the root, without the links that this machine has in it."""
         with contextlib.suppress(ValueError):  # it has a zero byte
-            return os.path.realpath(os.path.join(self.typed, os.path.expanduser(path)))
+            return Path(os.path.realpath(os.path.join(self.typed, os.path.expanduser(path)))).as_posix()
         return path
 
     def spellings(self, path: str) -> list[str]:
@@ -125,8 +130,13 @@ class LocalFolder:
         ]
         rooted = [os.path.normpath(os.path.join(one, os.path.expanduser(path))) for one in folders_here]
         rooted.append(self.real(path))
-        inside = [os.path.relpath(one, top) for one in rooted for top in folders_here if is_in(one, top)]
+        inside = [os.path.relpath(one, top) for one in rooted for top in folders_here if _is_in(one, top)]
         home = os.path.expanduser("~")
-        at_home = [f"~/{os.path.relpath(one, home)}" for one in rooted if is_in(one, home)]
+        at_home = [f"~/{os.path.relpath(one, home)}" for one in rooted if _is_in(one, home)]
         rooted += (os.path.normpath(os.path.join(top, one)) for one in inside for top in folders_here)
-        return [*dict.fromkeys((*map(normal_path, inside), *rooted, *at_home))]
+        relative = (normal_path(portable.with_slashes(one)) for one in inside)
+        return [*dict.fromkeys((*relative, *map(portable.with_slashes, (*rooted, *at_home))))]
+
+
+def _is_in(path: str, folder: str) -> bool:
+    return is_in(portable.with_slashes(path), portable.with_slashes(folder))

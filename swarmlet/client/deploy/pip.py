@@ -17,8 +17,8 @@ from typing import Final
 from swarmlet.errors import Code, error
 from swarmlet.model.interpreter import Interpreter, is_requirements_file, machine, platforms, version
 
-#: Runs pip with the node's machine and version, on which the markers of requirements depend: pip asks its own
-#: interpreter for them.
+#: Runs pip with the node's system, machine and version, on which the markers of requirements depend: pip asks
+#: its own interpreter for them.
 _AS_THERE: Final = """
 import platform, runpy, sys
 version, machine = sys.argv[1:3]
@@ -26,6 +26,11 @@ del sys.argv[1:3]
 platform.machine = lambda: machine
 platform.python_version = lambda: version + ".0"
 platform.python_version_tuple = lambda: (*version.split("."), "0")
+if sys.platform != "linux":
+    from pip._vendor.packaging import markers
+    own = markers.default_environment
+    linux = dict(os_name="posix", platform_system="Linux", sys_platform="linux")
+    markers.default_environment = lambda: {**own(), **linux}
 runpy.run_module("pip", run_name="__main__", alter_sys=True)
 """
 _MISSING: Final = re.compile(

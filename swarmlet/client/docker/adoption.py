@@ -28,6 +28,7 @@ from swarmlet.model.pulls import Finding
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import WorkloadSpec
+from swarmlet.system import portable
 from swarmlet.transfer.messages import Tree
 from swarmlet.transfer.tree_reader import Item
 
@@ -51,6 +52,8 @@ class Adoption:
         Raises:
             SwarmletError: There is no such project, the cluster would refuse it, or run another image.
         """
+        if not portable.IS_LINUX:  # the container that reads volumes runs this very interpreter
+            raise portable.needs_linux("--adopt")
         self._api, self._reporter, self._app = api, reporter, request.app
         self._engine = ComposeEngine(engine_socket())
         every = self._engine.containers()

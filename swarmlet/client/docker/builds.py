@@ -27,6 +27,7 @@ from swarmlet.model.names import to_node_name
 from swarmlet.model.profile import container_architecture
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.uploads import ImageView
+from swarmlet.system import portable
 
 #: Seconds for an engine to name its processor.
 _ANSWER_S: Final = 10.0
@@ -90,6 +91,8 @@ class Builder(NamedTuple):
 
 def find_builder() -> Builder | None:
     """Return what builds images on this machine, if an engine runs here."""
+    if not portable.HAS_UNIX_SOCKETS:
+        return None
     path = started_socket()
     program = shutil.which("podman" if "podman" in path else "docker")
     return Builder(program, path) if program and os.access(path, os.F_OK) else None
@@ -207,7 +210,7 @@ def _build(builder: Builder, build: Build, folder: Path, options: Sequence[str])
     with tempfile.TemporaryDirectory() as made:
         if build.inline:
             dockerfile = str(Path(made, "Dockerfile"))
-            Path(dockerfile).write_text(build.inline)
+            Path(dockerfile).write_text(build.inline, "utf-8")
         named = ["--file", dockerfile] if dockerfile else []
         # Only this build has this tag. ``--iidfile`` has an id that the containerd image store does not know.
         tag = f"swarmlet-build:{os.urandom(8).hex()}"

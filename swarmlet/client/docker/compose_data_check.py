@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import socket
 
 from swarmlet.client import wait
 from swarmlet.client.api import Api
@@ -13,6 +12,7 @@ from swarmlet.client.reporter import Reporter
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests.compose.containers import containers_of
 from swarmlet.model.requests import DeployRequest
+from swarmlet.system import portable
 
 #: Seconds for each answer of the engine: a deployment does not need it.
 _PATIENCE_S = 2.0
@@ -20,7 +20,7 @@ _PATIENCE_S = 2.0
 
 def warn(api: Api, request: DeployRequest, reporter: Reporter) -> None:
     """Warn if an application does not run yet, and Compose has newer data of it than the cluster."""
-    if not hasattr(socket, "AF_UNIX"):  # Windows, whose engine listens on a named pipe
+    if not portable.HAS_UNIX_SOCKETS:  # Windows, whose engine listens on a named pipe
         return
     with contextlib.suppress(SwarmletError):
         if notice := _notice(api, request, ComposeEngine(engine_socket(), _PATIENCE_S)):

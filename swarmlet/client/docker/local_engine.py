@@ -15,6 +15,7 @@ import msgspec
 
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model.engines import usual_sockets
+from swarmlet.system import portable
 from swarmlet.system.engine_connection import EngineConnection
 
 _START_PODMAN = ("systemctl", "--user", "start", "podman.socket")
@@ -27,6 +28,9 @@ def engine_socket(chosen: str | None = None) -> str:
     Raises:
         SwarmletError: ``SWL-400`` when that engine has no socket on this machine.
     """
+    if not portable.HAS_UNIX_SOCKETS:
+        detail = f"images are read through an engine's socket, and Python on {portable.NAME} reaches none"
+        raise usage_error(detail, "run this command in WSL, or push the image to a registry")
     origin, address = ("--engine", chosen) if chosen else _engine_of_docker()
     if not address:
         return _first_socket()
@@ -42,7 +46,7 @@ def engine_socket(chosen: str | None = None) -> str:
 def started_socket(chosen: str | None = None) -> str:
     """Return :func:`engine_socket`; a user who may use no engine gets their own Podman started."""
     path = engine_socket(chosen)
-    if os.getuid() == 0 or os.access(path, os.W_OK) or not shutil.which("podman"):
+    if not portable.IS_LINUX or os.getuid() == 0 or os.access(path, os.W_OK) or not shutil.which("podman"):
         return path
     if not (chosen or _engine_of_docker()[1]):
         with contextlib.suppress(OSError, subprocess.TimeoutExpired):

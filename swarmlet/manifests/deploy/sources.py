@@ -134,9 +134,11 @@ def _listed(files: Value | None, faults: list[Fault]) -> list[tuple[Value, str]]
 
 
 def _short(entry: Value) -> tuple[Value, str]:
-    """Take ``PATH:TARGET`` apart."""
-    path, _, target = str(entry.content).partition(":")
-    return entry._replace(content=path), target
+    """Take ``PATH:TARGET`` apart; the path may begin with a drive of Windows and a backslash."""
+    text = str(entry.content)
+    start = 2 if text[1:3] == ":\\" else 0
+    path, _, target = text[start:].partition(":")
+    return entry._replace(content=text[:start] + path), target
 
 
 def _file(entry: Value, target: str, local_files: FileSource, faults: list[Fault]) -> File | None:

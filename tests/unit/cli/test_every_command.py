@@ -344,7 +344,7 @@ def test_only_output_of_workloads_and_what_is_ours_goes_around_it() -> None:
         ("attach.py", "output"),
         ("completion.py", "raw"),  # a script for the shell
         ("exec_command.py", "raw"),  # what a command in a replica writes
-        ("coordinator.py", "raw"),  # metrics, which hold no word of a node
+        ("cluster_status.py", "raw"),  # metrics, which hold no word of a node
         ("tokens.py", "draw"),  # the QR code of a token
         ("ui.py", "draw"),  # and of an address
     }

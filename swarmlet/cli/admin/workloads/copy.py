@@ -21,6 +21,7 @@ from swarmlet.client.copy_out import Remarks, fetch_content
 from swarmlet.client.file_copy import Remote, download, refuse_target, upload, usable_sources
 from swarmlet.client.inputs import open_input, output_descriptor_of
 from swarmlet.errors import Code, Exit, SwarmletError, usage_error
+from swarmlet.system import portable
 
 #: Links that get a line each.
 _MOST_LINKS = 5
@@ -84,8 +85,10 @@ def _explaining(render: Renderer, remains: str) -> Iterator[None]:
 
 def _parse_remote(text: str) -> tuple[str, str] | None:
     """Return workload and path of ``NAME:PATH`` or ``APP/NAME:PATH``; ``None`` for a path on this machine."""
-    name, colon, path = text.partition(":")
-    is_name = "/" not in name or (re.fullmatch(_IN_APP, name) and not os.path.lexists(text))
+    name, colon, path = portable.partition_path(text)
+    is_name = "/" not in portable.with_slashes(name) or (
+        re.fullmatch(_IN_APP, name) and not os.path.lexists(text)
+    )
     if not (colon and name and is_name):
         return None
     return name, "~/." if path in {"~", "~/"} else path or "."  # no copy is named ~

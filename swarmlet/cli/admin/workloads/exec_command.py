@@ -5,14 +5,10 @@ from __future__ import annotations
 import argparse
 import contextlib
 import os
-import signal
 import socket
 import sys
-import termios
 import threading
-import tty
-from collections.abc import Iterator
-from types import FrameType
+from collections.abc import Callable
 
 from swarmlet.cli import habits
 from swarmlet.cli.output import replicas
@@ -25,6 +21,7 @@ from swarmlet.errors import usage_error
 from swarmlet.model import parts
 from swarmlet.model.parts import Part, Size
 from swarmlet.model.requests import ExecRequest
+from swarmlet.system import portable
 
 
 def add_exec(parser: Parser) -> None:
@@ -54,12 +51,14 @@ def execute(args: argparse.Namespace, api: Api, render: Renderer) -> int:
     args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
     request = ExecRequest(command=command, terminal=_size() if args.tty else None, replica=args.replica)
     connection, buffered = api.workloads.exec(args.workload, request)
-    with connection, _raw() if args.tty and args.interactive else contextlib.nullcontext():
+    with connection, contextlib.ExitStack() as stack:
+        is_raw = args.tty and args.interactive
+        read = stack.enter_context(portable.raw_terminal()) if is_raw else _read_input
         line = PartSender(connection)
         if args.tty:
-            signal.signal(signal.SIGWINCH, lambda *_: line.send(parts.packed_size(_size())))
+            portable.on_resize(lambda: line.send(parts.packed_size(_size())))
         if args.interactive:
-            threading.Thread(target=_send_input, args=(line,), daemon=True).start()
+            threading.Thread(target=_send_input, args=(read, line), daemon=True).start()
         else:
             line.send(parts.packed(Part.INPUT))
         return watch(connection, buffered, args.workload, api, render)
@@ -78,10 +77,14 @@ def watch(connection: socket.socket, buffered: bytes, workload: str, api: Api, r
     return code
 
 
-def _send_input(line: PartSender) -> None:
+def _read_input(most: int) -> bytes:
+    return os.read(sys.stdin.fileno(), most)
+
+
+def _send_input(read: Callable[[int], bytes], line: PartSender) -> None:
     """Send standard input to the command, up to its end."""
     with contextlib.suppress(OSError):
-        while data := os.read(sys.stdin.fileno(), PIECE):
+        while data := read(PIECE):
             line.pass_on(data)
     line.pass_on(b"")
 
@@ -90,21 +93,3 @@ def _size() -> Size:
     """Return the size of the terminal here."""
     size = os.get_terminal_size(sys.stdout.fileno())
     return Size(size.lines, size.columns)
-
-
-@contextlib.contextmanager
-def _raw() -> Iterator[None]:
-    """Make the terminal pass on every key, and restore it at the end, also after a signal."""
-
-    def leave(number: int, _frame: FrameType | None) -> None:
-        sys.exit(128 + number)
-
-    terminal = sys.stdin.fileno()
-    settings = termios.tcgetattr(terminal)
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, leave)
-    try:
-        tty.setraw(terminal, termios.TCSADRAIN)  # what was typed already is kept
-        yield
-    finally:
-        termios.tcsetattr(terminal, termios.TCSADRAIN, settings)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import queue
 import threading
 import time
@@ -22,6 +23,7 @@ from swarmlet.model.lines import PARTS, Line, LineKind, Reader
 from swarmlet.model.text import one_line
 from swarmlet.model.views import FINISHED, WorkloadState, WorkloadView
 from swarmlet.model.workload import TERMINAL
+from swarmlet.system import portable
 
 #: Seconds between two checks for the replica that replaces another.
 _LOOK_S = 0.5
@@ -120,7 +122,11 @@ def _of_apps(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             show(item)
     code = Exit.DONE
     for _ in items:
-        if isinstance(end := ends.get(), OSError):
+        end = None
+        while end is None:
+            with contextlib.suppress(queue.Empty):
+                end = ends.get(timeout=portable.longest_wait())
+        if isinstance(end, OSError):
             raise end
         code = max(code, end)
     return code

@@ -19,10 +19,10 @@ from swarmlet.cli.words import whole
 from swarmlet.client.api import Api
 from swarmlet.client.transport import Joined
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
-from swarmlet.link.here import is_here
 from swarmlet.model.address import Address
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import AssignmentState
+from swarmlet.system import portable
 from swarmlet.system.port_holders import holder_of
 
 _PORTS = re.compile(r"(?:([0-9]{0,5}):)?([0-9]{1,5})\Z")
@@ -133,8 +133,10 @@ def _listener_for(  # noqa: PLR0913, PLR0917 - what was asked, and whom to ask
 
 def _runs_here(item: WorkloadView, api: Api) -> bool:
     """Return whether a process of a workload listens on its port of this very machine."""
-    if item.spec.kind.has_own_network:
+    if item.spec.kind.has_own_network or not portable.IS_LINUX:
         return False
+    from swarmlet.link.here import is_here  # noqa: PLC0415 - asks Linux for its interfaces
+
     node_ids = {replica.node_uid for replica in item.assignments if replica.state is AssignmentState.RUNNING}
     nodes = (api.nodes.get(uid) for uid in sorted(node_ids)[:_MOST_NODES])
     return any(is_here(node.boot_id, node.seen) for node in nodes)
@@ -142,9 +144,8 @@ def _runs_here(item: WorkloadView, api: Api) -> bool:
 
 def _listener(address: str, port: int | None) -> socket.socket:
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    listener = socket.socket(family, socket.SOCK_STREAM)
+    listener = portable.interruptible(portable.server_socket(family))
     try:
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind((address, port or 0))
         listener.listen(128)
     except OSError as failure:
