@@ -10,7 +10,7 @@ import deploy_schema
 import manifest_tables
 
 from swarmlet.cli.output import recipes
-from swarmlet.config.document import operations
+from swarmlet.config.reference_page import operations
 from swarmlet.coordinator.api.routes import ROUTES, Route
 from swarmlet.coordinator.http.call import Nothing
 from swarmlet.errors import CATALOGUE, Code, Exit

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 from swarmlet.manifests.kubernetes import tables
-from swarmlet.manifests.kubernetes.parts import Effect, Row
+from swarmlet.manifests.kubernetes.object_reader import Effect, Row
 
 _HEAD = "## What each kind and field becomes\n"
 _WORDS = {

@@ -27,7 +27,7 @@ OWNERS = {
     "cryptography": {
         "coordinator/authority/api_authority.py",
         "coordinator/authority/ca.py",
-        "coordinator/backups/sealed.py",
+        "coordinator/backups/key_encryption.py",
         "coordinator/sealing/nodes.py",
         "coordinator/sealing/values.py",
         "tokens/seed.py",

@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from swarmlet import _native
-from swarmlet.agent import words
+from swarmlet.agent import step_texts
 from swarmlet.agent.connection.dialer import Dialer, coordinators
 from swarmlet.agent.connection.events import Outcome
 from swarmlet.agent.connection.member import Member, MemberParts
@@ -26,6 +26,8 @@ from swarmlet.agent.connection.node import Node
 from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.agent.connection.updater import Updater, has_updates, trusted_keys
 from swarmlet.agent.factories import supervisor
+from swarmlet.agent.host import datadir, startup
+from swarmlet.agent.host.device import Device, read_device
 from swarmlet.agent.lifecycle import Life, LifeParts, Signals
 from swarmlet.agent.local import control
 from swarmlet.agent.local.api import ViewParts, Views
@@ -33,8 +35,6 @@ from swarmlet.agent.local.control import Command, ControlServer
 from swarmlet.agent.local.health_loop import HealthLoop, PulseParts
 from swarmlet.agent.local.ports import LocalPorts
 from swarmlet.agent.options import Options, TokenSource
-from swarmlet.agent.place import datadir, startup
-from swarmlet.agent.place.device import Device, read_device
 from swarmlet.agent.threads import detached
 from swarmlet.clock import SystemClock, process_began
 from swarmlet.config.node_settings import Config
@@ -157,7 +157,7 @@ class Agent:
             if token is None and (self._options.ask is None or self._signals.stopped.is_set()):
                 return self._no_token()
         device = await read_device(self._config, self._clock)
-        self._steps.step(st.HARDWARE, "hardware", words.hardware(device.profile))
+        self._steps.step(st.HARDWARE, "hardware", step_texts.hardware(device.profile))
         for note in await asyncio.to_thread(startup.shortcomings, self._config):
             self._note(note)
         if device.engine.warning:
@@ -376,8 +376,8 @@ class Agent:
         self._ready = True
         limits = self._config.limits()
         elapsed_s = self._clock.boot() - self._started
-        self._steps.step(st.READY, "ready", words.ready(limits), elapsed_s=elapsed_s)
-        for warning in words.unenforced(device.profile, limits):
+        self._steps.step(st.READY, "ready", step_texts.ready(limits), elapsed_s=elapsed_s)
+        for warning in step_texts.unenforced(device.profile, limits):
             self._steps.warn(warning)
         self._steps.note("next: on the coordinator: stratoswarm nodes ls")
         if self._options.last_line:

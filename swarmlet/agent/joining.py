@@ -7,10 +7,10 @@ from typing import NamedTuple
 
 from swarmlet import __version__
 from swarmlet._native import ClientTls, KeyPair, Token
-from swarmlet.agent import words
+from swarmlet.agent import step_texts
 from swarmlet.agent.connection.dialer import Dialer
-from swarmlet.agent.place import datadir
-from swarmlet.agent.place.device import Device
+from swarmlet.agent.host import datadir
+from swarmlet.agent.host.device import Device
 from swarmlet.config.check import check_tls
 from swarmlet.discovery.direct import candidates
 from swarmlet.hardware.network import require_addresses
@@ -110,7 +110,7 @@ async def become_member(newcomer: Newcomer, steps: Steps) -> Credentials:
         name=device.profile.node_id,
         profile=device.profile,
         version=__version__,
-        capabilities=words.capabilities(device.profile),
+        capabilities=step_texts.capabilities(device.profile),
         boot_id=device.boot_id,
         limits=config.limits(),
     )

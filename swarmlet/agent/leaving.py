@@ -18,11 +18,11 @@ from swarmlet.agent.connection.member import Member, MemberParts
 from swarmlet.agent.connection.node import Node
 from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.agent.factories import supervisor
+from swarmlet.agent.host import datadir
+from swarmlet.agent.host.device import read_device
 from swarmlet.agent.lifecycle import LEAVE_S, forget
 from swarmlet.agent.local import control
 from swarmlet.agent.local.control import Command
-from swarmlet.agent.place import datadir
-from swarmlet.agent.place.device import read_device
 from swarmlet.clock import SystemClock
 from swarmlet.config.node_settings import Config
 from swarmlet.discovery.direct import Resolver

@@ -22,7 +22,7 @@ from swarmlet.agent.local.api import Views
 from swarmlet.agent.local.control import Command, ControlServer
 from swarmlet.agent.local.health_loop import HealthLoop
 from swarmlet.agent.local.ports import LocalPorts
-from swarmlet.agent.voting.seat import keep_seat
+from swarmlet.agent.voting.voter import keep_seat
 from swarmlet.config.notify import Notifier, Watchdog
 from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.identity.store import Vault

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 
 from swarmlet import __version__
 from swarmlet._native import ClientTls, Token
-from swarmlet.agent import words
+from swarmlet.agent import step_texts
 from swarmlet.agent.connection.dialer import Dialer
-from swarmlet.agent.place import datadir
-from swarmlet.agent.place.device import Device
+from swarmlet.agent.host import datadir
+from swarmlet.agent.host.device import Device
 from swarmlet.config.check import check_tls
 from swarmlet.errors import invalid_request
 from swarmlet.join.pairing import Asker, pair
@@ -41,7 +41,7 @@ async def approved(device: Device, dialer: Dialer, ask: Ask, steps: Steps) -> To
         key=ask.key,
         name=name,
         node_class=device.profile.classification.node_class,
-        hardware=printable(words.hardware(device.profile), MOST_HARDWARE),
+        hardware=printable(step_texts.hardware(device.profile), MOST_HARDWARE),
         version=__version__,
     )
 

@@ -13,8 +13,8 @@ from msgspec import structs
 from swarmlet._native import Token, harden
 from swarmlet.agent.app import run_agent
 from swarmlet.agent.connection.updater import PROGRAM, has_updates, store_in, trusted_keys
+from swarmlet.agent.host import startup
 from swarmlet.agent.options import Options, Search, TokenSource
-from swarmlet.agent.place import startup
 from swarmlet.agent.threads import end_within
 from swarmlet.config.node_settings import Config
 from swarmlet.errors import SwarmletError

@@ -11,7 +11,7 @@ from types import TracebackType
 from typing import Self
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.system.places import missing
+from swarmlet.system.path_access import missing
 
 
 class Changes:

@@ -12,11 +12,11 @@ from typing import Final, NamedTuple
 from swarmlet.boot.optional_files import text_of
 from swarmlet.boot.service import AGENT
 from swarmlet.config import service_settings
-from swarmlet.model import places
-from swarmlet.system.places import nearest
-from swarmlet.system.private import is_private
+from swarmlet.model import coordinator_paths
+from swarmlet.system.dynamic_user import is_private
+from swarmlet.system.path_access import nearest
 
-_LOCKS: Final = {"swarmlet": "agent.lock", "stratoswarm": places.LOCK}
+_LOCKS: Final = {"swarmlet": "agent.lock", "stratoswarm": coordinator_paths.LOCK}
 #: The users of people; those above are systemd's own.
 _PEOPLE: Final = range(1000, 60_000)
 
@@ -32,13 +32,13 @@ def has_data(program: str, directory: str) -> bool:
     """Return whether a directory visibly holds a node, or what ``stratoswarm up`` would start."""
     if program != AGENT:
         return is_cluster(directory) or has_data(AGENT, f"{directory}/node")
-    slots = (f"{directory}/{places.IDENTITY}/{slot}" for slot in "ab")
+    slots = (f"{directory}/{coordinator_paths.IDENTITY}/{slot}" for slot in "ab")
     return any(map(os.path.exists, slots)) and not is_cluster(directory)
 
 
 def is_cluster(directory: str) -> bool:
     """Return whether a directory visibly is that of a coordinator."""
-    return os.path.exists(f"{directory}/{places.DATABASE}")  # noqa: PTH110 - false for a closed directory
+    return os.path.exists(f"{directory}/{coordinator_paths.DATABASE}")  # noqa: PTH110 - false for a closed directory
 
 
 def cluster_of(directory: str) -> str | None:

@@ -35,7 +35,7 @@ from swarmlet.config.node_settings import Config
 from swarmlet.config.show import taken_flags
 from swarmlet.errors import Code, Exit, SwarmletError, error
 from swarmlet.system import installation
-from swarmlet.system.places import closed
+from swarmlet.system.path_access import closed
 
 _THINGS: Final = {AGENT: "node", CLUSTER: "cluster"}
 _CONFIG: Final = "--config"

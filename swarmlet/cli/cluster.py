@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any
 
 from swarmlet import __version__
-from swarmlet.cli import habits
+from swarmlet.cli import foreign_commands
 from swarmlet.cli.advice import place_of
 from swarmlet.cli.arguments import hide_tokens
 from swarmlet.cli.main import guarded, renderer
@@ -76,7 +76,7 @@ def _has_service() -> bool:
 def build() -> Parser:
     """Return the whole parser of ``stratoswarm``."""
     parser = Parser(prog="stratoswarm", description="Start a StratoSwarm cluster and run work on it.")
-    parser.habits = habits.CLUSTER
+    parser.equivalents = foreign_commands.CLUSTER
     parser.add_argument("--version", action="version", version=f"stratoswarm {__version__}")
     commands = parser.add_subparsers(required=True, metavar="COMMAND", parser_class=Parser)
     _local(
@@ -182,7 +182,7 @@ def build() -> Parser:
 
 def _cluster(commands: argparse._SubParsersAction[Parser]) -> None:
     text = "create, start, back up and show the cluster, and invite devices to it"
-    group = add_group(commands, "cluster", text, habits.INNER_CLUSTER)
+    group = add_group(commands, "cluster", text, foreign_commands.INNER_CLUSTER)
     _local(group, "init", "server.coordinator.add_init", "create a cluster in the data directory")
     _local(group, "start", "server.coordinator.add_start", "run the coordinator in the foreground")
     for name, add, text in (
@@ -304,7 +304,7 @@ def _updates(commands: argparse._SubParsersAction[Parser]) -> None:
 
 
 def _nodes(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "nodes", "list, show, label and remove nodes", habits.NODES)
+    group = add_group(commands, "nodes", "list, show, label and remove nodes", foreign_commands.NODES)
     _admin(group, "ls", "admin.nodes.add_ls", "list nodes")
     _admin(group, "inspect", "admin.nodes.add_inspect", "show one node")
     _admin(group, "logs", "admin.workloads.logs.add_node_logs", "show what the agent on a node logged")

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from swarmlet import __version__
-from swarmlet.cli import habits
+from swarmlet.cli import foreign_commands
 from swarmlet.cli.advice import place_of
 from swarmlet.cli.arguments import hide_tokens
 from swarmlet.cli.main import guarded, renderer
@@ -51,7 +51,7 @@ def build() -> Parser:
         description="Join this device to a StratoSwarm cluster and run its work.",
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.habits = habits.DEVICE
+    parser.equivalents = foreign_commands.DEVICE
     parser.later = partial(_tell_settings, parser)
     parser.add_argument("--version", action="version", version=f"swarmlet {__version__}")
     commands = parser.add_subparsers(required=True, metavar="COMMAND", parser_class=Parser)
@@ -79,13 +79,17 @@ def build() -> Parser:
         "doctor.add_doctor",
         "check this device for common problems and show how to solve them",
     )
-    _command(commands, "profile-hardware", "look.add_profile", "print this device's hardware and its class")
+    _command(
+        commands, "profile-hardware", "device_info.add_profile", "print this device's hardware and its class"
+    )
     token = add_group(commands, "token", "read join tokens")
-    _command(token, "inspect", "look.add_token_inspect", "print what a join token allows")
+    _command(token, "inspect", "device_info.add_token_inspect", "print what a join token allows")
     identity = add_group(commands, "identity", "show this device's identity")
-    _command(identity, "show", "look.add_identity_show", "print this device's certificate, never its key")
+    _command(
+        identity, "show", "device_info.add_identity_show", "print this device's certificate, never its key"
+    )
     config = add_group(commands, "config", "show settings")
-    _command(config, "show", "look.add_config_show", "print every setting and where it comes from")
+    _command(config, "show", "device_info.add_config_show", "print every setting and where it comes from")
     add_completion(commands, parser)
     return parser
 

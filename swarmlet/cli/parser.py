@@ -35,8 +35,8 @@ class Parser(argparse.ArgumentParser):
 
     #: A command may follow behind ``--``; its first word, an image, may stand before.
     takes_command = False
-    #: Commands or options of other tools, with their equivalents here (``habits.py``).
-    habits: Mapping[str, str] = MappingProxyType({})
+    #: Commands or options of other tools, with their equivalents here (``foreign_commands.py``).
+    equivalents: Mapping[str, str] = MappingProxyType({})
 
     #: Adds the options when they are needed.
     later: Callable[[], None] | None = None
@@ -158,7 +158,7 @@ def _unused(
         first = image if image in before else None
         workload = getattr(namespace, "workload", None)
         prog = f"{active.prog} {workload}" if workload else active.prog
-        equivalent = active.habits.get(unknown[0].split("=", 1)[0])
+        equivalent = active.equivalents.get(unknown[0].split("=", 1)[0])
         # Behind an image it may belong to a command whose  --  was left out, unless it maps a port or a path.
         is_ours = workload not in before and (first is None or ":" in "".join(unknown[1:2]))
         if equivalent is not None and is_ours:
@@ -175,7 +175,7 @@ def _unaccepted(
     active: argparse.ArgumentParser, word: str, known: Sequence[str], *, behind_dashes: bool
 ) -> Exception:
     """Return the error for a word of a command that runs no other command."""
-    if isinstance(active, Parser) and (equivalent := active.habits.get(word.split("=", 1)[0])):
+    if isinstance(active, Parser) and (equivalent := active.equivalents.get(word.split("=", 1)[0])):
         return usage_error(f"{active.prog} has no option {word}", equivalent)
     if word.startswith("swarm_join_") and "--token" in known:
         # Not repeated: it is a secret.
@@ -263,9 +263,9 @@ def _check_commands(parser: argparse.ArgumentParser, words: Sequence[str]) -> No
             detail = f"{current.prog} needs a command before a join token"
             raise usage_error(detail, "on the device run  swarmlet join --token TOKEN")
         if word not in children:
-            if isinstance(current, Parser) and word in current.habits:
+            if isinstance(current, Parser) and word in current.equivalents:
                 detail = f"{current.prog} does not know the command {word}"
-                raise usage_error(detail, current.habits[word])
+                raise usage_error(detail, current.equivalents[word])
             if inner := [name for name, child in children.items() if word in _subparsers(child)]:
                 meant = "  or  ".join(f"{current.prog} {group} {word}" for group in inner)
                 hint = f"did you mean  {meant} ?"
@@ -345,11 +345,11 @@ def add_group(
     commands: argparse._SubParsersAction[Parser],
     name: str,
     text: str,
-    habits: Mapping[str, str] = MappingProxyType({}),
+    equivalents: Mapping[str, str] = MappingProxyType({}),
 ) -> argparse._SubParsersAction[Parser]:
     """Add a command that only has further commands; return the object that adds those."""
     group = commands.add_parser(name, help=text, description=text)
-    group.habits = habits
+    group.equivalents = equivalents
     return group.add_subparsers(required=True, metavar="COMMAND", parser_class=Parser)
 
 

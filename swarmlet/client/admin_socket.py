@@ -7,7 +7,7 @@ import os
 import stat
 
 from swarmlet.errors import Code, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 
 
 def check_directory(path: str) -> None:
@@ -33,4 +33,4 @@ def socket_of(directory: str) -> str:
         owner = os.stat(real).st_uid  # noqa: PTH116
     except OSError:
         owner = os.geteuid()
-    return places.admin_socket(real, owner)
+    return coordinator_paths.admin_socket(real, owner)

@@ -11,7 +11,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Protocol
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.address import Address, parse_address
 
 if TYPE_CHECKING:
@@ -205,7 +205,7 @@ def _is_owners(directory: str) -> bool:
 
     Only a short directory is checked: the coordinator's own directory is the one that the user named.
     """
-    owner = places.short_owner(directory)
+    owner = coordinator_paths.short_owner(directory)
     if owner is None:
         return True
     try:

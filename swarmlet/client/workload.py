@@ -10,17 +10,18 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
-from swarmlet.client import file_copy, rollout, wait
+from swarmlet.client import rollout, wait
 from swarmlet.client.api import Api
-from swarmlet.client.copy_out import Remarks
-from swarmlet.client.exec_stream import PartSender, received
 from swarmlet.client.log_reporter import LogReporter
-from swarmlet.client.log_stream import follow_lines
 from swarmlet.client.polling import wait_until
+from swarmlet.client.streams import file_copy
+from swarmlet.client.streams.copy_out import Remarks
+from swarmlet.client.streams.exec_stream import PartSender, received
+from swarmlet.client.streams.log_stream import follow_lines
 from swarmlet.client.transport import query_of
 from swarmlet.errors import Code, error, usage_error
-from swarmlet.model.lines import PARTS, Line, LineKind
-from swarmlet.model.parts import Part, read_exit
+from swarmlet.model.exec_frames import Part, read_exit
+from swarmlet.model.log_lines import PARTS, Line, LineKind
 from swarmlet.model.requests import ExecRequest, ScaleRequest
 from swarmlet.model.views import WorkloadView
 

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from swarmlet import _native
 from swarmlet.config.load import move_home
 from swarmlet.errors import Code, error, from_native
-from swarmlet.system.places import nearest
+from swarmlet.system.path_access import nearest
 from swarmlet.system.privilege import Credentials, Socket, User, counts_filters
 
 

@@ -18,6 +18,7 @@ from swarmlet.config.check import (
     tls_problems,
     warnings_without_effect,
 )
+from swarmlet.config.file_parser import read_table
 from swarmlet.config.node_settings import Setting
 from swarmlet.config.resolve import (
     Origin,
@@ -29,7 +30,6 @@ from swarmlet.config.resolve import (
     from_table,
     resolve,
 )
-from swarmlet.config.table import read_table
 from swarmlet.config.text_decoding import MOST_BYTES, UnclearError, value_of
 from swarmlet.errors import Code, error
 from swarmlet.system.similar_names import similar_file

@@ -16,7 +16,7 @@ from swarmlet.coordinator.log_store import AGENTS, LogStore, Mark
 from swarmlet.coordinator.nodes.relay import GONE, BrokenStreamError, Stream
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.features import EXPORTS, LINES
-from swarmlet.model.lines import AGENT, NOBODY, Line, Range, Reader, Seen, UnreadableError
+from swarmlet.model.log_lines import AGENT, NOBODY, Line, Range, Reader, Seen, UnreadableError
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.workload import TERMINAL
 

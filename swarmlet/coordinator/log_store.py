@@ -2,7 +2,7 @@
 
 Each workload has a directory with files named by their start time, so that a time is found without reading
 earlier files. A file is a sequence of compressed parts of whole lines (RFC 1952, 2.2). It begins with the
-state of the lines before it (:class:`~swarmlet.model.lines.Seen`). A new process never appends to an old
+state of the lines before it (:class:`~swarmlet.model.log_lines.Seen`). A new process never appends to an old
 file, whose last part may be incomplete. On a full disk the output waits, because nothing else depends on it.
 """
 
@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from swarmlet.model.lines import Line, Reader, Seen, UnreadableError, encode
+from swarmlet.model.log_lines import Line, Reader, Seen, UnreadableError, encode
 
 #: Compressed bytes in one file.
 FILE_BYTES: Final = 512 * 1024

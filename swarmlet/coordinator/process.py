@@ -21,7 +21,7 @@ from swarmlet.config.load import Loaded
 from swarmlet.coordinator.api.https_setup import ApiWish
 from swarmlet.coordinator.host import process_limits
 from swarmlet.coordinator.host.addresses import ANY_IPV4, usual_bind
-from swarmlet.coordinator.host.ended import note_end
+from swarmlet.coordinator.host.exit_reason import note_end
 from swarmlet.coordinator.host.listeners import Flood, ListenOptions
 from swarmlet.coordinator.host.tasks import leaves_of, wait_for_first, waits_of
 from swarmlet.coordinator.http.certificates import Own
@@ -30,7 +30,7 @@ from swarmlet.coordinator.service import CoordinatorConfig
 from swarmlet.coordinator.startup import serve
 from swarmlet.coordinator.updating.own_program import OwnProgram
 from swarmlet.errors import SwarmletError, usage_error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.address import parse_address
 from swarmlet.model.coordinator_updates import PROGRAM
 from swarmlet.system import installation
@@ -57,7 +57,7 @@ def run_coordinator(loaded: Loaded[ClusterConfig], *, accept_clock: bool = False
     program = OwnProgram(
         directory, config.update_keys or installation.release_keys(), is_allowed=config.updates
     )
-    if (directory / places.PROGRAMS).is_dir():
+    if (directory / coordinator_paths.PROGRAMS).is_dir():
         _start_newest(program, directory)
     program.parent = Parent.of_this_process()
     # The process memory has the keys that sign certificates and tokens.

@@ -45,9 +45,9 @@ from swarmlet.coordinator.log_collector import LogCollector
 from swarmlet.coordinator.log_store import LogStore
 from swarmlet.coordinator.mesh.hub import Hub, Peers
 from swarmlet.coordinator.mesh.hub import Terms as MeshTerms
-from swarmlet.coordinator.nodes.attendance import Attendance
 from swarmlet.coordinator.nodes.connections import Connections, Peer, node_bytes, node_text
 from swarmlet.coordinator.nodes.expired_certificates import ExpiredCertificates
+from swarmlet.coordinator.nodes.heard_nodes import Attendance
 from swarmlet.coordinator.nodes.history_recorder import Recording
 from swarmlet.coordinator.nodes.image_requests import fetch_image
 from swarmlet.coordinator.nodes.lease_events import Leases, longest_return_ms
@@ -77,9 +77,9 @@ from swarmlet.coordinator.views.overview import FixedValues, overview
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link import events as ev
 from swarmlet.link.engine import Link
-from swarmlet.link.here import is_here
+from swarmlet.link.local_nodes import is_here
 from swarmlet.link.messages import PROTOCOL_VERSION, Outranked, Settings
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.announcement import Announcement
 from swarmlet.model.views import ClusterView
@@ -176,7 +176,9 @@ class Coordinator:
             paired=lambda jti: self._pairing.made(jti),  # noqa: PLW0108 - the pairing service is made later
             update_keys=lambda: signing_keys(config.agents_dir),
         )
-        self._content = Content(config.directory / places.CONTENT) if group is None else group.files.content
+        self._content = (
+            Content(config.directory / coordinator_paths.CONTENT) if group is None else group.files.content
+        )
         self._members = Members(
             MembersParts(
                 engine, cluster, state_writer, registry, self._enrollment, clock, self._content, config.terms
@@ -234,7 +236,9 @@ class Coordinator:
         )
         self._recording = Recording(cluster, self._members.heartbeats, clock)
         self._collecting = LogCollector(
-            cluster, self._members.output, LogStore(config.directory / places.LOGS, config.logs_bytes)
+            cluster,
+            self._members.output,
+            LogStore(config.directory / coordinator_paths.LOGS, config.logs_bytes),
         )
         self._housekeeping = Housekeeping(store, state_writer, cluster, clock, clock.proven_ms, self._content)
         steps = Steps(cluster, self._members, state_writer, store, self._content, clock, self._planning.wake)

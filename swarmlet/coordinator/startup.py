@@ -6,16 +6,16 @@ import asyncio
 
 from swarmlet.clock import Clock
 from swarmlet.coordinator.authority.keys import Keys
-from swarmlet.coordinator.group.own import read_own
+from swarmlet.coordinator.group.identity import read_own
 from swarmlet.coordinator.host import lock
-from swarmlet.coordinator.host.ended import forget_end
+from swarmlet.coordinator.host.exit_reason import forget_end
 from swarmlet.coordinator.host.listeners import ListenOptions
 from swarmlet.coordinator.leader import Means, decide
 from swarmlet.coordinator.nodes.restore_fencing import RestoreFencing
 from swarmlet.coordinator.service import CoordinatorConfig, Ending
 from swarmlet.coordinator.store.reserve import RESERVE
 from swarmlet.coordinator.store.sqlite import Store
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 
 
 async def serve(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event) -> None:
@@ -34,7 +34,7 @@ async def serve(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event) ->
             identity = read_own(config.directory)
             if identity is None and await _alone(config, clock, stop) is not Ending.RESTART_IN_GROUP:
                 continue
-            from swarmlet.coordinator.replicated import take_company, with_room  # noqa: PLC0415 - most are alone
+            from swarmlet.coordinator.group_startup import take_company, with_room  # noqa: PLC0415 - most are alone
 
             if identity is None:
                 await take_company(config, clock)
@@ -52,6 +52,6 @@ def _off_the_network(config: CoordinatorConfig) -> CoordinatorConfig:
 
 async def _alone(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event) -> Ending:
     keys = Keys.open(config.directory)
-    database = config.directory / places.DATABASE
+    database = config.directory / coordinator_paths.DATABASE
     async with await Store.open(database, clock, keys.data, reserve=RESERVE) as store:
         return await decide(Means(config, clock, keys, store), stop.wait)

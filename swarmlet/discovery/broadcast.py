@@ -1,7 +1,7 @@
 """Searches by broadcast on each interface, and by IPv6 multicast.
 
-Questions and answers are in ``model/inquiry.py``. Answers count only if they were not routed, come from the
-link on which they arrived, and have the number of the question.
+Questions and answers are in ``model/discovery_datagrams.py``. Answers count only if they were not routed,
+come from the link on which they arrived, and have the number of the question.
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ import sys
 from collections import Counter
 from typing import Final
 
+from swarmlet.discovery.methods import Tell
 from swarmlet.discovery.sightings import BROADCAST, Sighting
-from swarmlet.discovery.ways import Tell
 from swarmlet.link import datagrams
 from swarmlet.link.datagrams import Datagram
 from swarmlet.link.interfaces import interfaces, routes
-from swarmlet.model import inquiry
+from swarmlet.model import discovery_datagrams
 from swarmlet.model.address import Address, parse_address
+from swarmlet.model.address_scope import Route, is_on_link, is_worth_a_try
 from swarmlet.model.announcement import Announcement
-from swarmlet.model.nearness import Route, is_on_link, is_worth_a_try
 
 NO_NETWORK: Final = "no network: only the loopback interface has an address"
 #: Seconds between questions: a datagram may be lost, and later a coordinator may just be starting.
@@ -50,7 +50,7 @@ class Broadcast:
         self.ignored: Counter[str] = Counter()
         self._ports = tuple(dict.fromkeys(ports))
         self._interface = interface
-        self._question = inquiry.Question(os.urandom(inquiry.NUMBER_LENGTH), wanted)
+        self._question = discovery_datagrams.Question(os.urandom(discovery_datagrams.NUMBER_LENGTH), wanted)
         self._answers = 0
         self._near: tuple[Route, ...] = ()
         self._tell: Tell = _nobody
@@ -98,13 +98,13 @@ class Broadcast:
         ipv4 = family == 4
         sock = datagrams.open_ipv4("", 0) if ipv4 else datagrams.open_ipv6("::", 0, number, join=False)
         with contextlib.suppress(OSError):  # otherwise this class refuses invalid datagrams itself
-            datagrams.refuse_junk(sock, inquiry.MAGIC, 1, inquiry.LENGTH)
+            datagrams.refuse_junk(sock, discovery_datagrams.MAGIC, 1, discovery_datagrams.LENGTH)
         return sock
 
     def _send(self, sock: socket.socket, family: int, number: int) -> None:
-        target = _BROADCAST if family == 4 else inquiry.GROUP
+        target = _BROADCAST if family == 4 else discovery_datagrams.GROUP
         for port in self._ports:
-            datagrams.send(sock, inquiry.write_question(self._question), target, port, number)
+            datagrams.send(sock, discovery_datagrams.write_question(self._question), target, port, number)
 
     def _read(self, sock: socket.socket) -> None:
         for _ in range(_BATCH):
@@ -122,10 +122,10 @@ class Broadcast:
             self._take(datagram)
 
     def _take(self, datagram: Datagram) -> None:
-        announcement = inquiry.read_answer(datagram.data, self._question.number)
+        announcement = discovery_datagrams.read_answer(datagram.data, self._question.number)
         if announcement is None:
             self.ignored["no answer of ours"] += 1
-        elif datagram.hops != inquiry.HOPS or not is_on_link(
+        elif datagram.hops != discovery_datagrams.HOPS or not is_on_link(
             datagram.host, datagram.interface, self._near, order=sys.byteorder
         ):
             self.ignored["not from this link"] += 1

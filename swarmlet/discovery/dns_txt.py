@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
+from swarmlet.discovery.methods import Tell
 from swarmlet.discovery.sightings import DNS, Sighting
-from swarmlet.discovery.ways import Tell
 from swarmlet.model.announcement import DNS_LABEL, from_strings
 
 T = TypeVar("T")

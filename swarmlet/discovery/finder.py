@@ -1,7 +1,7 @@
 """Searches in all ways at once, and tries all addresses that they report.
 
-This module decides nothing about trust: the handshake does (``prove.py``). It limits its memory and its time,
-whatever comes from the network.
+This module decides nothing about trust: the handshake does (``cluster_probe.py``). It limits its memory and
+its time, whatever comes from the network.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from swarmlet.discovery.prove import Proof, Prover
+from swarmlet.discovery.cluster_probe import Proof, Prover
+from swarmlet.discovery.methods import Tell, Way
 from swarmlet.discovery.sightings import DIRECT, Pool, Sighting
-from swarmlet.discovery.ways import Tell, Way
 
 #: The most addresses that are tried at a time: a hundred that hang must not delay the right one.
 AT_A_TIME: Final = 256

@@ -14,14 +14,14 @@ from collections import Counter
 from typing import TYPE_CHECKING, Any, Final
 
 from swarmlet.discovery.broadcast import NO_NETWORK
+from swarmlet.discovery.methods import Tell
 from swarmlet.discovery.sightings import MDNS, MOST_OF_WAY, Sighting
-from swarmlet.discovery.ways import Tell
 from swarmlet.link import multicast
 from swarmlet.link.interfaces import interfaces
 from swarmlet.model.address import Address, parse_address
+from swarmlet.model.address_scope import is_worth_a_try
 from swarmlet.model.announcement import SERVICE, Announcement, from_strings
-from swarmlet.model.inquiry import split_strings
-from swarmlet.model.nearness import is_worth_a_try
+from swarmlet.model.discovery_datagrams import split_strings
 
 if TYPE_CHECKING:
     from zeroconf.asyncio import AsyncServiceInfo, AsyncZeroconf

@@ -10,10 +10,10 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
+from swarmlet.discovery.cluster_probe import Proof
 from swarmlet.discovery.finder import Outcome, Trial
-from swarmlet.discovery.prove import Proof
+from swarmlet.discovery.methods import Way
 from swarmlet.discovery.sightings import BROADCAST, MDNS
-from swarmlet.discovery.ways import Way
 from swarmlet.model.views import View
 
 ANSWERED, SILENT, IDLE, FAILED = "answered", "silent", "idle", "failed"

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 import msgspec
 
-from swarmlet.agent.connection.reach import ReachView
+from swarmlet.agent.connection.connection_test import ReachView
 from swarmlet.doctor.facts import Facts, Port
 from swarmlet.errors import Code, error
 from swarmlet.hardware.engine import Lack, narrow_system

@@ -1,11 +1,11 @@
-"""The facts that ``look.py`` collects and ``checks.py`` judges. ``None`` means unknown."""
+"""The facts that ``fact_collector.py`` collects and ``checks.py`` judges. ``None`` means unknown."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
-from swarmlet.agent.connection.reach import ReachView
-from swarmlet.agent.place.mounts import Fleeting
+from swarmlet.agent.connection.connection_test import ReachView
+from swarmlet.agent.host.mounts import Fleeting
 from swarmlet.hardware.engine import EngineView
 from swarmlet.model.devices import Found
 from swarmlet.model.folders import FoundFolder, ListedFolder

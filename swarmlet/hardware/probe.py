@@ -16,10 +16,10 @@ from swarmlet.config import devices
 from swarmlet.config.folders import lent_folders
 from swarmlet.hardware import engine, parse_devices
 from swarmlet.hardware.assemble import assemble
+from swarmlet.hardware.device_marks import read_marks
 from swarmlet.hardware.facts import DeviceFiles, Host
 from swarmlet.hardware.gather import gather
 from swarmlet.hardware.gpus import Told
-from swarmlet.hardware.marks import read_marks
 from swarmlet.hardware.reader import Reader
 from swarmlet.link.metadata_block import can_bar
 from swarmlet.model.devices import Listed

@@ -148,7 +148,7 @@ def _bind(key: KeyPair, chain: tuple[bytes, ...], memory: Memory) -> Credentials
 
 def look_at(data_dir: str) -> Credentials | None:
     """Return the credentials for a command that only shows them; raises as :meth:`Vault.load`."""
-    from swarmlet.system.private import as_owner  # noqa: PLC0415 - an agent does not need it
+    from swarmlet.system.dynamic_user import as_owner  # noqa: PLC0415 - an agent does not need it
 
     with as_owner(data_dir) as directory:
         return Vault(directory).load()
@@ -217,15 +217,15 @@ class Vault:
         Raises:
             StateError: ``SWL-301`` or ``SWL-302``.
         """
-        from swarmlet.system import in_place  # noqa: PLC0415 - commands that only read start sooner
+        from swarmlet.system import copy_on_write  # noqa: PLC0415 - commands that only read start sooner
 
         try:
             with self._lock:
                 if not self._wiped:
-                    in_place.prepare(self._path)
+                    copy_on_write.prepare(self._path)
                     self._store.save(credentials.identity)
                     for slot in ("a", "b"):
-                        in_place.give_blocks(f"{self._path}/{slot}")
+                        copy_on_write.give_blocks(f"{self._path}/{slot}")
         except NativeError as fault:
             raise self._failure(fault) from None
 

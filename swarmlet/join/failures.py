@@ -10,7 +10,7 @@ from swarmlet.clock import spoken
 from swarmlet.errors import CATALOGUE, Code
 from swarmlet.join import steps
 from swarmlet.join.events import Closed
-from swarmlet.link.endings import ending_of
+from swarmlet.link.close_reasons import ending_of
 from swarmlet.link.messages import Refused
 
 

@@ -13,7 +13,7 @@ from array import array
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from swarmlet.model.inquiry import HOPS
+from swarmlet.model.discovery_datagrams import HOPS
 
 # Options the socket module does not name (linux/in.h, asm-generic/socket.h).
 _IP_PKTINFO: Final = 8

@@ -12,7 +12,7 @@ import struct
 from pathlib import Path
 from typing import NamedTuple
 
-from swarmlet.model.nearness import Route, parse_routes
+from swarmlet.model.address_scope import Route, parse_routes
 
 # ioctl(2) requests (linux/sockios.h) and flags (netdevice(7)).
 _GET_FLAGS, _GET_ADDRESS = 0x8913, 0x8915

@@ -15,8 +15,8 @@ class LogsOpen(Message, frozen=True, tag="logs-open"):
     """Coordinator to node: send the output of an assignment as data frames on ``stream``.
 
     ``tail`` is the number of last lines to begin with (``None``: all stored lines). With ``lines``, for nodes
-    with that feature, each line has its time and replica (``model/lines.py``); ``assignment_id`` may then be
-    a workload's id, for all of its replicas on the node, and lines before ``since_ms`` are left out.
+    with that feature, each line has its time and replica (``model/log_lines.py``); ``assignment_id`` may then
+    be a workload's id, for all of its replicas on the node, and lines before ``since_ms`` are left out.
     """
 
     stream: int

@@ -41,7 +41,7 @@ class ContentTarget(StreamTarget, frozen=True, tag="content"):
 
 
 class CommandTarget(StreamTarget, frozen=True, tag="command"):
-    """A command inside a replica, within the replica's limits; the bytes are as in ``model/parts.py``.
+    """A command inside a replica, within the replica's limits; the bytes are as in ``model/exec_frames.py``.
 
     Args:
         assignment_id: The id of the replica's assignment.

@@ -18,7 +18,7 @@ import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from swarmlet.config.text_decoding import UnclearError, text_of
-from swarmlet.manifests import pasted, sizes
+from swarmlet.manifests import pasted_text, sizes
 from swarmlet.manifests.budget import MOST_DEPTH, Budget, TooLargeError
 
 #: What the coordinator takes in one request, and so the most that a file can ask for.
@@ -111,7 +111,7 @@ class Fault(NamedTuple):
 
     def refusal(self) -> str:
         """Return the text for a refusal; it names a character that only looks like one of ASCII."""
-        character = pasted.look_alike_in(self.word)
+        character = pasted_text.look_alike_in(self.word)
         is_new = character and character not in self.text
         return f"{self.text}; it has {character}: type it anew" if is_new else self.text
 
@@ -209,14 +209,14 @@ def _restored(text: str) -> str:
             or sizes.of_yaml(yaml.parse(text, Loader=_LOADER), MOST_VALUES).values > MOST_VALUES
         ):
             return text
-    return pasted.restored_yaml(text, scalars)
+    return pasted_text.restored_yaml(text, scalars)
 
 
 def _decoded(data: bytes) -> str:
-    if other := pasted.other_file(data):
+    if other := pasted_text.other_file(data):
         raise FaultyError(1, f"the file is {other}")
     try:
-        text = pasted.unfenced(text_of(data, MOST_BYTES))
+        text = pasted_text.unfenced(text_of(data, MOST_BYTES))
     except UnclearError as fault:
         at = re.search(r"line (\d+)", str(fault))
         raise FaultyError(int(at[1]) if at else 1, f"the file {fault}") from None
@@ -227,10 +227,10 @@ def _decoded(data: bytes) -> str:
 
 def _with_cause(text: str, error: FaultyError) -> FaultyError:
     """Return a fault of syntax with what copying did to the file: a leftover, or a look-alike in its line."""
-    if leftover := pasted.leftover_in(text):
+    if leftover := pasted_text.leftover_in(text):
         return FaultyError(leftover[0], f"this is {leftover[1]}")
     line = error.fault.line
-    character = pasted.look_alike_in("".join(text.split("\n")[line - 1 : line]))
+    character = pasted_text.look_alike_in("".join(text.split("\n")[line - 1 : line]))
     return FaultyError(line, f"{error}; the line has {character}: type it anew") if character else error
 
 
@@ -499,7 +499,7 @@ def _read_as_yaml(text: str) -> Iterator[None]:
         raise FaultyError(1, _TOO_DEEP) from None
 
 
-def scalars(text: str) -> Iterator[pasted.Scalar]:
+def scalars(text: str) -> Iterator[pasted_text.Scalar]:
     """Yield the scalars of YAML, up to its first fault or a nesting that is too deep."""
     depth = 0
     with contextlib.suppress(yaml.YAMLError):
@@ -510,7 +510,7 @@ def scalars(text: str) -> Iterator[pasted.Scalar]:
             if isinstance(token, yaml.ScalarToken):
                 start, end = token.start_mark, token.end_mark
                 lines = range(start.line + 1, end.line + bool(end.column))
-                yield pasted.Scalar(token.plain, start.index, end.index, lines)
+                yield pasted_text.Scalar(token.plain, start.index, end.index, lines)
 
 
 def _line(node: Node) -> int:

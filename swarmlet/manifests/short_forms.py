@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 
 from swarmlet.model.address import is_ip
-from swarmlet.model.spec import Folder, Port, Transport, Volume
+from swarmlet.model.spec import Folder, Port, PortProtocol, Volume
 
 _PORTS = r"(?i)(?:([0-9]{1,5}):)?([0-9]{1,5})?(?:/(tcp|udp|sctp))?\Z"
 _WITH_ADDRESS = r"(?:\[(.+)\]|([^:]+)):([^:]*:[^:]*)\Z"
@@ -58,7 +58,7 @@ def published(text: str) -> Port:
         port=port,
         publish=published_port,
         address=UNSET if everywhere else address,
-        protocol=Transport.UDP if protocol == "udp" else UNSET,
+        protocol=PortProtocol.UDP if protocol == "udp" else UNSET,
     )
 
 

@@ -52,7 +52,7 @@ def _needs_isolation(spec: WorkloadSpec) -> bool:
 #: ``Desired``).
 PARTS: Final = "parts"
 
-#: Counts a process without stated needs as a share of the lent resources (``model/shares.py``).
+#: Counts a process without stated needs as a share of the lent resources (``model/resource_shares.py``).
 SHARES: Final = "shares"
 
 #: Lets containers open ports of the device: its owner allows some (SWARM_HOST_PORTS).
@@ -61,7 +61,7 @@ OPENS: Final = "host-ports"
 #: Connects streams to its replicas (``link/stream_targets.py``).
 STREAMS: Final = "streams"
 
-#: Sends output by lines, each with its time and replica (``model/lines.py``).
+#: Sends output by lines, each with its time and replica (``model/log_lines.py``).
 LINES: Final = "lines"
 #: Reports the resource usage of its replicas on request.
 USAGE: Final = "usage"

@@ -90,8 +90,8 @@ class Profile(msgspec.Struct, frozen=True, gc=False):
 
     ``node_id`` is the node's *name* (the published field name); ``fingerprint`` is a hex SHA-256 over board
     serial, MAC addresses and machine id. A fingerprint can be forged, so it never grants anything. ``marks``
-    distinguish devices with the same fingerprint (``model/marks.py``); a device may have none. ``python``
-    runs workloads that are Python, ``devices`` are lent to workloads; earlier agents send neither.
+    distinguish devices with the same fingerprint (``model/device_marks.py``); a device may have none.
+    ``python`` runs workloads that are Python, ``devices`` are lent to workloads; earlier agents send neither.
     ``python_closed`` is the path that keeps workloads from the node's Python, if there is one. ``gpus`` are
     its graphics processors and other accelerators, also those that its token does not allow. ``volumes`` are
     the volumes of a member: the coordinator adds them, and no device prints them.

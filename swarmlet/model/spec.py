@@ -172,7 +172,7 @@ def size_of(files: Iterable[File]) -> int:
     return sum({file.digest: file.size for file in files}.values())
 
 
-class Transport(enum.StrEnum):
+class PortProtocol(enum.StrEnum):
     """The protocol of a port."""
 
     TCP = "tcp"
@@ -196,12 +196,12 @@ class Port(msgspec.Struct, frozen=True, gc=False):
     mdns: Annotated[str, limits(max_length=63, takes="a name for NAME.local")] = ""
     host: PortNumber | None = None
     address: Annotated[str, limits(max_length=45, takes="an IP address")] | UnsetType = UNSET
-    protocol: Transport | UnsetType = UNSET
+    protocol: PortProtocol | UnsetType = UNSET
 
     @property
     def is_udp(self) -> bool:
         """Whether datagrams are passed on, not connections."""
-        return self.protocol is Transport.UDP
+        return self.protocol is PortProtocol.UDP
 
 
 class Pushed(msgspec.Struct, frozen=True, gc=False):

@@ -6,7 +6,7 @@ renamed or removed. Times are Unix milliseconds by the coordinator's clock, size
 makes them from records and readings.
 
 A page of a listing names the next page in ``next``, ``null`` after the last; a whole listing has no such
-field. ``brief.py`` has the rows of ``view=brief``.
+field. ``brief_views.py`` has the rows of ``view=brief``.
 """
 
 from __future__ import annotations

@@ -8,8 +8,8 @@ import os
 from collections.abc import Callable
 
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.system.path_access import in_its_place, missing, nearest
 from swarmlet.system.permissions import mounted, try_file
-from swarmlet.system.places import in_its_place, missing, nearest
 
 FULL = frozenset({errno.ENOSPC, errno.EDQUOT})
 #: Bytes that a check writes and syncs: more than both identity slots take.

@@ -8,7 +8,7 @@ import sys
 
 from swarmlet.model import interpreter
 from swarmlet.model.interpreter import Interpreter
-from swarmlet.system.places import closed
+from swarmlet.system.path_access import closed
 
 
 def own() -> Interpreter | None:

@@ -1,6 +1,6 @@
 """Chooses the user and groups for a program that was started as root. Pure.
 
-``cli/device/credentials.py`` and ``agent/place/startup.py`` make the change. Root is needed for three things
+``cli/device/user_switch.py`` and ``agent/host/startup.py`` make the change. Root is needed for three things
 only: to read a token file of root, to own the data directory, and to learn the group of the container
 engine's socket.
 """

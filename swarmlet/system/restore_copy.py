@@ -14,10 +14,10 @@ from typing import Final
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.restores import Copied
 
-FILE: Final = f"{places.IDENTITY}/copied"
+FILE: Final = f"{coordinator_paths.IDENTITY}/copied"
 
 
 def read_copied(data_dir: str | Path) -> Copied | None:

@@ -24,7 +24,7 @@ from pathlib import Path
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model import places, releases
+from swarmlet.model import coordinator_paths, releases
 from swarmlet.model.releases import SIGNATURE_SUFFIX, Release
 from swarmlet.system import installation
 from swarmlet.system.private_files import save, sync
@@ -43,7 +43,7 @@ class ProgramStore:
     """The updates of ``program``, which is ``swarmlet`` or ``stratoswarm``."""
 
     def __init__(self, data_dir: str | Path, program: str) -> None:
-        self.directory = Path(data_dir, places.PROGRAMS).absolute()
+        self.directory = Path(data_dir, coordinator_paths.PROGRAMS).absolute()
         self.program = program
 
     def is_own(self) -> bool:

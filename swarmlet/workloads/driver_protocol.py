@@ -9,12 +9,12 @@ from typing import NamedTuple, Protocol
 
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.devices import Listed
+from swarmlet.model.exec_frames import Size
 from swarmlet.model.folders import ListedFolder
 from swarmlet.model.gpus import Card
 from swarmlet.model.node_conditions import NODE_FAULTS
-from swarmlet.model.parts import Size
 from swarmlet.model.workload import Assignment, Resources
-from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.logs.output import LogBuffer
 

@@ -17,7 +17,7 @@ from swarmlet.workloads.guard import Guard
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.processes.driver import ProcessDriver
 from swarmlet.workloads.processes.engine_sockets import own_sockets
-from swarmlet.workloads.processes.readable import Readable
+from swarmlet.workloads.processes.readable_paths import Readable
 from swarmlet.workloads.processes.workdirs import WorkDirs
 from swarmlet.workloads.resources.devices import DeviceProvider
 from swarmlet.workloads.resources.folders import FolderProvider

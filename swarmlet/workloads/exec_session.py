@@ -1,7 +1,7 @@
 """Connects a stream to an interactive command inside a replica.
 
-The bytes of the stream are parts (``model/parts.py``), since one stream carries the command's output, its
-errors, its end and its input.
+The bytes of the stream are parts (``model/exec_frames.py``), since one stream carries the command's output,
+its errors, its end and its input.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from functools import partial
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_descriptors import StreamDescriptors
-from swarmlet.model import parts
-from swarmlet.model.parts import Part, Parts
+from swarmlet.model import exec_frames
+from swarmlet.model.exec_frames import Part, Parts
 from swarmlet.workloads.driver_protocol import ExecSession, Run
-from swarmlet.workloads.endings import shell_code
+from swarmlet.workloads.exit_reasons import shell_code
 from swarmlet.workloads.logs.output import STDERR
 
 _READ_BYTES = 64 * 1024
@@ -63,7 +63,7 @@ async def _serve(
         part = Part.ERRORS if stream == STDERR else Part.OUTPUT
         async with sending:
             try:
-                await loop.sock_sendall(near, parts.packed(part, data))
+                await loop.sock_sendall(near, exec_frames.packed(part, data))
             except OSError:  # the client is gone
                 exec_session.kill()
 
@@ -76,9 +76,9 @@ async def _serve(
                 detail = outcome.detail or "the replica that it ran in ended"
                 raise error(Code.EXEC_CUT_OFF, workload=name, detail=detail)
             code = shell_code(outcome)
-            last = parts.packed_exit(code)
+            last = exec_frames.packed_exit(code)
         except SwarmletError as failure:
-            last = parts.packed_failure(failure)
+            last = exec_frames.packed_failure(failure)
         finally:
             input_task.cancel()
             await asyncio.wait([input_task])
@@ -97,7 +97,7 @@ async def _type(near: socket.socket, exec_session: ExecSession) -> None:
                 if part is Part.INPUT:
                     await exec_session.write(payload)
                 elif part is Part.SIZE:
-                    await exec_session.resize(parts.read_size(payload))
+                    await exec_session.resize(exec_frames.read_size(payload))
     exec_session.kill()
 
 

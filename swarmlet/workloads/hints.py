@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 
 from swarmlet.model.text import printable
-from swarmlet.system.places import closed
+from swarmlet.system.path_access import closed
 from swarmlet.workloads import programs
 
 #: Characters shown of a path.

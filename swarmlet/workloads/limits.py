@@ -6,7 +6,7 @@ The rules:
 - The sum of what running workloads may use stays within what the node lends; a workload that does not fit now
   waits.
 - A workload that names no limit may use all that the node lends, less the needs of others
-  (``containers/shared_limits.py``). ``model/shares.py`` says how much it counts as.
+  (``containers/shared_limits.py``). ``model/resource_shares.py`` says how much it counts as.
 
 This module measures nothing: used bytes are arguments.
 """
@@ -17,7 +17,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.shares import PARTS
+from swarmlet.model.resource_shares import PARTS
 from swarmlet.model.spec import File, size_of
 from swarmlet.model.workload import Resources
 

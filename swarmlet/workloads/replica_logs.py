@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from swarmlet.errors import Code, error
-from swarmlet.model.lines import AGENT, NOBODY, Range
+from swarmlet.model.log_lines import AGENT, NOBODY, Range
 from swarmlet.model.workload import Kind
 from swarmlet.workloads.lifecycle.replica import Replica
 from swarmlet.workloads.lifecycle.schedule_runs import IDLE
@@ -115,7 +115,7 @@ class ReplicaLogs:
             yield chunk
 
     async def lines(self, name: str, ended: Ended, wanted: Range) -> AsyncGenerator[bytes, None]:
-        """Yield the lines (``model/lines.py``) of an assignment, or of a workload's newest assignments.
+        """Yield the lines (``model/log_lines.py``) of an assignment, or of a workload's newest assignments.
 
         With a dot behind a workload's name, yield the lines of all its assignments.
 
@@ -213,7 +213,7 @@ def _is_of(name: str, assignment_id: str) -> bool:
 
 
 def _named(name: str, assignment_ids: Iterable[str]) -> dict[str, str]:
-    """Return the assignments that ``name`` requests by their tags (``model/lines.py``).
+    """Return the assignments that ``name`` requests by their tags (``model/log_lines.py``).
 
     Only a dot behind a workload's name requests more than the newest assignment of each replica.
     """

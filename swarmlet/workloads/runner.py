@@ -27,13 +27,13 @@ from swarmlet.link.stream_targets import (
     VolumesTarget,
 )
 from swarmlet.model.cron import run_name
-from swarmlet.model.lines import beginning_of
+from swarmlet.model.log_lines import beginning_of
 from swarmlet.model.spec import File, HealthCheck
 from swarmlet.model.steps import spec_of_step, steps_of
 from swarmlet.model.workload import Assignment, RestartPolicy, WorkloadSpec, ends_by_itself
 from swarmlet.workloads.driver_protocol import PASSING, WAITING, Job, NotYetError, Run, Settings
 from swarmlet.workloads.drivers import Drivers
-from swarmlet.workloads.endings import Exit, describe
+from swarmlet.workloads.exit_reasons import Exit, describe
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.replica import Key, Replica
 from swarmlet.workloads.lifecycle.restarts import restarts_after

@@ -20,7 +20,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Desired
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import ContentTarget, WorkTarget
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.model.workload import Assignment, Kind, Observation, own_ports
 from swarmlet.system.capabilities import lack_of
 from swarmlet.workloads.driver_protocol import Driver, Settings, is_safe_name
@@ -28,14 +28,14 @@ from swarmlet.workloads.drivers import Drivers
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import order
 from swarmlet.workloads.lifecycle import reconcile as rc
-from swarmlet.workloads.lifecycle.held import Held
 from swarmlet.workloads.lifecycle.machine import IllegalTransitionError, new_replica, recover, step
 from swarmlet.workloads.lifecycle.replica import OCCUPYING, Key, Now, Phase, Replica
+from swarmlet.workloads.lifecycle.replica_index import Held
 from swarmlet.workloads.persistence.committer import Committer
 from swarmlet.workloads.persistence.contents import Contents
+from swarmlet.workloads.persistence.eviction import Room
 from swarmlet.workloads.persistence.journal import Journal, JournalState
 from swarmlet.workloads.persistence.outbox import Outbox
-from swarmlet.workloads.persistence.room import Room
 from swarmlet.workloads.processes.workdirs import WorkDirs
 from swarmlet.workloads.replica_logs import ReplicaLogs
 from swarmlet.workloads.runner import Runner

@@ -13,7 +13,7 @@ from swarmlet.client.transport import Transport
 from swarmlet.coordinator.host.limiter import ALTOGETHER, PER_SOURCE
 from swarmlet.coordinator.host.listeners import Flood
 from swarmlet.hardware.probe import probe
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.profile import Profile
 from swarmlet.model.requests import MintRequest
 from swarmlet.model.views import ClusterView, MintedView
@@ -32,7 +32,9 @@ LIMITS = (
 
 def admin(world: World) -> Transport:
     """Return a client of the world's coordinator."""
-    return Transport(places.admin_socket(str(world.cluster_dir.resolve()), world.cluster_dir.stat().st_uid))
+    return Transport(
+        coordinator_paths.admin_socket(str(world.cluster_dir.resolve()), world.cluster_dir.stat().st_uid)
+    )
 
 
 def view(world: World) -> ClusterView:

@@ -9,9 +9,9 @@ import pytest
 
 from swarmlet.config import cluster_settings, node_settings
 from swarmlet.config.cluster_settings import ClusterConfig
-from swarmlet.config.document import operations
 from swarmlet.config.load import NODE, load
 from swarmlet.config.node_settings import Config
+from swarmlet.config.reference_page import operations
 from swarmlet.config.show import epilog
 
 ROOT = Path(__file__).parents[2]

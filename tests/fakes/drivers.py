@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection
 from swarmlet.errors import SwarmletError
 from swarmlet.model.workload import Assignment
 from swarmlet.workloads.driver_protocol import ExecSession, Job, Measure
-from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.logs.output import STDOUT, LogBuffer
 
 

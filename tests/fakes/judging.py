@@ -9,12 +9,12 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.feasibility.facts import demand_of, facts_of
 from swarmlet.coordinator.feasibility.filters import NodeRefusal, refuse
+from swarmlet.coordinator.scheduling.colocation import Applications
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.planner import Plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.scheduling.scoring import worth
 from swarmlet.coordinator.scheduling.successors import Successors
-from swarmlet.coordinator.scheduling.together import Applications
 from swarmlet.coordinator.scheduling.updates.copies import Now
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from swarmlet import _native
-from swarmlet.workloads.processes.readable import Readable
+from swarmlet.workloads.processes.readable_paths import Readable
 
 PATH = "/usr/local/bin:/usr/bin:/bin"
 PATIENCE_S = 20.0

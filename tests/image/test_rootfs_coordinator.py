@@ -46,7 +46,7 @@ def test_it_founds_a_cluster_keeps_it_in_sqlite_and_makes_certificates() -> None
 
 def test_it_knows_the_time_zones_and_has_the_templates() -> None:
     program = (
-        "from swarmlet.coordinator.host import zones\n"
+        "from swarmlet.coordinator.host import time_zones as zones\n"
         "assert zones.unknown('Europe/Berlin') is None\n"
         "assert zones.unknown('America/Argentina/Ushuaia') is None\n"
         "print(zones.unknown('Europe/Berln')[1])\n"

@@ -23,7 +23,7 @@ from zeroconf.asyncio import AsyncZeroconf
 
 from swarmlet.link import datagrams
 from swarmlet.link.interfaces import interfaces
-from swarmlet.model import inquiry
+from swarmlet.model import discovery_datagrams
 from swarmlet.model.announcement import SERVICE, Announcement, to_strings
 
 
@@ -57,7 +57,7 @@ async def advertise(count: int, cluster_id: str, key: str, port: int, record: st
             )
             await zeroconf.async_register_service(info, cooperating_responders=True)
         loop = asyncio.get_running_loop()
-        asked = datagrams.open_ipv4("255.255.255.255", inquiry.PORT)
+        asked = datagrams.open_ipv4("255.255.255.255", discovery_datagrams.PORT)
         voices = []
         for one in addresses:
             voice = datagrams.open_ipv4(one, 0)
@@ -65,11 +65,13 @@ async def advertise(count: int, cluster_id: str, key: str, port: int, record: st
 
         def answer() -> None:
             came = datagrams.receive(asked)
-            question = inquiry.read_question(came.data) if came else None
+            question = discovery_datagrams.read_question(came.data) if came else None
             if came and question:
                 for voice in voices:
                     with contextlib.suppress(OSError):
-                        voice.sendto(inquiry.write_answer(question.number, said), (came.host, came.port))
+                        voice.sendto(
+                            discovery_datagrams.write_answer(question.number, said), (came.host, came.port)
+                        )
                         voice.sendto(os.urandom(400), (came.host, came.port))
 
         loop.add_reader(asked, answer)
@@ -82,7 +84,7 @@ def flood(count: int) -> None:
     there = interfaces()[0]
     one = datagrams.open_ipv4("", 0)
     one.settimeout(5)
-    question = inquiry.write_question(inquiry.Question(os.urandom(16)))
+    question = discovery_datagrams.write_question(discovery_datagrams.Question(os.urandom(16)))
     shapes = [
         b"",
         os.urandom(64),
@@ -97,7 +99,7 @@ def flood(count: int) -> None:
     for number in range(count):
         shape = shapes[number % len(shapes)]
         with contextlib.suppress(OSError):
-            datagrams.send(one, shape, "255.255.255.255", inquiry.PORT, there.number)
+            datagrams.send(one, shape, "255.255.255.255", discovery_datagrams.PORT, there.number)
         if number % 50 == 0:
             group = socket.inet_aton(str(there.address))
             one.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, group)
@@ -108,12 +110,12 @@ def flood(count: int) -> None:
 
 def ask_far(address: str) -> None:
     """Ask a coordinator from behind a router, by both protocols, and say how many bytes came back."""
-    question = inquiry.write_question(inquiry.Question(os.urandom(16)))
+    question = discovery_datagrams.write_question(discovery_datagrams.Question(os.urandom(16)))
     browse = dns.message.make_query(SERVICE, dns.rdatatype.PTR)
     browse.flags = dns.flags.Flag(0)
     browse.id = 0
     got = 0
-    for data, port in ((question, inquiry.PORT), (browse.to_wire(), 5353)):
+    for data, port in ((question, discovery_datagrams.PORT), (browse.to_wire(), 5353)):
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as one:
             one.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, 255)
             for _ in range(3):

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from tests.integration.harness import World, eventually
 
 TEXT = os.urandom(20_000_000)
@@ -28,7 +28,7 @@ class Client(http.client.HTTPConnection):
     def __init__(self, world: World) -> None:
         super().__init__("coordinator", timeout=60)
         directory = world.cluster_dir
-        self.path = places.admin_socket(str(directory.resolve()), directory.stat().st_uid)
+        self.path = coordinator_paths.admin_socket(str(directory.resolve()), directory.stat().st_uid)
 
     def connect(self) -> None:
         self.sock = socket.socket(socket.AF_UNIX)

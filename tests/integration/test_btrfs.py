@@ -13,7 +13,7 @@ import pytest
 
 from swarmlet.coordinator.store.connection import open_writer
 from swarmlet.identity.store import Vault
-from swarmlet.system import in_place
+from swarmlet.system import copy_on_write
 from swarmlet.workloads.persistence.journal import Journal, JournalState
 from swarmlet.workloads.persistence.reserve import Reserve
 from tests.unit.identity.test_store import member  # noqa: F401 - a fixture
@@ -51,7 +51,7 @@ def test_the_journal_and_the_identity_are_written_again_and_again(disk: Path, me
     vault.save(member[2])
     vault.save(member[2])
     for name in ("journal/reserve-a", "journal/reserve-b", "identity/a", "identity/b"):
-        assert in_place.is_prepared(str(disk / name))
+        assert copy_on_write.is_prepared(str(disk / name))
     for generation in range(2, 8):
         fill(disk)
         journal.save(JournalState(generation=generation))
@@ -63,4 +63,4 @@ def test_the_journal_and_the_identity_are_written_again_and_again(disk: Path, me
 def test_the_mapped_index_of_the_database_is_written_in_place(disk: Path) -> None:
     for _start in range(2):
         with contextlib.closing(open_writer(disk / "cluster.db")):
-            assert in_place.is_prepared(str(disk / "cluster.db-shm"))
+            assert copy_on_write.is_prepared(str(disk / "cluster.db-shm"))

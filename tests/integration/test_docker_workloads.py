@@ -17,7 +17,7 @@ import docker
 import msgspec
 import pytest
 
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.model.spec import ContainerOptions, Isolation, Mode, Network
 from swarmlet.model.workload import Assignment, Resources, RestartPolicy
 from swarmlet.model.workload import AssignmentState as State

@@ -12,7 +12,7 @@ import pytest
 
 from swarmlet.coordinator.sealing.nodes import sealed_for
 from swarmlet.link.stream_messages import SecretSent
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.model.spec import Secret
 from swarmlet.model.workload import RestartPolicy
 from swarmlet.workloads.resources import secrets

@@ -15,7 +15,7 @@ from swarmlet.model.workload import Resources
 from swarmlet.workloads.containers import request
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.features import read_facts
-from swarmlet.workloads.containers.images.places import unseen
+from swarmlet.workloads.containers.images.user_and_paths import unseen
 from swarmlet.workloads.driver_protocol import Job, Node
 from swarmlet.workloads.resources.grants import Grant, HostPath
 from tests.integration import own_engines as own

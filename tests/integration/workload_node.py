@@ -18,7 +18,7 @@ import msgspec
 from swarmlet.clock import SystemClock
 from swarmlet.link.messages import Desired
 from swarmlet.model.gpus import Card
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.model.workload import Assignment, AssignmentState, Observation
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.limits import Limits

@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 
-from swarmlet.client import copy_in
+from swarmlet.client.streams import copy_in
 from swarmlet.config import text_decoding
 from swarmlet.coordinator.api import live, server
 from swarmlet.coordinator.control import watches

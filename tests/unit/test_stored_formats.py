@@ -17,11 +17,11 @@ from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.restores import read_restores
 from swarmlet.coordinator.backups.restore import restore_backup
 from swarmlet.coordinator.group.group_store import open_group
-from swarmlet.coordinator.host.ended import read_end
+from swarmlet.coordinator.host.exit_reason import read_end
 from swarmlet.coordinator.kube.records import opened
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.store import node_updates, objects, queries
-from swarmlet.coordinator.store.replicated import Listener, Role
+from swarmlet.coordinator.store.replicated_writer import Listener, Role
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.identity.store import Vault
@@ -35,7 +35,7 @@ from swarmlet.model.spec import Access
 from swarmlet.system.restore_copy import displacement
 from swarmlet.tokens.access import read_token
 from swarmlet.workloads.persistence.journal import Journal
-from swarmlet.workloads.persistence.sealed import Sealed
+from swarmlet.workloads.persistence.sealed_secrets import Sealed
 from swarmlet.workloads.persistence.volume_notes import About, Notes
 from swarmlet.workloads.resources.single_files import Note, read_note
 

@@ -15,15 +15,15 @@ from typing import NamedTuple
 
 from swarmlet._native import NativeError
 from swarmlet.agent.connection import events as ev
-from swarmlet.agent.connection.conversation import REPLACED, Conversation
 from swarmlet.agent.connection.node import Node
 from swarmlet.agent.connection.reconnect import Backoff, Lookout, rotate
 from swarmlet.agent.connection.restore_fencing import call_former_coordinators, tell
 from swarmlet.agent.connection.session import OUTRANKED, Session
+from swarmlet.agent.connection.session_loop import REPLACED, Conversation
 from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.clock import Clock
 from swarmlet.errors import CATALOGUE, Code, SwarmletError, error
-from swarmlet.link.endings import ending_of
+from swarmlet.link.close_reasons import ending_of
 from swarmlet.link.engine import Connection
 from swarmlet.link.messages import MeshWord
 from swarmlet.model.restores import Copied, has_moved

@@ -22,8 +22,8 @@ from swarmlet.agent.connection.dialer import Dialer, coordinators
 from swarmlet.agent.connection.reconnect import GREETING_S
 from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.agent.connection.updater import Updater
-from swarmlet.agent.place.device import Device
-from swarmlet.agent.place.lasting import dies_with_container
+from swarmlet.agent.host.device import Device
+from swarmlet.agent.host.durability import dies_with_container
 from swarmlet.config import devices
 from swarmlet.config.folders import lent_folders
 from swarmlet.errors import Code, SwarmletError, error
@@ -183,7 +183,7 @@ class Node:
 
     async def search(self) -> str | None:
         """Search for the cluster at its earlier addresses, and on the networks of this device."""
-        from swarmlet.agent.connection.search_ways import find  # noqa: PLC0415 - few agents ever need it
+        from swarmlet.agent.connection.search_methods import find  # noqa: PLC0415 - few agents ever need it
 
         self._found = await find(self._dialer.config, self.credentials.memory)
         return self._found

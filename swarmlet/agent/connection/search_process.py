@@ -116,12 +116,12 @@ def _search_and_end(writer: int, search: Callable[[], Told]) -> None:
 
 
 def _search(config: Config, token: Token | None, how: Search) -> Told:
-    from swarmlet.agent.connection import reach, search_ways  # noqa: PLC0415 - never in the agent's own process
+    from swarmlet.agent.connection import connection_test, search_methods  # noqa: PLC0415 - never in the agent's own process
     from swarmlet.discovery.sightings import DIRECT  # noqa: PLC0415 - as above
 
-    expected = reach.cluster_facts(config, token)
+    expected = connection_test.cluster_facts(config, token)
     how = how._replace(until_trusted=bool(expected.pins))
-    view = asyncio.run(search_ways.search(config, expected, how))
+    view = asyncio.run(search_methods.search(config, expected, how))
     proven = next((sighting for sighting in view.found if sighting.trusted), None)
     return Told(
         proven=proven.tried if proven else "",

@@ -2,7 +2,7 @@
 
 The rules:
 
-1. This file has every rule of a member's protocol; ``conversation.py`` carries out the actions in order.
+1. This file has every rule of a member's protocol; ``session_loop.py`` carries out the actions in order.
 2. :data:`TABLE` is complete: an event not listed for a state raises :class:`IllegalEventError`, which names
    both and changes nothing. A fault of the *peer* is never illegal: it ends the session.
 3. ``Hello`` is sent only after the challenge, so that cluster time is known first. A certificate that has
@@ -30,7 +30,7 @@ import msgspec
 
 from swarmlet.agent.connection import events as ev
 from swarmlet.agent.connection.batches import batches
-from swarmlet.agent.connection.parts import Pieces
+from swarmlet.agent.connection.snapshot_parts import Pieces
 from swarmlet.errors import Code
 from swarmlet.link.messages import (
     Challenge,

@@ -26,7 +26,7 @@ from swarmlet.link.messages import encode
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen, StreamOpened
 from swarmlet.link.stream_targets import AnyTarget, MetricsTarget, UpdateTarget
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.workloads.supervisor import Supervisor
 
 logger = logging.getLogger(__name__)

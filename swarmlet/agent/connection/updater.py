@@ -21,7 +21,7 @@ from swarmlet.identity.store import Memory
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import UpdateTarget
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.releases import Release
 from swarmlet.model.updates import UpdateStatus
 from swarmlet.system import installation
@@ -49,7 +49,7 @@ def trusted_keys(config: Config, memory: Memory) -> frozenset[str]:
 
 def has_updates(data_dir: str) -> bool:
     """Return whether an update has ever come to a data directory."""
-    return os.path.isdir(f"{data_dir}/{places.PROGRAMS}")  # noqa: PTH112 - pathlib costs milliseconds at every start
+    return os.path.isdir(f"{data_dir}/{coordinator_paths.PROGRAMS}")  # noqa: PTH112 - pathlib costs milliseconds at every start
 
 
 def store_in(data_dir: str) -> ProgramStore:

@@ -7,12 +7,12 @@ import os
 from collections.abc import Callable, Collection, Mapping
 
 from swarmlet.config.node_settings import Config
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.report.http import LocalServer
 from swarmlet.report.ports import Bound, bind_loopback
 from swarmlet.report.requests import Route
 from swarmlet.system.port_holders import holder_of
-from swarmlet.workloads.visitors import is_workload
+from swarmlet.workloads.caller_check import is_workload
 
 _API, _METRICS = "SWARM_API_PORT", "SWARM_METRICS_PORT"
 
@@ -94,4 +94,4 @@ class LocalPorts:
 def _is_beside_coordinator(data_dir: str) -> bool:
     """Return whether a data directory is that of the node of ``stratoswarm up``."""
     parent, name = os.path.split(os.path.normpath(data_dir))
-    return name == places.NODE and os.path.exists(f"{parent}/{places.DATABASE}")  # noqa: PTH110
+    return name == coordinator_paths.NODE and os.path.exists(f"{parent}/{coordinator_paths.DATABASE}")  # noqa: PTH110

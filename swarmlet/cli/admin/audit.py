@@ -7,11 +7,11 @@ from typing import Final
 
 import msgspec
 
+from swarmlet.cli.numbers import whole
 from swarmlet.cli.output import tables
 from swarmlet.cli.output.listing import without_next
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import whole
 from swarmlet.client.api import Api
 from swarmlet.errors import Exit
 from swarmlet.model.text import plain_json

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import argparse
 
+from swarmlet.cli.numbers import instant
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import instant
 from swarmlet.client.api import Api
 from swarmlet.errors import Exit
 

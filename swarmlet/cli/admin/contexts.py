@@ -9,10 +9,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from swarmlet.cli.numbers import age
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.settings import load_cluster_settings
-from swarmlet.cli.words import age
 from swarmlet.client import context_files
 from swarmlet.client.admin_socket import socket_of
 from swarmlet.client.api import Api
@@ -20,7 +20,7 @@ from swarmlet.client.connection import CONTEXT, connect, default_context
 from swarmlet.client.context_files import LOCAL
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, SwarmletError, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.system import portable
 
 
@@ -57,8 +57,8 @@ def with_end(failure: SwarmletError, args: argparse.Namespace) -> SwarmletError 
     """Return the failure to reach this machine's coordinator with the reason, if that one ended for good."""
     with contextlib.suppress(SwarmletError):
         directory, socket = load_cluster_settings(args).config.data_dir, failure.fields["path"]
-        if socket_of(directory) == socket and os.path.exists(f"{directory}/{places.ENDED}"):  # noqa: PTH110 - raises nothing
-            from swarmlet.coordinator.host.ended import read_end  # noqa: PLC0415 - rarely needed
+        if socket_of(directory) == socket and os.path.exists(f"{directory}/{coordinator_paths.ENDED}"):  # noqa: PTH110 - raises nothing
+            from swarmlet.coordinator.host.exit_reason import read_end  # noqa: PLC0415 - rarely needed
 
             if end := read_end(Path(directory)):
                 detail = f"it ended because {end.what} ({end.code})"

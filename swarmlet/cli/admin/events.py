@@ -8,11 +8,11 @@ from collections.abc import Sequence
 
 import msgspec
 
+from swarmlet.cli.numbers import whole
 from swarmlet.cli.output import legends, tables
 from swarmlet.cli.output.listing import without_next
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer, to_yaml
-from swarmlet.cli.words import whole
 from swarmlet.client.api import Api
 from swarmlet.client.transport import riding
 from swarmlet.errors import Exit

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import argparse
 
+from swarmlet.cli.numbers import age
 from swarmlet.cli.output.for_each import with_each
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import age
 from swarmlet.client.api import Api
 from swarmlet.client.docker.image_upload import upload
 from swarmlet.client.docker.local_engine import started_socket

@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import Any, Final
 
 from swarmlet.cli.admin import users
+from swarmlet.cli.numbers import instant
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer, from_yaml, to_yaml
-from swarmlet.cli.words import instant
 from swarmlet.client.api import Api
 from swarmlet.errors import Exit, SwarmletError, usage_error
+from swarmlet.model.coordinator_paths import KUBERNETES
 from swarmlet.model.people import Granted, PrincipalKind
-from swarmlet.model.places import KUBERNETES
 from swarmlet.system import portable
 from swarmlet.tokens.durations import length_of_time
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import argparse
 
+from swarmlet.cli.numbers import age, gigabytes, instant, percent_of
 from swarmlet.cli.output import listing, tables
 from swarmlet.cli.output.for_each import with_each
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import age, gigabytes, instant, percent_of
 from swarmlet.client.api import Api
 from swarmlet.errors import Exit, usage_error
-from swarmlet.model.brief import NodeRow, Page
+from swarmlet.model.brief_views import NodeRow, Page
 from swarmlet.model.gpus import spoken
 from swarmlet.model.interpreter import explained, words
 from swarmlet.model.membership import RETURNED, Availability, NodeState

@@ -6,9 +6,9 @@ import argparse
 import sys
 from collections.abc import Sequence
 
+from swarmlet.cli.numbers import age
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import age
 from swarmlet.client.api import Api
 from swarmlet.client.transport import part
 from swarmlet.errors import Code, Exit, error, usage_error

@@ -9,13 +9,13 @@ from typing import Any
 
 from msgspec import UNSET
 
+from swarmlet.cli.numbers import instant, whole
 from swarmlet.cli.output import join_command, listing, recipes, tables
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import instant, whole
 from swarmlet.client.api import Api
 from swarmlet.errors import Code, Exit, error, usage_error
-from swarmlet.model.brief import Page, TokenRow
+from swarmlet.model.brief_views import Page, TokenRow
 from swarmlet.model.requests import MintRequest, RevokeRequest
 from swarmlet.model.views import MintedView, TokenList, TokenView
 from swarmlet.system import portable

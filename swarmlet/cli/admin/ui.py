@@ -22,10 +22,10 @@ import msgspec
 from swarmlet.cli.admin import tokens
 from swarmlet.cli.admin.tokens import drawing
 from swarmlet.cli.admin.users import ROLES, known_or_new, new_invitation
+from swarmlet.cli.numbers import whole
 from swarmlet.cli.output import recipes
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import whole
 from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error, invalid_request, usage_error

@@ -7,10 +7,10 @@ import os
 import shlex
 import sys
 
+from swarmlet.cli.numbers import age, instant
 from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import age, instant
 from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error, usage_error

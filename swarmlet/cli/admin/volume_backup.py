@@ -8,9 +8,9 @@ import shlex
 from functools import partial
 from pathlib import Path
 
+from swarmlet.cli.numbers import whole
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import whole
 from swarmlet.client.api import Api
 from swarmlet.client.transfers import Progress, converse, follow
 from swarmlet.errors import Exit, usage_error

@@ -17,9 +17,9 @@ from msgspec.structs import replace
 
 from swarmlet.cli.admin.volume_backup import receive_into
 from swarmlet.cli.admin.workloads.deploy import follow_changes
+from swarmlet.cli.numbers import instant
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import instant
 from swarmlet.client import transfers
 from swarmlet.client.api import Api
 from swarmlet.client.uploads import Local, bring

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import argparse
 
+from swarmlet.cli.numbers import age, whole
 from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import age, whole
 from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from msgspec import structs
 
-from swarmlet.cli.device.credentials import settle
+from swarmlet.cli.device.user_switch import settle
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import last_line, other_node, service_of, settings_of_agent
@@ -23,7 +23,7 @@ from swarmlet.tokens.durations import length_of_time
 
 if TYPE_CHECKING:
     from swarmlet._native import Token
-    from swarmlet.agent.connection.reach import ReachView
+    from swarmlet.agent.connection.connection_test import ReachView
     from swarmlet.agent.options import Search
     from swarmlet.config.load import Loaded
     from swarmlet.config.node_settings import Config
@@ -253,8 +253,8 @@ def leave(args: argparse.Namespace, render: Renderer) -> Exit:
 
 
 def _leave(config: Config, render: Renderer, *, force: bool) -> None:
+    from swarmlet.agent.host.durability import contained  # noqa: PLC0415 - as above
     from swarmlet.agent.leaving import leave as leave_cluster  # noqa: PLC0415 - as above
-    from swarmlet.agent.place.lasting import contained  # noqa: PLC0415 - as above
 
     settle(config)
     result = complete(leave_cluster(config, force=force))
@@ -287,7 +287,7 @@ def add_test_connection(parser: Parser) -> None:
 
 def test_connection(args: argparse.Namespace, render: Renderer) -> Exit:
     """Show what answers at the cluster's address, without joining or changing anything."""
-    from swarmlet.agent.connection import reach  # noqa: PLC0415 - as above
+    from swarmlet.agent.connection import connection_test  # noqa: PLC0415 - as above
     from swarmlet.cli.device.token_input import take_token  # noqa: PLC0415 - as above
 
     is_own = not (args.token or args.token_file)  # a token may be of another cluster than the service's
@@ -295,12 +295,12 @@ def test_connection(args: argparse.Namespace, render: Renderer) -> Exit:
     config = loaded.config
     token = take_token(args.token, args.token_file, render)
     settle(config)
-    known = reach.cluster_facts(config, token)
+    known = connection_test.cluster_facts(config, token)
     is_lost = not (known.endpoints or config.cluster or loaded.chosen("data_dir"))
     if is_lost and (other := other_node(config.data_dir)):
         hint = f"{other};  or  swarmlet test-connection --cluster HOST:PORT"
         raise usage_error("no address to test is known", hint)
-    checks = complete(reach.test_connection(config, known))
+    checks = complete(connection_test.test_connection(config, known))
     view = {"apiVersion": API_VERSION, "items": checks}
     render.emit(view, args.output, table=lambda _wide: _reach_table(checks), names=list)
     if any(check.trusted or (check.reached and check.trusted is None) for check in checks):

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from swarmlet.cli.device.agent import add_joining, be_agent, complete
-from swarmlet.cli.device.credentials import settle
+from swarmlet.cli.device.user_switch import settle
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.settings import add_settings, load_node_settings
@@ -46,16 +46,16 @@ def add_discover(parser: Parser) -> None:
 
 def discover(args: argparse.Namespace, render: Renderer) -> Exit:
     """Show which clusters answer here, by which way, and why the other ways are silent; join nothing."""
-    from swarmlet.agent.connection import reach, search_ways  # noqa: PLC0415 - the agent is loaded by its own commands
+    from swarmlet.agent.connection import connection_test, search_methods  # noqa: PLC0415 - the agent is loaded by its own commands
     from swarmlet.agent.options import Search  # noqa: PLC0415 - as above
     from swarmlet.cli.device.token_input import take_token  # noqa: PLC0415 - as above
 
     config = load_node_settings(args).config
     token = take_token(args.token, args.token_file, render)
     settle(config)
-    expected = reach.cluster_facts(config, token)
+    expected = connection_test.cluster_facts(config, token)
     options = Search(args.timeout, _domains(args))
-    view = complete(search_ways.search(config, expected, options))
+    view = complete(search_methods.search(config, expected, options))
     render.emit(
         view,
         args.output,

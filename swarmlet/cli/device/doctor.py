@@ -9,7 +9,7 @@ import msgspec
 
 from swarmlet.boot.service import Needs, at_boot
 from swarmlet.cli.device.agent import complete
-from swarmlet.cli.device.credentials import settle
+from swarmlet.cli.device.user_switch import settle
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import other_node, settings_of_agent, sudo
@@ -47,7 +47,7 @@ def doctor(args: argparse.Namespace, render: Renderer) -> Exit:
     """Check this device for common problems, without a change; exit 8 when a check fails."""
     from swarmlet.cli.device.token_input import take_token  # noqa: PLC0415 - loads the native module
     from swarmlet.doctor import checks  # noqa: PLC0415 - only this command
-    from swarmlet.doctor.look import gather_facts  # noqa: PLC0415 - only this command
+    from swarmlet.doctor.fact_collector import gather_facts  # noqa: PLC0415 - only this command
 
     manager, variables = settings_of_agent(args)
     settings = examine(NODE, taken_flags(args, node_settings.SETTINGS), args.config_file, variables)

@@ -9,12 +9,12 @@ import argparse
 
 import msgspec
 
-from swarmlet.cli.device.credentials import settle
 from swarmlet.cli.device.health import TIMEOUT_S, examine
+from swarmlet.cli.device.user_switch import settle
+from swarmlet.cli.numbers import age, instant
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.settings import add_settings, node_to_show
-from swarmlet.cli.words import age, instant
 from swarmlet.config import node_settings
 from swarmlet.errors import Code, Exit, SwarmletError
 from swarmlet.report.local import Command, send_command

@@ -20,7 +20,7 @@ from swarmlet.cli.render import OutputLine, Renderer, layout
 from swarmlet.client.api import Api
 from swarmlet.client.transport import riding
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.model.brief import Page
+from swarmlet.model.brief_views import Page
 from swarmlet.model.text import printable
 
 T = TypeVar("T")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from swarmlet.cli.words import age, gigabytes, instant, percent_of
-from swarmlet.model.brief import NodeRow, TokenRow, WorkloadRow
+from swarmlet.cli.numbers import age, gigabytes, instant, percent_of
+from swarmlet.model.brief_views import NodeRow, TokenRow, WorkloadRow
 from swarmlet.model.membership import NodeState
 from swarmlet.model.views import AssignmentView, AuditView, EventView, NodeView, TokenView, WorkloadView
 from swarmlet.model.workload import TERMINAL, AssignmentState

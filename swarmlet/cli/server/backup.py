@@ -13,12 +13,12 @@ from functools import partial
 from pathlib import Path
 
 from swarmlet.cli.admin import contexts
+from swarmlet.cli.numbers import instant
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.server.passphrase import take_passphrase
 from swarmlet.cli.server.reexec import become_newest
 from swarmlet.cli.settings import load_cluster_settings
-from swarmlet.cli.words import instant
 from swarmlet.client.admin_socket import check_directory, socket_of
 from swarmlet.client.api import Api
 from swarmlet.client.context_files import LOCAL

@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 
 from swarmlet.cli.admin.contexts import meant
+from swarmlet.cli.numbers import instant
 from swarmlet.cli.output import join_command
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
@@ -17,7 +18,6 @@ from swarmlet.cli.server import at_boot, up, up_log
 from swarmlet.cli.server.up_record import Record, writing
 from swarmlet.cli.services import is_kept, last_line, logout_warning, path_advice, service_of
 from swarmlet.cli.settings import load_cluster_settings
-from swarmlet.cli.words import instant
 from swarmlet.client.admin_socket import socket_of
 from swarmlet.client.api import Api
 from swarmlet.client.connection import ACCESS
@@ -26,9 +26,9 @@ from swarmlet.clock import SystemClock
 from swarmlet.config import cluster_settings
 from swarmlet.config.load import CLUSTER
 from swarmlet.config.show import taken_flags
-from swarmlet.coordinator.host.ended import read_end
+from swarmlet.coordinator.host.exit_reason import read_end
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.membership import NodeState
 from swarmlet.model.requests import MintRequest
 from swarmlet.model.views import ClusterView, MintedView
@@ -82,7 +82,10 @@ def _found(args: argparse.Namespace, render: Renderer) -> str:
 
     directory = load_cluster_settings(args).config.data_dir
     _check_database(directory)
-    token, database = Path(directory, places.JOIN_TOKEN), Path(directory, places.DATABASE)
+    token, database = (
+        Path(directory, coordinator_paths.JOIN_TOKEN),
+        Path(directory, coordinator_paths.DATABASE),
+    )
     if token.exists() and not database.exists():
         hint = (
             "stratoswarm up --join INVITATION,  with the same one as before;"
@@ -177,7 +180,7 @@ def up_command(args: argparse.Namespace, render: Renderer) -> Exit | int:
         return _detach(args, config.data_dir, render)
     with up.interruptible() as interrupted:
         node = None if args.no_node else _known_node(config.data_dir)
-        has_cluster = os.path.exists(f"{config.data_dir}/{places.DATABASE}")  # noqa: PTH110
+        has_cluster = os.path.exists(f"{config.data_dir}/{coordinator_paths.DATABASE}")  # noqa: PTH110
         if node is not None and not has_cluster:  # its coordinators run elsewhere
             return _only_node(node, config.data_dir, render, interrupted)
         return _up(args, config.data_dir, node, render, interrupted)
@@ -218,8 +221,8 @@ def _check_database(directory: str) -> None:
         SwarmletError: ``SWL-615``.
     """
     keys = os.path.exists(f"{directory}/ca")  # noqa: PTH110
-    if keys and not os.path.exists(f"{directory}/{places.DATABASE}"):  # noqa: PTH110
-        raise error(Code.DATABASE_MISSING, path=directory, database=places.DATABASE)
+    if keys and not os.path.exists(f"{directory}/{coordinator_paths.DATABASE}"):  # noqa: PTH110
+        raise error(Code.DATABASE_MISSING, path=directory, database=coordinator_paths.DATABASE)
 
 
 def _up(
@@ -230,7 +233,7 @@ def _up(
     interrupted: up.Interrupted,
 ) -> Exit | int:
     """Keep a coordinator running, and the ``node`` of this machine, or a new node without one."""
-    founded = not os.path.exists(f"{directory}/{places.DATABASE}")  # noqa: PTH110
+    founded = not os.path.exists(f"{directory}/{coordinator_paths.DATABASE}")  # noqa: PTH110
     if founded:
         render.out(_found(args, render))
     api, record = Api(socket_of(directory)), Record(directory)
@@ -271,7 +274,7 @@ def _up(
 def _only_node(node: up.Plan, directory: str, render: Renderer, interrupted: up.Interrupted) -> Exit:
     """Keep the node of this machine running without a coordinator."""
     record = Record(directory)
-    is_displaced = _is_displaced(f"{directory}/{places.NODE}")  # then the node only ends its work
+    is_displaced = _is_displaced(f"{directory}/{coordinator_paths.NODE}")  # then the node only ends its work
     if not is_displaced:
         render.warn(up.ALONE)
     try:
@@ -320,7 +323,8 @@ def _steps(args: argparse.Namespace, render: Renderer) -> at_boot.Steps:
         if args.join is not None:
             _enter(args, render)
         _check_database(directory)
-        is_new = not os.path.exists(f"{directory}/{places.DATABASE}") and _known_node(directory) is None  # noqa: PTH110
+        has_database = os.path.exists(f"{directory}/{coordinator_paths.DATABASE}")  # noqa: PTH110
+        is_new = not has_database and _known_node(directory) is None
         if is_new:
             render.out(_found(args, render))
         if args.accept_clock:
@@ -420,7 +424,7 @@ def _announce(cluster: ClusterView, api: Api, render: Renderer, *, invite: bool)
 def _detach(args: argparse.Namespace, directory: str, render: Renderer) -> Exit | int:
     """Start ``up`` again in a session of its own, and wait until its log says that the cluster is up."""
     log = up_log.path_in(directory)
-    founded = not os.path.exists(f"{directory}/{places.DATABASE}")  # noqa: PTH110
+    founded = not os.path.exists(f"{directory}/{coordinator_paths.DATABASE}")  # noqa: PTH110
     with writing(directory):
         os.makedirs(directory, mode=0o700, exist_ok=True)  # noqa: PTH103
         handle = up_log.begin(directory)

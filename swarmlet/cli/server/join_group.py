@@ -12,7 +12,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.errors import Code, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.address import Address, parse_address
 from swarmlet.model.coordinators import API_PORT, EnterRequest
 from swarmlet.system import directories
@@ -32,10 +32,10 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
     """
     from swarmlet.coordinator.backups.restore import is_taken, restore_backup  # noqa: PLC0415 - for this alone
     from swarmlet.coordinator.group.group_store import take_place  # noqa: PLC0415
-    from swarmlet.coordinator.group.own import Own, machine_name, read_own  # noqa: PLC0415
+    from swarmlet.coordinator.group.identity import Own, machine_name, read_own  # noqa: PLC0415
 
     directory = Path(config.data_dir).resolve()
-    if (directory / places.DATABASE).exists():
+    if (directory / coordinator_paths.DATABASE).exists():
         existing = read_own(directory)
         if existing is None:
             raise error(Code.JOIN_OCCUPIED, path=str(directory))
@@ -45,7 +45,7 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
         raise error(Code.JOIN_OCCUPIED, path=str(directory))
     directories.make(str(directory))
     directories.check_writable(str(directory))  # before the invitation is used up
-    token_file, copy = directory / places.JOIN_TOKEN, directory / _COPY
+    token_file, copy = directory / coordinator_paths.JOIN_TOKEN, directory / _COPY
     api, endpoint = admitted(text, render.say, token_file)
     request = _request(config, _own_host(endpoint), machine_name())
     entered = api.coordinators.add(request)

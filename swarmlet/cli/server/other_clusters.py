@@ -12,7 +12,7 @@ from swarmlet.client.admin_socket import socket_of
 from swarmlet.config import service_settings
 from swarmlet.config.check import Environment, default_data_dir
 from swarmlet.errors import SwarmletError, error
-from swarmlet.model.places import DATABASE
+from swarmlet.model.coordinator_paths import DATABASE
 
 if TYPE_CHECKING:
     from swarmlet.boot.installed import Found

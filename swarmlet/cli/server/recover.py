@@ -6,17 +6,17 @@ import argparse
 import sys
 from pathlib import Path
 
+from swarmlet.cli.numbers import instant
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.server.reexec import become_newest
 from swarmlet.cli.server.up_record import Record
 from swarmlet.cli.settings import load_cluster_settings
-from swarmlet.cli.words import instant
 from swarmlet.client.admin_socket import socket_of
 from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.coordinators import Part
 
 
@@ -57,7 +57,7 @@ def recover(args: argparse.Namespace, render: Renderer) -> Exit:
         render.say(f"- never start {names} again: nodes refuse them from now on; delete what they have")
     _confirm(args.confirm, state.cluster, render)
     try:
-        go_on_alone(Path(directory), SystemClock(), copied_uid(f"{directory}/{places.NODE}"))
+        go_on_alone(Path(directory), SystemClock(), copied_uid(f"{directory}/{coordinator_paths.NODE}"))
     except SwarmletError as failure:
         if failure.code != Code.ALREADY_RUNNING:
             raise

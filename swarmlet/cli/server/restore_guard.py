@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from swarmlet._native import ClientTls
 from swarmlet.cli.render import Renderer
 from swarmlet.clock import SystemClock
-from swarmlet.coordinator.backups.form import Manifest
+from swarmlet.coordinator.backups.archive_format import Manifest
+from swarmlet.discovery.cluster_probe import Prover
 from swarmlet.discovery.direct import Resolver
-from swarmlet.discovery.prove import Prover
 from swarmlet.errors import Code, error
 from swarmlet.link.engine import Connection, Link
 

@@ -24,7 +24,7 @@ from swarmlet.cli.server.up_record import STOP_TIMEOUT_S, Record, end_with_paren
 from swarmlet.client.api import Api
 from swarmlet.client.transport import ELECTING
 from swarmlet.errors import Code, Exit, SwarmletError
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.views import ClusterView
 from swarmlet.signals import MEANINGLESS, asking_to_end, go_on
 from swarmlet.system import installation
@@ -236,7 +236,7 @@ def _await_answer(
             until = time.monotonic() + START_TIMEOUT_S  # the coordinator runs
             if time.monotonic() > waits_from:
                 meanwhile(child)
-        if cluster is not None and child.process.pid in _holders(f"{directory}/{places.LOCK}"):
+        if cluster is not None and child.process.pid in _holders(f"{directory}/{coordinator_paths.LOCK}"):
             return cluster
         time.sleep(0.03)
 

@@ -65,7 +65,7 @@ class NodesRoutes(Routes):
         return self._transport.get(HistoryView, f"/v1/nodes/{part(ref)}/history", **query_of(span=span))
 
     def lines(self, ref: str, **query: str) -> Iterator[bytes]:
-        """Yield the log of a node's agent (``model/lines.py``), by ``follow``, ``tail`` and ``since``."""
+        """Yield the log of a node's agent (``model/log_lines.py``), by ``follow``, ``tail`` and ``since``."""
         return self._transport.stream(f"/v1/nodes/{part(ref)}/lines", **query)
 
     def metrics(self, ref: str) -> Iterator[bytes]:

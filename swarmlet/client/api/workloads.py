@@ -67,7 +67,7 @@ class WorkloadsRoutes(Routes):
         return self._transport.stream(f"/v1/workloads/{part(ref)}/logs", **query)
 
     def lines(self, ref: str, **query: str) -> Iterator[bytes]:
-        """Yield lines (``model/lines.py``), by ``follow``, ``tail``, ``replica``, ``since`` and ``parts``."""
+        """Yield lines (``log_lines.py``), by ``follow``, ``tail``, ``replica``, ``since`` and ``parts``."""
         return self._transport.stream(f"/v1/workloads/{part(ref)}/lines", **query)
 
     def port(self, ref: str, **query: str) -> Joined:
@@ -75,9 +75,9 @@ class WorkloadsRoutes(Routes):
         return self._transport.join(f"/v1/workloads/{part(ref)}/port", **query)
 
     def exec(self, ref: str, request: ExecRequest) -> Joined:
-        """Start a command in a replica, and connect to it (``model/parts.py``)."""
+        """Start a command in a replica, and connect to it (``model/exec_frames.py``)."""
         return self._transport.join(f"/v1/workloads/{part(ref)}/exec", request)
 
     def files(self, ref: str, request: FilesRequest) -> Joined:
-        """Start a copy into a replica or out of it, and connect to it (``model/parts.py``)."""
+        """Start a copy into a replica or out of it, and connect to it (``model/exec_frames.py``)."""
         return self._transport.join(f"/v1/workloads/{part(ref)}/files", request)

@@ -19,7 +19,7 @@ from swarmlet.model.address import parse_address
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Port
-from swarmlet.model.unserved import closed_ports, reached_at
+from swarmlet.model.unserved_ports import closed_ports, reached_at
 from swarmlet.model.views import WorkloadView
 
 #: Seconds that the programs of a deployment get to listen, and between two tries.

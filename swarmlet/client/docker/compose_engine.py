@@ -21,7 +21,7 @@ from swarmlet.model.paths import from_root
 from swarmlet.system.engine_connection import EngineConnection, message_of
 
 if TYPE_CHECKING:
-    from swarmlet.transfer.copier import Copier, Mount
+    from swarmlet.transfer.engine_volumes import Copier, Mount
     from swarmlet.transfer.tree_reader import Item
 
 #: Seconds that the engine may be silent: a container may take an hour to end.
@@ -68,7 +68,7 @@ class ComposeEngine:
     @contextlib.contextmanager
     def readers(self, app: str, volumes: Sequence[Adopted]) -> Iterator[list[Callable[..., Iterator[Item]]]]:
         """Yield for each volume the function that reads it, which takes ``in_use``."""
-        from swarmlet.transfer.copier import copier  # noqa: PLC0415 - other deployments only look
+        from swarmlet.transfer.engine_volumes import copier  # noqa: PLC0415 - other deployments only look
 
         if not volumes:
             yield []
@@ -82,7 +82,7 @@ class ComposeEngine:
 
     def _mount_of(self, volume: Adopted) -> tuple[Mount, str]:
         """Return what a container mounts at the path of a volume, and the part of it that it gets."""
-        from swarmlet.transfer.copier import Mount, mount_to_read  # noqa: PLC0415 - as above
+        from swarmlet.transfer.engine_volumes import Mount, mount_to_read  # noqa: PLC0415 - as above
 
         inspected = self._get(f"/containers/{volume.container.id}/json", dict[str, Any])
         mounted = next(one for one in inspected["Mounts"] if from_root(one["Destination"]) == volume.path)

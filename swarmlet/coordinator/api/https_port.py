@@ -28,9 +28,9 @@ from swarmlet.coordinator.host.listeners import Flood
 from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.http.auth import Authenticator, Visitor
 from swarmlet.coordinator.http.certificates import ServerCertificate
+from swarmlet.coordinator.http.connection_origins import Accepted
 from swarmlet.coordinator.http.sockets import Connection, attended
 from swarmlet.coordinator.http.upgrades import wait_closed
-from swarmlet.coordinator.http.visitors import Accepted
 from swarmlet.errors import Code, error
 from swarmlet.link.dialer import notice_silence
 from swarmlet.link.tls import COORDINATORS, NODES, TlsError, Tunnel, asks_for

@@ -20,7 +20,7 @@ from swarmlet.coordinator.host.listeners import Flood
 from swarmlet.coordinator.http.auth import Authenticator
 from swarmlet.coordinator.http.certificates import Own, ServerCertificate
 from swarmlet.coordinator.http.proxies import Proxies
-from swarmlet.coordinator.sealing.armour import SealError
+from swarmlet.coordinator.sealing.authority_format import SealError
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.command import ACTOR
@@ -28,7 +28,7 @@ from swarmlet.coordinator.store.commands import AnyCommand, FoundApiAuthority
 from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.address import Address
 from swarmlet.model.coordinators import API_PORT
 
@@ -147,7 +147,7 @@ def authority_of(known: tuple[bytes, bytes], keys: DataKeys) -> ApiAuthority:
     try:
         return ApiAuthority(known[0], keys.unseal(known[1], _ABOUT))
     except SealError as failure:
-        raise error(Code.KEY_DAMAGED, path=places.DATA_KEYS, detail=str(failure)) from None
+        raise error(Code.KEY_DAMAGED, path=coordinator_paths.DATA_KEYS, detail=str(failure)) from None
 
 
 async def _authority(services: Services, known: tuple[bytes, bytes] | None) -> ApiAuthority:

@@ -27,7 +27,7 @@ from swarmlet.coordinator.host.tasks import cancel_all, wait_for_first
 from swarmlet.coordinator.http import answers
 from swarmlet.coordinator.http.call import Call, Query
 from swarmlet.errors import SwarmletError, invalid_request
-from swarmlet.model.lines import Reader
+from swarmlet.model.log_lines import Reader
 
 #: Most topics of one page at a time, and most bytes of a request.
 MOST: Final = 16

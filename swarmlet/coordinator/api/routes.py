@@ -41,7 +41,7 @@ from swarmlet.model.backups import (
     RestoreRequest,
     TransferList,
 )
-from swarmlet.model.brief import NodeRow, Page, TokenRow, WorkloadRow
+from swarmlet.model.brief_views import NodeRow, Page, TokenRow, WorkloadRow
 from swarmlet.model.coordinator_updates import PreparedView, ProgramList, ProgramRequest
 from swarmlet.model.coordinators import CoordinatorList, EnteredView, EnterRequest, LeadRequest, VoteRequest
 from swarmlet.model.deployment_view import DeploymentView

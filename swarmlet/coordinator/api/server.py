@@ -22,7 +22,7 @@ from aiohttp.typedefs import Middleware
 from swarmlet.coordinator.api import live
 from swarmlet.coordinator.api.live import Boards, Live
 from swarmlet.coordinator.api.routes import AUTHORITY, MAX_KEY, ROUTES, SAFE, Route
-from swarmlet.coordinator.control.access import permissions, references
+from swarmlet.coordinator.control.access import name_checks, references
 from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.access.scopes import Sections
 from swarmlet.coordinator.control.contents import Incoming
@@ -30,16 +30,16 @@ from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.http import answers
 from swarmlet.coordinator.http.auth import Authenticator
-from swarmlet.coordinator.http.body_tap import TAPPED, Tap
 from swarmlet.coordinator.http.call import Call, Query
+from swarmlet.coordinator.http.connection_origins import Accepted, local_user
 from swarmlet.coordinator.http.long_answers import stream
+from swarmlet.coordinator.http.raw_body import TAPPED, Tap
 from swarmlet.coordinator.http.request_body import read_body
 from swarmlet.coordinator.http.sockets import listening
 from swarmlet.coordinator.http.upgrades import upgrade
-from swarmlet.coordinator.http.visitors import Accepted, local_user
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.manifests import body as bodies
-from swarmlet.model.places import KUBERNETES
+from swarmlet.model.coordinator_paths import KUBERNETES
 
 #: The largest request body, in bytes (P3).
 MAX_BODY = 1024 * 1024
@@ -166,7 +166,7 @@ async def _call(route: Route, sections: Sections, request: web.Request, access: 
     # A user who logs in may be signed in as another one already.
     context = sections.context(access if route.role > Role.NONE else access._replace(scope=""), key)
     call = Call(context, dict(request.match_info), Query(request.query), body)
-    await permissions.check_names(context, references.in_request(route.path, call.params, call.query, body))
+    await name_checks.check_names(context, references.in_request(route.path, call.params, call.query, body))
     return call
 
 

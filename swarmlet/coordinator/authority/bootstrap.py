@@ -19,7 +19,7 @@ from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import InitCluster
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, error, from_native, usage_error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.records import ClusterRecord
 from swarmlet.system import directories, permissions
 from swarmlet.tokens.durations import instant
@@ -55,7 +55,7 @@ def init_cluster(directory: Path, name: str, clock: Clock) -> ClusterRecord:
 
 
 async def _found(directory: Path, name: str, clock: Clock) -> ClusterRecord:
-    async with await Store.open(directory / places.DATABASE, clock) as store:
+    async with await Store.open(directory / coordinator_paths.DATABASE, clock) as store:
         if await store.read(queries.cluster) is not None:
             raise error(Code.CLUSTER_EXISTS, path=str(directory))
         now_ms = clock.wall_ms()
@@ -96,7 +96,7 @@ def signing_key(directory: Path) -> SigningKey:
     Raises:
         SwarmletError: ``SWL-610``, ``SWL-611`` or ``SWL-612`` if the key cannot be used.
     """
-    path = str(directory / places.TOKEN_KEY)
+    path = str(directory / coordinator_paths.TOKEN_KEY)
     try:
         return SigningKey.load_or_create(path)
     except NativeError as failure:

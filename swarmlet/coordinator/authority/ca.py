@@ -27,8 +27,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID, SignatureAlgorithmOID
 
 from swarmlet import _native
-from swarmlet.coordinator.authority.stamp import Leaf, Stamp, signed
-from swarmlet.coordinator.sealing.armour import BEGIN, Sealed, SealError, armour, armoured, checked
+from swarmlet.coordinator.authority.certificate_template import Leaf, Stamp, signed
+from swarmlet.coordinator.sealing.authority_format import BEGIN, Sealed, SealError, armour, armoured, checked
 from swarmlet.errors import Code, error
 from swarmlet.tokens.durations import instant
 

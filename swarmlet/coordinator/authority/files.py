@@ -23,7 +23,7 @@ from typing import Final
 
 from swarmlet.coordinator.authority import ca
 from swarmlet.coordinator.host.disk import replace
-from swarmlet.coordinator.sealing.armour import KEK_BYTES, Sealed, SealError, checked
+from swarmlet.coordinator.sealing.authority_format import KEK_BYTES, Sealed, SealError, checked
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.errors import Code, error
 from swarmlet.system.permissions import unfit

@@ -10,9 +10,9 @@ from swarmlet.coordinator.authority.bootstrap import authority_files, signing_ke
 from swarmlet.coordinator.authority.ca import Authority
 from swarmlet.coordinator.authority.files import AuthorityFiles
 from swarmlet.coordinator.sealing.values import DataKeys
-from swarmlet.coordinator.store.unsealed import holds_sealed
+from swarmlet.coordinator.store.encryption_migration import holds_sealed
 from swarmlet.errors import Code, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.records import ClusterRecord
 
 
@@ -31,11 +31,11 @@ class Keys(NamedTuple):
         Raises:
             SwarmletError: ``SWL-601`` when there is no cluster; a missing or damaged key is fatal.
         """
-        if not (directory / places.DATABASE).exists():
+        if not (directory / coordinator_paths.DATABASE).exists():
             raise error(Code.CLUSTER_MISSING, path=str(directory))
         files = authority_files(directory)
         authority = files.open()
-        path = directory / places.TOKEN_KEY
+        path = directory / coordinator_paths.TOKEN_KEY
         if not path.exists():
             # A new key would sign tokens that no device could join with.
             raise error(Code.KEY_UNREADABLE, path=str(path), detail="the file does not exist")
@@ -44,8 +44,8 @@ class Keys(NamedTuple):
     @staticmethod
     def _data_keys(files: AuthorityFiles, directory: Path) -> DataKeys:
         """Read the keys for encrypted values; create the first one for a database of an earlier version."""
-        missing = not (directory / places.DATA_KEYS).exists()
-        return files.data_keys(make=missing and not holds_sealed(directory / places.DATABASE))
+        missing = not (directory / coordinator_paths.DATA_KEYS).exists()
+        return files.data_keys(make=missing and not holds_sealed(directory / coordinator_paths.DATABASE))
 
     def check(self, cluster: ClusterRecord | None, directory: Path) -> None:
         """Refuse keys that do not belong to the database's cluster.
@@ -59,4 +59,4 @@ class Keys(NamedTuple):
         if cluster.root != self.authority.root:
             raise error(Code.KEY_DAMAGED, path=str(directory / "ca"), detail=detail)
         if self.tokens.kid.hex() not in cluster.token_keys:
-            raise error(Code.KEY_DAMAGED, path=str(directory / places.TOKEN_KEY), detail=detail)
+            raise error(Code.KEY_DAMAGED, path=str(directory / coordinator_paths.TOKEN_KEY), detail=detail)

@@ -13,7 +13,7 @@ from swarmlet._native import SigningKey
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.host.disk import refused, replace
 from swarmlet.errors import Code, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.restores import Restore, copied_by, next_number, outranks
 from swarmlet.system.restore_copy import write_copied
 
@@ -92,7 +92,7 @@ def raise_number(directory: Path, now_ms: int, machine: str, copied_node: str = 
     restore = Restore(next_number(now_ms, known.own, known.elsewhere), now_ms, machine, copied_node)
     if copied_node:
         with refused(directory):
-            write_copied(directory / places.NODE, copied_by(restore, is_here=True))
+            write_copied(directory / coordinator_paths.NODE, copied_by(restore, is_here=True))
     write_restores(directory, Restores(_signed(restore, directory)))
 
 

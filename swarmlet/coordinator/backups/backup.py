@@ -1,4 +1,4 @@
-"""Writes a backup of a cluster, also while its coordinator runs; ``form.py`` defines the format.
+"""Writes a backup of a cluster, also while its coordinator runs; ``archive_format.py`` defines the format.
 
 The keys are read before the database, whose copy is consistent. The file is written in a temporary directory
 beside its target, and moved there once it is complete and on disk.
@@ -24,16 +24,16 @@ from swarmlet import __version__
 from swarmlet.clock import Clock
 from swarmlet.coordinator.authority import ca
 from swarmlet.coordinator.authority.restores import read_restores
-from swarmlet.coordinator.backups import form
-from swarmlet.coordinator.backups.form import Manifest
-from swarmlet.coordinator.backups.sealed import seal
+from swarmlet.coordinator.backups import archive_format
+from swarmlet.coordinator.backups.archive_format import Manifest
+from swarmlet.coordinator.backups.key_encryption import seal
 from swarmlet.coordinator.host.disk import sync
-from swarmlet.coordinator.sealing.armour import Sealed
+from swarmlet.coordinator.sealing.authority_format import Sealed
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store.backup_copy import cluster_in, copy_database, needed_content
-from swarmlet.coordinator.store.unsealed import holds_sealed
+from swarmlet.coordinator.store.encryption_migration import holds_sealed
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.records import ClusterRecord
 
 _NEWER: Final = "run the same command with the  stratoswarm  of the coordinator's version (docs/upgrade.md)"
@@ -98,18 +98,18 @@ def _compose(options: BackupOptions, directory: Path, out: BinaryIO) -> Manifest
     if not options.node:
         keys = {name: key for name, key in keys.items() if not name.startswith("node/")}
     passphrase = options.passphrase()
-    copy = directory / form.DATABASE
-    copy_database(options.directory / form.DATABASE, copy)
+    copy = directory / archive_format.DATABASE
+    copy_database(options.directory / archive_format.DATABASE, copy)
     # Read this again, because a new key may have sealed values in the copy.
     with contextlib.suppress(FileNotFoundError):
-        keys[places.DATA_KEYS] = (options.directory / places.DATA_KEYS).read_bytes()
+        keys[coordinator_paths.DATA_KEYS] = (options.directory / coordinator_paths.DATA_KEYS).read_bytes()
     cluster = _cluster_in(copy, _data_keys(keys, options.directory), options.directory)
     if cluster is None:
         raise error(Code.CLUSTER_MISSING, path=str(options.directory))
     _check_keys(keys, cluster, options.directory)
     content = _content(options.directory, copy) if options.content else {}
     manifest = Manifest(
-        format=form.FORMAT if content else form.PLAIN,
+        format=archive_format.FORMAT if content else archive_format.PLAIN,
         cluster_id=cluster.cluster_id,
         cluster_name=cluster.name,
         made_ms=options.clock.wall_ms(),
@@ -120,16 +120,24 @@ def _compose(options: BackupOptions, directory: Path, out: BinaryIO) -> Manifest
     text = msgspec.json.encode(manifest)
     with copy.open("rb") as database:
         digests = {
-            form.MANIFEST: _digest(text),
-            form.DATABASE: hashlib.file_digest(database, "sha256").hexdigest(),
+            archive_format.MANIFEST: _digest(text),
+            archive_format.DATABASE: hashlib.file_digest(database, "sha256").hexdigest(),
         }
-    sealed_keys = seal(passphrase, msgspec.msgpack.encode(keys), form.write_sums({**digests, **content}))
-    sums = form.write_sums({**digests, form.KEYS: _digest(sealed_keys), **content})
-    small_files = ((form.MANIFEST, text), (form.SUMS, sums), (form.KEYS, sealed_keys))
-    out.writelines(form.whole(name, data, manifest.made_ms) for name, data in small_files)
-    for name in form.large(content):
-        _append(out, name, copy if name == form.DATABASE else options.directory / name, manifest.made_ms)
-    out.write(bytes(2 * form.BLOCK))
+    sealed_keys = seal(
+        passphrase, msgspec.msgpack.encode(keys), archive_format.write_sums({**digests, **content})
+    )
+    sums = archive_format.write_sums({**digests, archive_format.KEYS: _digest(sealed_keys), **content})
+    small_files = (
+        (archive_format.MANIFEST, text),
+        (archive_format.SUMS, sums),
+        (archive_format.KEYS, sealed_keys),
+    )
+    out.writelines(archive_format.whole(name, data, manifest.made_ms) for name, data in small_files)
+    for name in archive_format.large(content):
+        _append(
+            out, name, copy if name == archive_format.DATABASE else options.directory / name, manifest.made_ms
+        )
+    out.write(bytes(2 * archive_format.BLOCK))
     return manifest
 
 
@@ -137,21 +145,21 @@ def _append(out: BinaryIO, name: str, path: Path, made_ms: int) -> None:
     """Append a file to the archive."""
     with path.open("rb") as source:
         size = os.fstat(source.fileno()).st_size
-        out.write(form.header(name, size, made_ms))
+        out.write(archive_format.header(name, size, made_ms))
         shutil.copyfileobj(source, out, 1 << 20)
-        out.write(form.padding(size))
+        out.write(archive_format.padding(size))
 
 
 def _content(directory: Path, copy: Path) -> dict[str, str]:
     """Return the digests of the files that the cluster needs, by name, except missing or damaged ones."""
     digests = {}
     for digest in sorted(needed_content(copy)):
-        path = directory / form.content_name(digest)
+        path = directory / archive_format.content_name(digest)
         with contextlib.suppress(OSError):
             os.utime(path)  # a new age keeps the coordinator from deleting the file during the backup
         with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
             if hashlib.file_digest(file, "sha256").hexdigest() == digest:
-                digests[form.content_name(digest)] = digest
+                digests[archive_format.content_name(digest)] = digest
     return digests
 
 
@@ -165,14 +173,14 @@ def _keys(directory: Path) -> dict[str, bytes]:
     Raises:
         SwarmletError: ``SWL-601`` when there is no cluster, ``SWL-622`` when one is missing or unreadable.
     """
-    if not (directory / form.DATABASE).exists():
+    if not (directory / archive_format.DATABASE).exists():
         raise error(Code.CLUSTER_MISSING, path=str(directory))
     keys = {}
-    for name in form.KEY_FILES:
+    for name in archive_format.KEY_FILES:
         try:
             keys[name] = (directory / name).read_bytes()
         except FileNotFoundError:
-            if name in form.NEEDED:
+            if name in archive_format.NEEDED:
                 raise UnfitError(
                     f"{directory / name} is missing", "copy it back from where you keep it"
                 ) from None
@@ -188,7 +196,7 @@ def _cluster_in(copy: Path, keys: DataKeys, directory: Path) -> ClusterRecord | 
     except SwarmletError as failure:
         if failure.code != Code.KEY_DAMAGED:
             raise
-        detail = f"{directory / places.DATA_KEYS} is of another cluster than the database"
+        detail = f"{directory / coordinator_paths.DATA_KEYS} is of another cluster than the database"
         raise UnfitError(detail, "copy the right one back") from None
 
 
@@ -200,16 +208,16 @@ def _data_keys(keys: dict[str, bytes], directory: Path) -> DataKeys:
     """
     kek = keys["secrets/kek"]
     try:
-        if places.DATA_KEYS in keys:
-            return DataKeys.from_text(keys[places.DATA_KEYS].decode("ascii", "replace"), kek)
-        if holds_sealed(directory / form.DATABASE):
+        if coordinator_paths.DATA_KEYS in keys:
+            return DataKeys.from_text(keys[coordinator_paths.DATA_KEYS].decode("ascii", "replace"), kek)
+        if holds_sealed(directory / archive_format.DATABASE):
             raise UnfitError(
-                f"{directory / places.DATA_KEYS} is missing", "copy it back from where you keep it"
+                f"{directory / coordinator_paths.DATA_KEYS} is missing", "copy it back from where you keep it"
             )
         new_keys = DataKeys.new()
-        keys[places.DATA_KEYS] = new_keys.to_text(kek).encode()
+        keys[coordinator_paths.DATA_KEYS] = new_keys.to_text(kek).encode()
     except ValueError as failure:
-        detail = f"secrets/kek does not open {places.DATA_KEYS}: {failure}"
+        detail = f"secrets/kek does not open {coordinator_paths.DATA_KEYS}: {failure}"
         raise UnfitError(detail, "copy the key files back from where you keep them") from None
     return new_keys
 
@@ -268,7 +276,11 @@ def _draft_directory(target: Path) -> Iterator[Path]:
 
 
 def _clear(directory: Path) -> None:
-    for name in (_ARCHIVE, form.DATABASE, *(f"{form.DATABASE}-{end}" for end in ("journal", "wal", "shm"))):
+    for name in (
+        _ARCHIVE,
+        archive_format.DATABASE,
+        *(f"{archive_format.DATABASE}-{end}" for end in ("journal", "wal", "shm")),
+    ):
         (directory / name).unlink(missing_ok=True)
 
 

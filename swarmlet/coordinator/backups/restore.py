@@ -23,22 +23,24 @@ from swarmlet._native import IdentityStore, NativeError
 from swarmlet.clock import Clock
 from swarmlet.coordinator.authority import restores
 from swarmlet.coordinator.authority.keys import Keys
-from swarmlet.coordinator.backups import form
-from swarmlet.coordinator.backups.form import Manifest, UnusableError
-from swarmlet.coordinator.backups.sealed import unseal
-from swarmlet.coordinator.group.own import be_alone, machine_name
+from swarmlet.coordinator.backups import archive_format
+from swarmlet.coordinator.backups.archive_format import Manifest, UnusableError
+from swarmlet.coordinator.backups.key_encryption import unseal
+from swarmlet.coordinator.group.identity import be_alone, machine_name
 from swarmlet.coordinator.host import lock
 from swarmlet.coordinator.host.disk import sync
-from swarmlet.coordinator.host.ended import forget_end
-from swarmlet.coordinator.sealing.armour import SealError
+from swarmlet.coordinator.host.exit_reason import forget_end
+from swarmlet.coordinator.sealing.authority_format import SealError
 from swarmlet.coordinator.store.backup_copy import cluster_in, needed_content
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 
 #: Files and directories that are moved, in this order.
 _MOVE_ORDER: Final = (
-    *dict.fromkeys(name.partition("/")[0] for name in form.KEY_FILES), places.CONTENT, form.DATABASE,
-)  # fmt: skip
+    *dict.fromkeys(name.partition("/")[0] for name in archive_format.KEY_FILES),
+    coordinator_paths.CONTENT,
+    archive_format.DATABASE,
+)
 #: Directory of the unpacked files, and its name once all files were checked.
 _UNPACKED, _CHECKED = "restore.new", "restore.checked"
 _PART: Final = 1 << 20
@@ -109,18 +111,22 @@ def restore_backup(
                 unpacked.mkdir(mode=0o700)
                 archive.unpack(unpacked, passphrase)
                 _check(unpacked, archive.manifest)
-                needed = needed_content(unpacked / form.DATABASE)
-                missing = sum(not (unpacked / form.content_name(digest)).exists() for digest in needed)
+                needed = needed_content(unpacked / archive_format.DATABASE)
+                missing = sum(
+                    not (unpacked / archive_format.content_name(digest)).exists() for digest in needed
+                )
                 _rank(unpacked, archive.manifest, purpose)
                 is_node_copied = _brings_node(unpacked, directory)
                 be_alone(directory)
                 forget_end(directory)
                 (directory / restores.FILE).unlink(missing_ok=True)
-                prepare(unpacked / form.DATABASE)
+                prepare(unpacked / archive_format.DATABASE)
                 _put_in_place(directory, unpacked)
             finally:
                 shutil.rmtree(unpacked, ignore_errors=True)
-        return Restored(archive.manifest, (directory / places.NODE).exists(), is_node_copied, missing)
+        return Restored(
+            archive.manifest, (directory / coordinator_paths.NODE).exists(), is_node_copied, missing
+        )
 
 
 # ---- the archive
@@ -131,10 +137,10 @@ class _Archive:
 
     def __init__(self, file: BinaryIO) -> None:
         self._file = file
-        text = self._read_file(form.MANIFEST)
-        self.manifest = form.read_manifest(text)
-        self._digests = form.read_sums(self._read_file(form.SUMS))
-        self._verify(form.MANIFEST, hashlib.sha256(text).hexdigest())
+        text = self._read_file(archive_format.MANIFEST)
+        self.manifest = archive_format.read_manifest(text)
+        self._digests = archive_format.read_sums(self._read_file(archive_format.SUMS))
+        self._verify(archive_format.MANIFEST, hashlib.sha256(text).hexdigest())
 
     def unpack(self, directory: Path, passphrase: Callable[[], bytes]) -> None:
         """Write all files into ``directory``."""
@@ -142,7 +148,7 @@ class _Archive:
             keys = self._keys(passphrase())
         except SealError:
             # A damaged file also prevents the decryption, so check all files to report the right error.
-            for name in form.large(self._digests):
+            for name in archive_format.large(self._digests):
                 self._copy(name, lambda _: None)
             raise
         for name, data in keys.items():
@@ -150,26 +156,28 @@ class _Archive:
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             with _new_file(path) as file:
                 file.write(data)
-        for name in form.large(self._digests):
+        for name in archive_format.large(self._digests):
             (directory / name).parent.mkdir(mode=0o700, exist_ok=True)
             with _new_file(directory / name) as file:
                 self._copy(name, file.write, shutil.disk_usage(file.fileno()).free)
-        self._skip_padding(2 * form.BLOCK)
+        self._skip_padding(2 * archive_format.BLOCK)
 
     def _keys(self, passphrase: bytes) -> dict[str, bytes]:
-        sealed_keys = self._read_file(form.KEYS)
-        self._verify(form.KEYS, hashlib.sha256(sealed_keys).hexdigest())
-        other_digests = {name: digest for name, digest in self._digests.items() if name != form.KEYS}
+        sealed_keys = self._read_file(archive_format.KEYS)
+        self._verify(archive_format.KEYS, hashlib.sha256(sealed_keys).hexdigest())
+        other_digests = {
+            name: digest for name, digest in self._digests.items() if name != archive_format.KEYS
+        }
         keys = msgspec.msgpack.decode(
-            unseal(passphrase, sealed_keys, form.write_sums(other_digests)), type=dict[str, bytes]
+            unseal(passphrase, sealed_keys, archive_format.write_sums(other_digests)), type=dict[str, bytes]
         )
-        if not set(form.NEEDED) <= set(keys) <= set(form.KEY_FILES):
-            raise UnusableError(f"its {form.KEYS} holds other files than a backup does")
+        if not set(archive_format.NEEDED) <= set(keys) <= set(archive_format.KEY_FILES):
+            raise UnusableError(f"its {archive_format.KEYS} holds other files than a backup does")
         return keys
 
     def _copy(self, name: str, write: Callable[[bytes], object], free: int | None = None) -> None:
         """Pass a file to ``write``, which has room for ``free`` bytes, and check its digest."""
-        remaining = size = form.read_header(self._file.read(form.BLOCK), name)
+        remaining = size = archive_format.read_header(self._file.read(archive_format.BLOCK), name)
         if free is not None and size > free:
             detail = f"it needs {size / 1e6:.1f} MB more and its disk has {free / 1e6:.1f} MB left"
             raise _TakenError(detail, "free some space, or choose another disk with --data-dir")
@@ -180,12 +188,12 @@ class _Archive:
             write(part)
             remaining -= len(part)
         self._verify(name, digest.hexdigest())
-        self._skip_padding(len(form.padding(size)))
+        self._skip_padding(len(archive_format.padding(size)))
 
     def _read_file(self, name: str) -> bytes:
-        size = form.read_header(self._file.read(form.BLOCK), name)
+        size = archive_format.read_header(self._file.read(archive_format.BLOCK), name)
         data = self._read_exactly(size)
-        self._skip_padding(len(form.padding(size)))
+        self._skip_padding(len(archive_format.padding(size)))
         return data
 
     def _skip_padding(self, size: int) -> None:
@@ -212,7 +220,7 @@ def _check(unpacked: Path, manifest: Manifest) -> None:
     """Open the unpacked files like at a coordinator's start."""
     try:
         keys = Keys.open(unpacked)
-        cluster = cluster_in(unpacked / form.DATABASE, keys.data)
+        cluster = cluster_in(unpacked / archive_format.DATABASE, keys.data)
         keys.check(cluster, unpacked)
     except SwarmletError as failure:
         if failure.code == Code.STORE_NEWER:
@@ -232,8 +240,8 @@ def _rank(unpacked: Path, manifest: Manifest, purpose: Purpose | None) -> None:
     if purpose is None:
         return
     if purpose.is_trial:
-        if (unpacked / places.NODE).exists():  # its copy would compete with the living node
-            shutil.rmtree(unpacked / places.NODE)
+        if (unpacked / coordinator_paths.NODE).exists():  # its copy would compete with the living node
+            shutil.rmtree(unpacked / coordinator_paths.NODE)
         restores.mark_trial(unpacked, purpose.clock.wall_ms(), machine_name())
         return
     if purpose.check is not None:
@@ -243,19 +251,19 @@ def _rank(unpacked: Path, manifest: Manifest, purpose: Purpose | None) -> None:
 
 def _brings_node(unpacked: Path, directory: Path) -> bool:
     """Return whether the backup has a node; refuse it if the directory has a node of its own."""
-    has_node = (unpacked / places.NODE).exists()
-    if has_node and (directory / places.NODE).exists():
+    has_node = (unpacked / coordinator_paths.NODE).exists()
+    if has_node and (directory / coordinator_paths.NODE).exists():
         detail = "there is a node in it, and the backup brings another one"
-        raise _TakenError(detail, _move_command(directory, [places.NODE]))
+        raise _TakenError(detail, _move_command(directory, [coordinator_paths.NODE]))
     return has_node
 
 
 def _copied_node(unpacked: Path) -> str:
     """Return the uid of the node whose identity is in the backup, if there is a usable one."""
-    if not (unpacked / places.NODE).exists():
+    if not (unpacked / coordinator_paths.NODE).exists():
         return ""
     try:
-        identity = IdentityStore(str(unpacked / places.NODE / places.IDENTITY)).load()
+        identity = IdentityStore(str(unpacked / coordinator_paths.NODE / coordinator_paths.IDENTITY)).load()
     except NativeError:
         return ""
     uris = () if identity is None else identity.uris
@@ -279,7 +287,7 @@ def _locked_directory(directory: Path) -> Iterator[None]:
             yield
     except BaseException:
         if is_new:
-            (directory / places.LOCK).unlink(missing_ok=True)
+            (directory / coordinator_paths.LOCK).unlink(missing_ok=True)
             with contextlib.suppress(OSError):
                 directory.rmdir()
         raise
@@ -291,12 +299,12 @@ def is_taken(directory: Path) -> bool:
 
 
 def _cluster_files(directory: Path) -> list[str]:
-    return [name for name in _MOVE_ORDER if name != places.NODE and (directory / name).exists()]
+    return [name for name in _MOVE_ORDER if name != coordinator_paths.NODE and (directory / name).exists()]
 
 
 def _clear(directory: Path) -> None:
     """Delete the remains of a killed restore, and refuse a directory with a cluster."""
-    if (directory / _CHECKED).exists() and not (directory / form.DATABASE).exists():
+    if (directory / _CHECKED).exists() and not (directory / archive_format.DATABASE).exists():
         # The restore was moving files: until the database is there, all files are its remains.
         for name in _MOVE_ORDER:
             path = directory / name
@@ -315,9 +323,10 @@ def _move_command(directory: Path, existing: list[str]) -> str:
 
     A mounted directory cannot be moved, and a node in it must stay. Then the files are moved.
     """
-    if directory.is_mount() or (directory / places.NODE).exists():
+    if directory.is_mount() or (directory / coordinator_paths.NODE).exists():
         paths = " ".join(
-            f"{directory}/{name}*" if name == form.DATABASE else f"{directory}/{name}" for name in existing
+            f"{directory}/{name}*" if name == archive_format.DATABASE else f"{directory}/{name}"
+            for name in existing
         )
         return f"mkdir {directory}/old && mv {paths} {directory}/old  and the same command again"
     return f"mv {directory} {_unused_name(directory)}  and the same command again"
@@ -332,7 +341,7 @@ def _unused_name(directory: Path) -> Path:
 def _put_in_place(directory: Path, unpacked: Path) -> None:
     """Move the checked files; each move is atomic, and the last one completes the cluster."""
     owner = directory.stat()
-    for path in (directory / places.LOCK, unpacked, *unpacked.rglob("*")):
+    for path in (directory / coordinator_paths.LOCK, unpacked, *unpacked.rglob("*")):
         path.chmod(0o700 if path.is_dir() else 0o600)
         if os.geteuid() == 0:
             # A coordinator that runs as another user must be able to read files that root restored.
@@ -340,7 +349,7 @@ def _put_in_place(directory: Path, unpacked: Path) -> None:
         sync(path)
     checked = unpacked.rename(directory / _CHECKED)
     for name in (restores.FILE, *_MOVE_ORDER):
-        if name == form.DATABASE:
+        if name == archive_format.DATABASE:
             sync(directory)
         with contextlib.suppress(FileNotFoundError):
             (checked / name).rename(directory / name)

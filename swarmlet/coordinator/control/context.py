@@ -12,7 +12,7 @@ import msgspec
 
 from swarmlet.clock import Clock
 from swarmlet.coordinator.content import Content
-from swarmlet.coordinator.control.access.possession import Possession
+from swarmlet.coordinator.control.access.known_files import Possession
 from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.watches import Watches
 from swarmlet.coordinator.joining.minter import Minter

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO, Final
 
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.group.own import machine_name
+from swarmlet.coordinator.group.identity import machine_name
 from swarmlet.errors import Code, error
 from swarmlet.model.coordinators import (
     CoordinatorList,

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.host import zones
+from swarmlet.coordinator.host import time_zones
 from swarmlet.coordinator.store.update_commands import RetryNodeUpdate, StopNodeUpdate
 from swarmlet.errors import invalid_request
 from swarmlet.model import window
@@ -58,5 +58,5 @@ def _check(request: NodeUpdateRequest) -> None:
             raise invalid_request(f"window (--window) {fault}", example) from None
     elif request.timezone != "UTC":
         raise invalid_request("timezone (--timezone) is for a window, and there is none", example)
-    if problem := zones.unknown(request.timezone):
+    if problem := time_zones.unknown(request.timezone):
         raise invalid_request(*problem)

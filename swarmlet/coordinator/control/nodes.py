@@ -31,7 +31,7 @@ from swarmlet.coordinator.views.nodes import (
     two_speak,
 )
 from swarmlet.errors import Code, error, invalid_request
-from swarmlet.model.brief import NodeRow
+from swarmlet.model.brief_views import NodeRow
 from swarmlet.model.constraints import Constraint, explain
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.names import is_node_name, to_node_name

@@ -11,7 +11,7 @@ from operator import attrgetter
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.context import Context, Reader
-from swarmlet.coordinator.sealing.armour import SealError
+from swarmlet.coordinator.sealing.authority_format import SealError
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import RemoveSecret, SetSecret
 from swarmlet.errors import Code, error, invalid_request

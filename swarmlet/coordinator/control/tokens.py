@@ -23,7 +23,7 @@ from swarmlet.coordinator.views.nodes import (
     token_row,
     token_view,
 )
-from swarmlet.model.brief import TokenRow
+from swarmlet.model.brief_views import TokenRow
 from swarmlet.model.membership import RETURNED
 from swarmlet.model.records import NodeRecord, TokenRecord
 from swarmlet.model.requests import (

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from aiohttp import web
 
-from swarmlet.system.packaged import files_below
+from swarmlet.system.package_data import files_below
 
 _TYPES: Final = {
     ".html": "text/html",

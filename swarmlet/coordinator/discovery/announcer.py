@@ -16,7 +16,7 @@ from swarmlet.clock import Clock
 from swarmlet.coordinator.discovery import mdns
 from swarmlet.coordinator.discovery.responder import Answerer, Responder
 from swarmlet.link.interfaces import Interface, interfaces, own_addresses
-from swarmlet.model import inquiry
+from swarmlet.model import discovery_datagrams
 from swarmlet.model.announcement import Announcement
 
 logger = logging.getLogger("swarmlet.coordinator.announcing")
@@ -56,9 +56,9 @@ class Announcing:
         """Announce until cancelled."""
         if ipaddress.ip_address(self._bind).is_loopback:
             return
-        port = self._announcement().port or inquiry.PORT
+        port = self._announcement().port or discovery_datagrams.PORT
         self._responder = Responder(
-            Answerer(self._bind), self._announcement, (inquiry.PORT, port), self._clock
+            Answerer(self._bind), self._announcement, (discovery_datagrams.PORT, port), self._clock
         )
         try:
             while True:

@@ -21,9 +21,9 @@ from swarmlet.coordinator.host.limiter import Bucket, Limiter, Rate, refill
 from swarmlet.link import datagrams
 from swarmlet.link.datagrams import Datagram
 from swarmlet.link.interfaces import Interface, routes
-from swarmlet.model import inquiry
+from swarmlet.model import discovery_datagrams
+from swarmlet.model.address_scope import Route, is_on_link
 from swarmlet.model.announcement import Announcement
-from swarmlet.model.nearness import Route, is_on_link
 
 logger = logging.getLogger("swarmlet.coordinator.responder")
 
@@ -64,18 +64,18 @@ class Answerer:
             near: The networks of this machine's links.
             now: Seconds on a clock that only grows.
         """
-        question = inquiry.read_question(datagram.data)
+        question = discovery_datagrams.read_question(datagram.data)
         reason = self._refusal_reason(datagram, question, what, near, now)
         self.counts[reason or "answered"] += 1
         if reason or question is None:
             return None
         announcement = what if self._listens_at(datagram) else _portless(what)
-        return inquiry.write_answer(question.number, announcement)
+        return discovery_datagrams.write_answer(question.number, announcement)
 
     def _refusal_reason(
         self,
         datagram: Datagram,
-        question: inquiry.Question | None,
+        question: discovery_datagrams.Question | None,
         what: Announcement,
         near: tuple[Route, ...],
         now: float,
@@ -84,7 +84,7 @@ class Answerer:
             return "junk"
         if question.wanted not in ("", what.cluster_id):
             return "for_others"
-        if datagram.hops != inquiry.HOPS:
+        if datagram.hops != discovery_datagrams.HOPS:
             return "routed"
         if not is_on_link(datagram.host, datagram.interface, near, order=sys.byteorder):
             return "off_link"
@@ -163,7 +163,7 @@ class Responder:
     def _open(self, number: int, port: int) -> None:
         try:
             if number:
-                new_socket = datagrams.open_ipv6(inquiry.GROUP, port, number, join=True)
+                new_socket = datagrams.open_ipv6(discovery_datagrams.GROUP, port, number, join=True)
             else:
                 new_socket = datagrams.open_ipv4(_BROADCAST, port)
         except OSError as fault:
@@ -171,7 +171,9 @@ class Responder:
             logger.debug("no discovery here", extra={"interface": number, "detail": self._failed})
             return
         with contextlib.suppress(OSError):  # without the filter other datagrams are refused here
-            datagrams.refuse_junk(new_socket, inquiry.MAGIC, inquiry.LENGTH, inquiry.LENGTH)
+            datagrams.refuse_junk(
+                new_socket, discovery_datagrams.MAGIC, discovery_datagrams.LENGTH, discovery_datagrams.LENGTH
+            )
         self._sockets[number, port] = new_socket
         if self._paused is None:
             self._loop.add_reader(new_socket, self._read, new_socket)

@@ -35,7 +35,7 @@ class Usage(NamedTuple):
     """The total demand of the replicas assigned to one node.
 
     ``open_cpu`` and ``open_memory`` count replicas without a request, in parts of the node's capacity
-    (``model/shares.py``). ``ports`` and ``gpus`` are those that replicas use exclusively.
+    (``model/resource_shares.py``). ``ports`` and ``gpus`` are those that replicas use exclusively.
     """
 
     replicas: int = 0

@@ -26,7 +26,7 @@ from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.node_conditions import MEANINGS, Ailment
 from swarmlet.model.oci import runs_on
 from swarmlet.model.records import NodeRecord
-from swarmlet.model.shares import PARTS
+from swarmlet.model.resource_shares import PARTS
 from swarmlet.model.workload import Kind
 
 #: Most replicas on a node: as many as one snapshot holds, with room for recently ended ones.

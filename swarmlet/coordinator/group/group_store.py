@@ -10,16 +10,16 @@ from typing import NamedTuple
 
 from swarmlet._native import NativeError, Quorum
 from swarmlet.clock import Clock
-from swarmlet.coordinator.group.own import LOG, Own, new_number, write_own
+from swarmlet.coordinator.group.identity import LOG, Own, new_number, write_own
 from swarmlet.coordinator.group.snapshots import applied_in, put_in_place
 from swarmlet.coordinator.sealing.values import DataKeys
-from swarmlet.coordinator.store.applied import AppliedEntry, last_applied, write_applied
+from swarmlet.coordinator.store.applied_entry import AppliedEntry, last_applied, write_applied
 from swarmlet.coordinator.store.connection import open_writer, translated
-from swarmlet.coordinator.store.replicated import GroupWriter, Listener
+from swarmlet.coordinator.store.replicated_writer import GroupWriter, Listener
 from swarmlet.coordinator.store.reserve import RESERVE, Reserve
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, error, from_native
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 
 #: Log index and term that stand for the whole database when its coordinator founds a group.
 _FIRST = (1, 1)
@@ -44,7 +44,7 @@ def found_group(directory: Path, name: str) -> Own:
     identity = Own(new_number(), name)
     log = directory / LOG
     shutil.rmtree(log, ignore_errors=True)  # left by an interrupted attempt
-    path = directory / places.DATABASE
+    path = directory / coordinator_paths.DATABASE
     with translated(path), contextlib.closing(open_writer(path)) as db:
         write_applied(db, AppliedEntry(*_FIRST, (identity.number,), ()))
     begin_log(log, identity.number, *_FIRST)
@@ -87,8 +87,8 @@ async def open_group(directory: Path, clock: Clock, keys: DataKeys, listener: Li
 
 def _open(directory: Path, clock: Clock, keys: DataKeys, listener: Listener) -> Opened:
     put_in_place(directory)
-    path = directory / places.DATABASE
-    reserve = Reserve(path.with_name(places.RESERVE), clock, RESERVE)
+    path = directory / coordinator_paths.DATABASE
+    reserve = Reserve(path.with_name(coordinator_paths.RESERVE), clock, RESERVE)
     db = open_writer(path)  # without a key check: a missing key arrives before this coordinator leads
     try:
         with translated(path):
@@ -107,7 +107,7 @@ def _open(directory: Path, clock: Clock, keys: DataKeys, listener: Listener) -> 
 def _quorum(log: Path, applied: AppliedEntry | None) -> Quorum:
     if applied is None:
         detail = "it does not say which entry of the coordinators' log it is at"
-        raise error(Code.STORE_DAMAGED, path=str(log.with_name(places.DATABASE)), detail=detail)
+        raise error(Code.STORE_DAMAGED, path=str(log.with_name(coordinator_paths.DATABASE)), detail=detail)
     try:
         return Quorum(str(log), applied.log_index, applied.term, list(applied.voters), list(applied.standbys))
     except NativeError as failure:

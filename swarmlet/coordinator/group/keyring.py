@@ -13,10 +13,10 @@ import msgspec
 
 from swarmlet.coordinator.host.disk import replace
 from swarmlet.errors import Code, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 
 _NOTE: Final = "group.keys"
-_FILES: Final = ("ca/intermediate.pem", places.DATA_KEYS, places.TOKEN_KEY)
+_FILES: Final = ("ca/intermediate.pem", coordinator_paths.DATA_KEYS, coordinator_paths.TOKEN_KEY)
 
 
 class Change(msgspec.Struct, frozen=True, order=True):

@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from swarmlet.coordinator.nodes.attendance import NodeCounts
+from swarmlet.coordinator.nodes.heard_nodes import NodeCounts
 
 #: Seconds for which a leader may serve nobody.
 PATIENCE_S: Final = 8.0

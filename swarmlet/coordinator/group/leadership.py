@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 
-from swarmlet.coordinator.store.replicated import Listener, Role
+from swarmlet.coordinator.store.replicated_writer import Listener, Role
 from swarmlet.errors import SwarmletError
 
 

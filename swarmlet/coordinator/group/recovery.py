@@ -11,15 +11,15 @@ from swarmlet.clock import Clock
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.restores import raise_number, read_restores
 from swarmlet.coordinator.group.group_store import open_group
+from swarmlet.coordinator.group.identity import be_alone, machine_name, read_own
 from swarmlet.coordinator.group.leadership import Leadership
-from swarmlet.coordinator.group.own import be_alone, machine_name, read_own
 from swarmlet.coordinator.host import lock
-from swarmlet.coordinator.host.ended import forget_end
+from swarmlet.coordinator.host.exit_reason import forget_end
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.store.applied import last_applied, write_applied
+from swarmlet.coordinator.store.applied_entry import last_applied, write_applied
 from swarmlet.coordinator.store.connection import open_reader, open_writer, translated
 from swarmlet.errors import Code, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.restores import Restore
 
 #: Seconds in which a group of one applies its log, unless the log's last entries name other members.
@@ -45,7 +45,7 @@ def summary_of(directory: Path) -> Left:
     Raises:
         SwarmletError: ``SWL-601`` if there is no cluster, ``SWL-725`` if there never were other coordinators.
     """
-    path = directory / places.DATABASE
+    path = directory / coordinator_paths.DATABASE
     if not path.exists():
         raise error(Code.CLUSTER_MISSING, path=str(directory))
     identity, outranked_by = read_own(directory), read_restores(directory).outranked_by
@@ -75,7 +75,7 @@ def go_on_alone(directory: Path, clock: Clock, copied_node: str = "") -> None:
     with lock.locked(directory):
         identity = read_own(directory)
         if identity is not None:
-            path = directory / places.DATABASE
+            path = directory / coordinator_paths.DATABASE
             with contextlib.closing(open_writer(path)) as db, translated(path):
                 applied = last_applied(db)
                 if applied is not None:

@@ -16,16 +16,16 @@ from pathlib import Path
 from typing import Final
 
 from swarmlet._native import NativeError, Quorum
-from swarmlet.coordinator.group.own import LOG, read_own
+from swarmlet.coordinator.group.identity import LOG, read_own
 from swarmlet.coordinator.host import lock
 from swarmlet.coordinator.host.disk import refused, sync
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.store.applied import last_applied
+from swarmlet.coordinator.store.applied_entry import last_applied
 from swarmlet.coordinator.store.apply.dispatch import KINDS
 from swarmlet.coordinator.store.backup_copy import copy_database
 from swarmlet.coordinator.store.connection import open_reader, translated
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 
 #: The copy, in the directory of the new version; and its name from the decision to go back to it.
 COPY: Final = "cluster.db.before"
@@ -41,13 +41,13 @@ def keep_copy(directory: Path, version: str) -> None:
     Raises:
         SwarmletError: There is no room for the copy, or the database cannot be read.
     """
-    copy = directory / places.PROGRAMS / version / COPY
+    copy = directory / coordinator_paths.PROGRAMS / version / COPY
     draft = copy.with_name(f"{COPY}.part")
     with _alone(directory), refused(copy.parent):
         for file in (copy, draft):
             file.unlink(missing_ok=True)
         try:
-            copy_database(directory / places.DATABASE, draft)
+            copy_database(directory / coordinator_paths.DATABASE, draft)
             sync(draft)
             draft.rename(copy)
         finally:
@@ -63,8 +63,8 @@ def go_back(directory: Path, version: str) -> str:
     Raises:
         SwarmletError: The disk cannot be written, or a coordinator runs.
     """
-    database, chosen = directory / places.DATABASE, directory / _CHOSEN
-    copy = directory / places.PROGRAMS / version / COPY
+    database, chosen = directory / coordinator_paths.DATABASE, directory / _CHOSEN
+    copy = directory / coordinator_paths.PROGRAMS / version / COPY
     with _alone(directory), refused(directory):
         if copy.exists() and _format_of(copy) != _format_of(database):
             if _would_lose(directory, copy):
@@ -89,7 +89,7 @@ def _format_of(path: Path) -> int | None:
 
 def _would_lose(directory: Path, copy: Path) -> bool:
     """Return whether the copy lacks something that cannot be had again; also when that cannot be told."""
-    database = directory / places.DATABASE
+    database = directory / coordinator_paths.DATABASE
     try:
         with contextlib.closing(open_reader(copy)) as db, translated(copy):
             head, applied = queries.head(db), last_applied(db)

@@ -9,13 +9,13 @@ from pathlib import Path
 from typing import Final
 
 from swarmlet._native import NativeError, Quorum
-from swarmlet.coordinator.group.own import LOG
+from swarmlet.coordinator.group.identity import LOG
 from swarmlet.coordinator.host.disk import refused, sync
-from swarmlet.coordinator.store.applied import AppliedEntry, last_applied
+from swarmlet.coordinator.store.applied_entry import AppliedEntry, last_applied
 from swarmlet.coordinator.store.backup_copy import copy_database
 from swarmlet.coordinator.store.connection import open_reader, translated
 from swarmlet.errors import Code, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 
 #: File of a complete copy that is not installed yet, and file of a copy that is made for another coordinator.
 COPY: Final = "cluster.db.copy"
@@ -34,7 +34,7 @@ def lent(directory: Path) -> int:
     with refused(directory):
         path.unlink(missing_ok=True)
         try:
-            copy_database(directory / places.DATABASE, path)
+            copy_database(directory / coordinator_paths.DATABASE, path)
             return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         finally:
             path.unlink(missing_ok=True)
@@ -61,7 +61,7 @@ def put_in_place(directory: Path) -> None:
     Raises:
         SwarmletError: The disk cannot be written.
     """
-    copy, path = directory / COPY, directory / places.DATABASE
+    copy, path = directory / COPY, directory / coordinator_paths.DATABASE
     if not copy.exists():
         return
     entry = applied_in(copy)

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from swarmlet._native import Engine, NativeError, ServerTls
 from swarmlet.clock import Clock, SystemClock
 from swarmlet.coordinator.host.addresses import ANY, ANY_IPV4, reached_at, usual_bind
-from swarmlet.coordinator.host.numbers import read_number, write_number
+from swarmlet.coordinator.host.counters import read_number, write_number
 from swarmlet.errors import Code, SwarmletError, error, from_native
 from swarmlet.model.address import Address, is_loopback, parse_address
 from swarmlet.system.port_holders import holder_of

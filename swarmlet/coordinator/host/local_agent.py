@@ -10,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.system.port_holders import overlap
 
 #: Seconds for an answer of the agent, and its most bytes.
@@ -28,7 +28,7 @@ class LocalAgent:
     """The agent whose data directory lies in a coordinator's ``directory``; there may be none."""
 
     def __init__(self, directory: Path) -> None:
-        self._directory = directory / places.NODE
+        self._directory = directory / coordinator_paths.NODE
 
     async def yields(self, address: str, port: int) -> bool:
         """Return whether the agent has a TCP port at an address, and would give it up."""
@@ -47,7 +47,7 @@ class LocalAgent:
             stack.callback(os.close, folder)
             connection = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_STREAM))
             connection.settimeout(_ANSWER_S)
-            connection.connect(f"/proc/self/fd/{folder}/{places.AGENT_SOCKET}")
+            connection.connect(f"/proc/self/fd/{folder}/{coordinator_paths.AGENT_SOCKET}")
             connection.sendall(msgspec.json.encode({"do": command}) + b"\n")
             line = stack.enter_context(connection.makefile("rb")).readline(_MOST_ANSWER)
             return msgspec.json.decode(line, type=_Answer).result

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from swarmlet.errors import Code, error
-from swarmlet.model.places import LOCK
+from swarmlet.model.coordinator_paths import LOCK
 
 
 @contextlib.contextmanager

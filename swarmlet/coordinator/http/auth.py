@@ -17,8 +17,8 @@ from aiohttp import web
 from swarmlet.clock import Clock
 from swarmlet.coordinator.control.access.roles import STRANGER, Access, access_of, is_less, unknown
 from swarmlet.coordinator.host.limiter import Limiter, source_of
+from swarmlet.coordinator.http.connection_origins import opener
 from swarmlet.coordinator.http.proxies import Proxies
-from swarmlet.coordinator.http.visitors import opener
 from swarmlet.coordinator.state.people import People
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.people import PrincipalKind, Proof

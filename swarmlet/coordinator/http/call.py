@@ -13,7 +13,7 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.logs.replica_text import LATEST_MS, MOST_LINES
 from swarmlet.coordinator.control.paging import MOST, Order, RequestedPage
 from swarmlet.errors import invalid_request
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 
 _YES = frozenset({"true", "1", "yes"})
 _NO = frozenset({"false", "0", "no", ""})
@@ -70,7 +70,7 @@ class Query(dict[str, str]):
         return RequestedPage(self.number("limit", 1, most), after)
 
     def is_brief(self) -> bool:
-        """Return whether the query asks for brief rows (``model/brief.py``).
+        """Return whether the query asks for brief rows (``model/brief_views.py``).
 
         Raises:
             SwarmletError: ``SWL-608`` for an unknown view.

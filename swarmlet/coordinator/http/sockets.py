@@ -14,7 +14,7 @@ from typing import NamedTuple
 from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.store.connection import far_away
 from swarmlet.errors import Code, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 
 
 class Connection(NamedTuple):
@@ -40,8 +40,8 @@ def prepare(directory: Path) -> tuple[str, list[str]]:
     Raises:
         SwarmletError: ``SWL-301`` when the short directory belongs to another user.
     """
-    notes = [*_restrict_access(directory), *far_away(directory / places.DATABASE)]
-    path = places.admin_socket(str(directory), directory.stat().st_uid)
+    notes = [*_restrict_access(directory), *far_away(directory / coordinator_paths.DATABASE)]
+    path = coordinator_paths.admin_socket(str(directory), directory.stat().st_uid)
     parent = Path(path).parent
     if parent == directory:
         return path, notes

@@ -23,7 +23,7 @@ from swarmlet.coordinator.store.results import Admission, AdmissionFacts
 from swarmlet.errors import Code
 from swarmlet.link.messages import Hello, JoinRequest, Refused
 from swarmlet.model.classification import EDGE, IOT, RULES, SIZED_KINDS, classify, parse_class
-from swarmlet.model.marks import same_device
+from swarmlet.model.device_marks import same_device
 from swarmlet.model.membership import PAST, RETURNED, NodeState
 from swarmlet.model.names import numbered_from, to_node_name
 from swarmlet.model.profile import Classification, Profile

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from swarmlet.coordinator.joining.admission_rules import Ceiling
 from swarmlet.coordinator.joining.token_claims import NO_ROOT
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.homes import known_on
 from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.volume_locations import known_on
 from swarmlet.errors import invalid_request
 from swarmlet.model.constraints import explain, parse_constraint
 from swarmlet.model.membership import PAST, Availability, NodeState

@@ -17,9 +17,9 @@ from swarmlet.coordinator.kube.views import events
 from swarmlet.coordinator.kube.views.claims import claim_views
 from swarmlet.coordinator.kube.views.controllers import controller_view
 from swarmlet.coordinator.kube.views.nodes import node_object
+from swarmlet.coordinator.kube.views.plain_objects import implied_namespace, stored_view
 from swarmlet.coordinator.kube.views.pods import pod_view, replicas_of
 from swarmlet.coordinator.kube.views.revisions import revision_views
-from swarmlet.coordinator.kube.views.stored import implied_namespace, stored_view
 from swarmlet.coordinator.mesh.node_events import MOST
 from swarmlet.coordinator.views.nodes import node_view
 from swarmlet.manifests.kubernetes.names import DEFAULT, Key

@@ -24,7 +24,7 @@ from swarmlet.coordinator.kube.protocol.status import Object, StatusError, bad_r
 from swarmlet.coordinator.kube.redaction import shown
 from swarmlet.coordinator.kube.secret_values import Revealed, revealed
 from swarmlet.coordinator.kube.views.events import in_later_words
-from swarmlet.coordinator.kube.views.troubles import warning_about
+from swarmlet.coordinator.kube.views.pod_problems import warning_about
 from swarmlet.coordinator.kube.views.values import with_services
 
 #: Seconds that a watch lasts at most; clients begin the next one where it ended.

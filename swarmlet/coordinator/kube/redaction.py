@@ -15,7 +15,7 @@ import msgspec
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.views.values import mapping, mappings
-from swarmlet.coordinator.sealing.copies import has_copy
+from swarmlet.coordinator.sealing.copied_values import has_copy
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED
 from swarmlet.model.text import HIDDEN
 

@@ -13,9 +13,9 @@ from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.records import Record, records_of
-from swarmlet.coordinator.kube.views.stored import CHANGES
+from swarmlet.coordinator.kube.views.plain_objects import CHANGES
 from swarmlet.coordinator.kube.views.values import mapping
-from swarmlet.coordinator.sealing.copies import FORM
+from swarmlet.coordinator.sealing.copied_values import FORM
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import ReadSecrets
 from swarmlet.errors import SwarmletError

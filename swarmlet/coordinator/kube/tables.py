@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.views.container_states import INITIALIZING
 from swarmlet.coordinator.kube.views.nodes import ROLE
-from swarmlet.coordinator.kube.views.troubles import UP_TO_DATE
+from swarmlet.coordinator.kube.views.pod_problems import UP_TO_DATE
 from swarmlet.coordinator.kube.views.values import containers_in, dig, mapping, mappings, template_in
 
 _NONE: Final = "<none>"

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from swarmlet import _native
 from swarmlet.clock import Clock
-from swarmlet.coordinator.host.numbers import read_number, write_number
+from swarmlet.coordinator.host.counters import read_number, write_number
 from swarmlet.coordinator.mesh.node_events import Happening, Happenings
 from swarmlet.coordinator.mesh.round_trips import Measuring
 from swarmlet.coordinator.nodes.connections import Handler, Peer, node_bytes

@@ -24,7 +24,7 @@ from typing import NamedTuple, TypeVar
 from msgspec import UNSET
 
 from swarmlet.coordinator.feasibility.filters import MOST_REPLICAS
-from swarmlet.coordinator.host.zones import scheduled
+from swarmlet.coordinator.host.time_zones import scheduled
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.assignment_size import PART_BYTES, size_of

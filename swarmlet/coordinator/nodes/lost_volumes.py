@@ -10,7 +10,7 @@ from typing import Final
 from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.nodes.node_stream import read_answer
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.losses import losses, predecessors, why_lost
+from swarmlet.coordinator.state.lost_volumes import losses, predecessors, why_lost
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import SwarmletError

@@ -48,7 +48,7 @@ from swarmlet.link.stream_targets import AnyTarget
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.features import MAPS_ROOT, supported
 from swarmlet.model.health import Reading
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.model.membership import NodeState
 from swarmlet.model.node_conditions import plain
 from swarmlet.model.records import NodeRecord

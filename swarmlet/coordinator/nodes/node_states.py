@@ -16,7 +16,7 @@ from collections.abc import Set as AbstractSet
 from itertools import chain
 from typing import NamedTuple
 
-from swarmlet.coordinator.nodes.brake import Brake, Suspension
+from swarmlet.coordinator.nodes.reassignment_hold import Brake, Suspension
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import NodeTransition, SuspectNodes
 from swarmlet.model.membership import NodeState, may_follow

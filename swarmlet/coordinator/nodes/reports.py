@@ -13,7 +13,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from swarmlet.coordinator.nodes.connections import Peer
-from swarmlet.coordinator.sealing.copies import without_copies
+from swarmlet.coordinator.sealing.copied_values import without_copies
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Observed, ObservedAck, Problem

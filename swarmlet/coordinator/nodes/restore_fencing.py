@@ -18,7 +18,7 @@ from swarmlet.coordinator.nodes.singleton_hold import CALL_S, SingletonHold, hol
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.messages import Outranked
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.restores import Restore, copied_by, outranks
 from swarmlet.system.restore_copy import note_copy_elsewhere
 from swarmlet.tokens.durations import instant
@@ -97,7 +97,7 @@ class RestoreFencing:
         logger.error("this cluster was restored elsewhere", extra={"machine": restore.machine})
         if restore.copied_node:  # the node of this machine may never reach the restored cluster
             note = copied_by(restore, is_here=False)
-            await asyncio.to_thread(note_copy_elsewhere, self._directory / places.NODE, note)
+            await asyncio.to_thread(note_copy_elsewhere, self._directory / coordinator_paths.NODE, note)
         try:
             await asyncio.to_thread(write_restores, self._directory, self._restores)
         except SwarmletError as failure:  # after a restart the nodes report it again

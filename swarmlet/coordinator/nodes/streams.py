@@ -45,7 +45,7 @@ from swarmlet.model.features import (
     USAGE,
     VOLUMES,
 )
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.model.names import is_digest
 from swarmlet.model.spec import Secret
 

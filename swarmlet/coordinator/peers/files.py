@@ -20,7 +20,7 @@ from swarmlet.coordinator.peers.peer_client import OtherCoordinators
 from swarmlet.coordinator.store.backup_copy import needed_content
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.coordinators import CoordinatorRecord
 
 _PATH: Final = "/group/content"
@@ -45,8 +45,8 @@ class Files:
     def __init__(
         self, directory: Path, others: OtherCoordinators, store: Store, leadership: Leadership
     ) -> None:
-        self.content = Content(directory / places.CONTENT)
-        self._database = directory / places.DATABASE
+        self.content = Content(directory / coordinator_paths.CONTENT)
+        self._database = directory / coordinator_paths.DATABASE
         self._others = others
         self._store = store
         self._leadership = leadership

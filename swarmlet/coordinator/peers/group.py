@@ -16,23 +16,23 @@ from aiohttp import web
 from swarmlet import __version__
 from swarmlet._native import Quorum
 from swarmlet.clock import Clock
+from swarmlet.coordinator.group.identity import Own
 from swarmlet.coordinator.group.leadership import Leadership
-from swarmlet.coordinator.group.own import Own
 from swarmlet.coordinator.host.tasks import wait_for_first
-from swarmlet.coordinator.peers.ballots import Ballots
+from swarmlet.coordinator.peers.addresses import AddressExchange
 from swarmlet.coordinator.peers.connections import Peers
-from swarmlet.coordinator.peers.copies import Copies
 from swarmlet.coordinator.peers.files import Files
 from swarmlet.coordinator.peers.keys import Keyrings
 from swarmlet.coordinator.peers.members_view import Listing, notes_of
 from swarmlet.coordinator.peers.membership import Membership, MembershipParts
 from swarmlet.coordinator.peers.messages import HEADER, MEMBER, VERSION, PeerServer, group_key
 from swarmlet.coordinator.peers.peer_client import OtherCoordinators
-from swarmlet.coordinator.peers.places import AddressExchange
 from swarmlet.coordinator.peers.programs import Programs
 from swarmlet.coordinator.peers.restore_notice import Outranking
 from swarmlet.coordinator.peers.search import AddressSearch
+from swarmlet.coordinator.peers.snapshots import Copies
 from swarmlet.coordinator.peers.socket_relay import Relaying
+from swarmlet.coordinator.peers.voter_connections import Ballots
 from swarmlet.coordinator.peers.voting_nodes import Shared, VotingNodes, chosen
 from swarmlet.coordinator.peers.watchdog import Watchdog, Watched
 from swarmlet.coordinator.state.cluster_state import ClusterState

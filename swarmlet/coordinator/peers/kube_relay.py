@@ -18,9 +18,9 @@ from aiohttp import web
 
 from swarmlet.coordinator.host.tasks import wait_for_first
 from swarmlet.coordinator.http.auth import Visitor
+from swarmlet.coordinator.http.connection_origins import opener
 from swarmlet.coordinator.http.request_body import read_body
 from swarmlet.coordinator.http.sockets import Connection
-from swarmlet.coordinator.http.visitors import opener
 from swarmlet.coordinator.kube.protocol.status import from_catalogue
 from swarmlet.coordinator.kube.responses import failure_response, too_large
 from swarmlet.errors import Code, SwarmletError, error

@@ -12,10 +12,10 @@ from swarmlet._native import Quorum
 from swarmlet.coordinator.group.leader_health import DISK_FULL, NO_REPORT, Report
 from swarmlet.coordinator.group.leadership import Leadership
 from swarmlet.coordinator.group.votes import bears
-from swarmlet.coordinator.peers.ballots import Ballots
+from swarmlet.coordinator.peers.addresses import AddressExchange
 from swarmlet.coordinator.peers.connections import Peers
 from swarmlet.coordinator.peers.peer_client import OtherCoordinators
-from swarmlet.coordinator.peers.places import AddressExchange
+from swarmlet.coordinator.peers.voter_connections import Ballots
 from swarmlet.coordinator.peers.voting_nodes import VotingNodes
 from swarmlet.coordinator.peers.watchdog import Watchdog
 from swarmlet.model.coordinators import CoordinatorList, CoordinatorView, Part, state_of_group

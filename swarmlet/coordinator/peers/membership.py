@@ -10,15 +10,15 @@ from collections.abc import Awaitable, Callable, Collection, Iterator
 from typing import Final, NamedTuple
 
 from swarmlet._native import Quorum
+from swarmlet.coordinator.group.identity import Own, new_number
 from swarmlet.coordinator.group.leader_health import NO_REPORT
 from swarmlet.coordinator.group.leadership import Leadership
-from swarmlet.coordinator.group.own import Own, new_number
 from swarmlet.coordinator.group.votes import up_to_date, without
+from swarmlet.coordinator.peers.addresses import CoordinatorAddresses
 from swarmlet.coordinator.peers.connections import Peers
-from swarmlet.coordinator.peers.copies import Copies
 from swarmlet.coordinator.peers.keys import Keyrings
 from swarmlet.coordinator.peers.peer_client import OtherCoordinators
-from swarmlet.coordinator.peers.places import CoordinatorAddresses
+from swarmlet.coordinator.peers.snapshots import Copies
 from swarmlet.coordinator.peers.voting_nodes import VotingNodes
 from swarmlet.coordinator.peers.watchdog import Watchdog
 from swarmlet.coordinator.state.cluster_state import ClusterState

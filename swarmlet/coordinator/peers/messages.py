@@ -18,7 +18,7 @@ from swarmlet.coordinator.group.leader_health import Report
 from swarmlet.coordinator.host.tasks import wait_for_first
 from swarmlet.coordinator.http import answers
 from swarmlet.coordinator.http.auth import Visitor
-from swarmlet.coordinator.http.visitors import opener
+from swarmlet.coordinator.http.connection_origins import opener
 from swarmlet.coordinator.peers.connections import HEARTBEAT_S, LONGEST, PATH, WAITING
 from swarmlet.errors import SwarmletError
 from swarmlet.link.outbox import Outbox

@@ -2,7 +2,7 @@
 
 A coordinator whose recorded address is gone broadcasts its new one (``group/address_change.py``). A
 coordinator that misses another one listens, at the UDP port with the number of its API. Found addresses are
-kept in memory until a leader has recorded them (``places.py``).
+kept in memory until a leader has recorded them (``addresses.py``).
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from swarmlet.coordinator.group.address_change import MAGIC, Move, read_notice, with_moves, write_notice
+from swarmlet.coordinator.peers.addresses import AddressExchange
 from swarmlet.coordinator.peers.messages import PeerServer
 from swarmlet.coordinator.peers.peer_client import OtherCoordinators
-from swarmlet.coordinator.peers.places import AddressExchange
 from swarmlet.errors import SwarmletError
 from swarmlet.link import datagrams
 from swarmlet.link.interfaces import interfaces
-from swarmlet.model import inquiry
+from swarmlet.model import discovery_datagrams
 from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.coordinators import CoordinatorRecord
 
@@ -87,7 +87,7 @@ class AddressSearch:
         for number in (0, *(interface.number for interface in interfaces() if interface.link_local)):
             try:
                 sock = (
-                    datagrams.open_ipv6(inquiry.GROUP, port, number, join=True)
+                    datagrams.open_ipv6(discovery_datagrams.GROUP, port, number, join=True)
                     if number
                     else datagrams.open_ipv4(_BROADCAST, port)
                 )
@@ -119,7 +119,7 @@ class AddressSearch:
                     contextlib.suppress(OSError),
                     datagrams.open_ipv6("::", 0, interface.number, join=False) as sock,
                 ):
-                    datagrams.send(sock, notice, inquiry.GROUP, port, interface.number)
+                    datagrams.send(sock, notice, discovery_datagrams.GROUP, port, interface.number)
 
     async def _is_new_address(self, number: int, api: str) -> bool:
         """Return whether another coordinator answers at an address that is not known for it."""

@@ -9,8 +9,8 @@ from aiohttp.typedefs import Handler
 
 from swarmlet.coordinator.http import answers
 from swarmlet.errors import Code, error
+from swarmlet.model.coordinator_paths import KUBERNETES
 from swarmlet.model.coordinators import CoordinatorRecord
-from swarmlet.model.places import KUBERNETES
 
 
 def standby(

@@ -10,14 +10,14 @@ from typing import Final, NamedTuple
 
 from swarmlet._native import Quorum
 from swarmlet.clock import Clock
+from swarmlet.coordinator.group.identity import new_number
 from swarmlet.coordinator.group.leadership import Leadership
-from swarmlet.coordinator.group.own import new_number
 from swarmlet.coordinator.group.voter_choice import steadiest
 from swarmlet.coordinator.group.votes import Device, voters, without
-from swarmlet.coordinator.peers.ballots import Ballots
+from swarmlet.coordinator.peers.voter_connections import Ballots
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.store.applied import last_applied
+from swarmlet.coordinator.store.applied_entry import last_applied
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import GiveVote, TakeVote
 from swarmlet.coordinator.store.sqlite import Store

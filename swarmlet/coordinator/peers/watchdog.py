@@ -22,7 +22,7 @@ from swarmlet.coordinator.group.clocks import AgreedClock, ClockReading, clock_t
 from swarmlet.coordinator.group.leader_health import Handover, Hearing, Report, Rest, Situation
 from swarmlet.coordinator.group.leadership import Leadership
 from swarmlet.coordinator.group.votes import up_to_date
-from swarmlet.coordinator.nodes.attendance import Attendance
+from swarmlet.coordinator.nodes.heard_nodes import Attendance
 from swarmlet.coordinator.peers.callers import Callers
 from swarmlet.coordinator.peers.connections import Peers
 from swarmlet.coordinator.peers.peer_client import OtherCoordinators

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage, demand_of
 from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, crowded, unmet
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.losses import loss_on, misses_volume, why_lost
+from swarmlet.coordinator.state.lost_volumes import loss_on, misses_volume, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.health import Health
 from swarmlet.model.membership import PAST, Availability, NodeState

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.scheduling.planner import explain
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
-from swarmlet.coordinator.state.section import Section
+from swarmlet.coordinator.state.scoped_state import Section
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.views import PlacementView
 

@@ -15,9 +15,9 @@ from typing import Final
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import NodeRefusal
 from swarmlet.coordinator.scheduling.candidates import Candidates
-from swarmlet.coordinator.scheduling.choices import SHOWN, Choice, choose_any
+from swarmlet.coordinator.scheduling.node_choice import SHOWN, Choice, choose_any
 from swarmlet.coordinator.scheduling.node_pool import NodePool
-from swarmlet.coordinator.sealing.copies import without_marks
+from swarmlet.coordinator.sealing.copied_values import without_marks
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import lacks_command
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord

@@ -12,7 +12,7 @@ excludes the nodes that cannot run it, and :mod:`.scoring` ranks the others. Law
   lapsed: a removed node that is unreachable runs it until then;
 * a replica with volumes is placed on the node that has them, and waits for it (:mod:`.volume_affinity`);
 * replicas that share a volume are placed on one node (:mod:`.shared_volumes`);
-* no replica is placed while the newest copy of one of its volumes is lost (``state/losses.py``);
+* no replica is placed while the newest copy of one of its volumes is lost (``state/lost_volumes.py``);
 * a replica of a sidecar is placed only beside that of its main workload (:mod:`.sidecars`);
 * a cron workload that its node runs without the cluster stays there until the node is removed;
 * while reassignment is suspended (N6) no replica is declared lost and no lost replica is placed again.
@@ -36,7 +36,9 @@ from msgspec.structs import replace
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.scheduling import missing_commands, sidecars
 from swarmlet.coordinator.scheduling.candidates import Candidates
-from swarmlet.coordinator.scheduling.choices import (
+from swarmlet.coordinator.scheduling.colocation import Applications
+from swarmlet.coordinator.scheduling.daemons import plan_daemon
+from swarmlet.coordinator.scheduling.node_choice import (
     SHOWN,
     Choice,
     choose_any,
@@ -45,8 +47,8 @@ from swarmlet.coordinator.scheduling.choices import (
     staying,
     view_of,
 )
-from swarmlet.coordinator.scheduling.daemons import plan_daemon
 from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.scheduling.plan_order import Turns
 from swarmlet.coordinator.scheduling.replica_steps import (
     HOMELESS,
     ImageKey,
@@ -57,13 +59,11 @@ from swarmlet.coordinator.scheduling.replica_steps import (
 )
 from swarmlet.coordinator.scheduling.shared_volumes import Shared, SharedVolumes
 from swarmlet.coordinator.scheduling.successors import Successors, may_fall_back
-from swarmlet.coordinator.scheduling.together import Applications
-from swarmlet.coordinator.scheduling.turns import Turns
 from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.scheduling.updates.update_window import advance
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.losses import loss_of, misses_volume, why_lost
+from swarmlet.coordinator.state.lost_volumes import loss_of, misses_volume, why_lost
 from swarmlet.coordinator.state.replicas import Replicas, is_finishing, is_live, may_seek_command
 from swarmlet.coordinator.store.work_commands import Place, Steer
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord

@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from msgspec.structs import replace
 
 from swarmlet.clock import Clock
-from swarmlet.coordinator.nodes.brake import Suspension
 from swarmlet.coordinator.nodes.node_states import NodeStates
+from swarmlet.coordinator.nodes.reassignment_hold import Suspension
 from swarmlet.coordinator.scheduling.overload_relief import OverloadRelief, relief
 from swarmlet.coordinator.scheduling.planner import Plan, explain, plan
 from swarmlet.coordinator.scheduling.rebalance import Move, going_back, moving, stranded

@@ -14,15 +14,15 @@ from typing import Any
 from swarmlet.coordinator.feasibility.facts import Demand, Usage, demand_of
 from swarmlet.coordinator.feasibility.filters import NodeRefusal, refuse
 from swarmlet.coordinator.scheduling.candidates import Candidates
+from swarmlet.coordinator.scheduling.colocation import Applications, AppPlacement, members_of
 from swarmlet.coordinator.scheduling.daemons import unwanted
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.replica_steps import ImageKey, PlanContext
 from swarmlet.coordinator.scheduling.sidecars import follows_update, latest_sidecars
-from swarmlet.coordinator.scheduling.together import Applications, AppPlacement, members_of
 from swarmlet.coordinator.scheduling.updates.copies import Now, Successor
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.losses import loss_of, loss_on, why_lost
+from swarmlet.coordinator.state.lost_volumes import loss_of, loss_on, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, Replicas, is_live, is_well
 from swarmlet.model.features import FETCHES
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord

@@ -13,7 +13,7 @@ from typing import Final
 
 from swarmlet.coordinator.feasibility.filters import NodeRefusal
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.losses import loss_on
+from swarmlet.coordinator.state.lost_volumes import loss_on
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode

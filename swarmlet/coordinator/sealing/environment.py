@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from swarmlet.coordinator.sealing.copies import filled, masked
+from swarmlet.coordinator.sealing.copied_values import filled, masked
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.steps import all_env, with_env

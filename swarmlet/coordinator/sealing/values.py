@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDFExpand
 
-from swarmlet.coordinator.sealing.armour import SealError, armour, armoured, checked
+from swarmlet.coordinator.sealing.authority_format import SealError, armour, armoured, checked
 
 _VERSION: Final = b"\x01"
 _ID: Final = 8

@@ -19,7 +19,6 @@ from swarmlet.coordinator.feasibility.loads import Loads
 from swarmlet.coordinator.feasibility.pending import Waiting
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.sealing.values import DataKeys
-from swarmlet.coordinator.state.homes import Homes, volumes_of
 from swarmlet.coordinator.state.names import WorkloadNames
 from swarmlet.coordinator.state.people import People
 from swarmlet.coordinator.state.replicas import (
@@ -31,6 +30,7 @@ from swarmlet.coordinator.state.replicas import (
     may_seek_command,
 )
 from swarmlet.coordinator.state.roster import Roster
+from swarmlet.coordinator.state.volume_locations import Homes, volumes_of
 from swarmlet.model.devices import Lent, plain
 from swarmlet.model.features import Feature, needs
 from swarmlet.model.health import Health

@@ -11,7 +11,7 @@ from pathlib import Path
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store import node_updates, queries
 from swarmlet.coordinator.store.connection import is_full, open_reader, translate, translated
-from swarmlet.coordinator.store.unsealed import open_sealed
+from swarmlet.coordinator.store.encryption_migration import open_sealed
 from swarmlet.model.records import ClusterRecord
 from swarmlet.model.workload import content_of
 

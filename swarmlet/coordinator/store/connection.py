@@ -15,7 +15,7 @@ from typing import Final
 from swarmlet.coordinator.host.disk import sync
 from swarmlet.coordinator.store import schema
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.system import in_place
+from swarmlet.system import copy_on_write
 from swarmlet.system.permissions import mounted
 
 #: Larger files have only their state tables checked at open; the log's hash chain has its own check.
@@ -154,7 +154,7 @@ def _prepare_index(path: Path) -> None:
     """Have btrfs write the log's index in place: it is mapped, so a write without room kills the process."""
     mount = mounted(str(path.parent))
     if mount is not None and mount.kind == "btrfs":
-        in_place.create(f"{path}-shm")
+        copy_on_write.create(f"{path}-shm")
 
 
 def _connect(uri: str) -> sqlite3.Connection:

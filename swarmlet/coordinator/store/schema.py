@@ -393,7 +393,7 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
         ) STRICT
         """,
     ),
-    # No other tables: specifications may have marks (sealing/copies.py), and the log has read-secrets.
+    # No other tables: specifications may have marks (sealing/copied_values.py), and the log has read-secrets.
     (),
 )
 

@@ -15,7 +15,7 @@ from swarmlet.model.workload import ClosedEnv, Observation, WorkloadSpec
 class SubmitWorkload(Command, frozen=True, kw_only=True, tag="submit-workload"):
     """Start a workload. ``env`` is its sealed environment; ``spec`` has none.
 
-    Records of earlier versions with a plain environment were sealed later (``store/unsealed.py``).
+    Records of earlier versions with a plain environment were sealed later (``encryption_migration.py``).
     """
 
     workload_id: str

@@ -8,8 +8,8 @@ from typing import Final, NamedTuple
 
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.homes import volumes_of
 from swarmlet.coordinator.state.names import is_over, oldest_first
+from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import to_node_name

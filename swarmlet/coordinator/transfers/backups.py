@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.homes import volumes_of
-from swarmlet.coordinator.state.losses import loss_of
+from swarmlet.coordinator.state.lost_volumes import loss_of
 from swarmlet.coordinator.state.replicas import HEARD_OF
+from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.coordinator.transfers.applications import Application, owners_by_node
 from swarmlet.coordinator.transfers.folder_guard import commands_sealed, reserve_folder
 from swarmlet.coordinator.transfers.jobs import Job

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 
-from swarmlet.coordinator.sealing.copies import without_copies
+from swarmlet.coordinator.sealing.copied_values import without_copies
 from swarmlet.coordinator.state.backup_folders import limited_reader
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name

@@ -8,9 +8,9 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swarmlet.coordinator.scheduling.candidates import Candidates
+from swarmlet.coordinator.scheduling.colocation import total_of
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.shared_volumes import Member, groups_of, rows_of, why_split
-from swarmlet.coordinator.scheduling.together import total_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import oldest_first, shown_name
 from swarmlet.coordinator.transfers.applications import node_of, owner_of, volumes_on

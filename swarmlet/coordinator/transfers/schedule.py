@@ -10,7 +10,7 @@ import asyncio
 from functools import partial
 from typing import Final, NamedTuple
 
-from swarmlet.coordinator.host.zones import shifts_of
+from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.transfers.applications import (
     Application,

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from swarmlet import __version__
 from swarmlet.errors import Code, error
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.coordinator_updates import PROGRAM, ProgramRequest, ProgramStatus
 from swarmlet.model.releases import Release
 from swarmlet.model.updates import UpdateStatus
@@ -117,7 +117,7 @@ class OwnProgram:
         await asyncio.to_thread(self._install, own, agents)
 
     def _install(self, own: Release, agents: Sequence[Release]) -> None:
-        store, content = self.store, self._directory / places.CONTENT
+        store, content = self.store, self._directory / coordinator_paths.CONTENT
         for release in (own, *agents):
             files.check_content(files.ProgramFile(content / release.sha256, release))
         if not store.has(own):

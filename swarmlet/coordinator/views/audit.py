@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from swarmlet.coordinator.sealing.copies import without_marks
+from swarmlet.coordinator.sealing.copied_values import without_marks
 from swarmlet.coordinator.store.audit import AuditRecord
 from swarmlet.coordinator.store.commands import RepeatCount
 from swarmlet.model.views import AuditView

@@ -11,7 +11,7 @@ from swarmlet.coordinator.log_collector import LogCollector
 from swarmlet.coordinator.log_store import BEGINNING
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
-from swarmlet.model.lines import Joiner, Line, LineKind, Range, Seen, encode
+from swarmlet.model.log_lines import Joiner, Line, LineKind, Range, Seen, encode
 from swarmlet.model.names import few
 
 #: Most nodes in a remark.

@@ -1,4 +1,4 @@
-"""Turns rows and readings into the views that users see (``model/views.py``, ``model/brief.py``). Pure."""
+"""Turns rows and readings into the views that users see (``model/views.py``, ``brief_views.py``). Pure."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from swarmlet import _native
 from swarmlet.coordinator.feasibility.filters import OVERDUE
 from swarmlet.coordinator.joining.admission_rules import GRACE_MS, counts_from_ms
 from swarmlet.coordinator.joining.pairings import Pairing
-from swarmlet.model.brief import NodeRow, TokenRow
+from swarmlet.model.brief_views import NodeRow, TokenRow
 from swarmlet.model.health import Reading
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.mesh import MeshView, peers_remark

@@ -11,7 +11,7 @@ from swarmlet import __version__
 from swarmlet.clock import Clock
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.losses import losses, why_lost
+from swarmlet.coordinator.state.lost_volumes import losses, why_lost
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.workload_status import state_of
 from swarmlet.model.membership import PAST

@@ -10,14 +10,14 @@ from msgspec.structs import replace
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.scheduling.daemons import NO_NODE, why_left_out
 from swarmlet.coordinator.scheduling.pending_reasons import Prospect, remedy
-from swarmlet.coordinator.sealing.copies import masked
+from swarmlet.coordinator.sealing.copied_values import masked
 from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.losses import loss_on, why_lost
+from swarmlet.coordinator.state.lost_volumes import loss_on, why_lost
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import is_in_place, is_live
 from swarmlet.coordinator.state.workload_status import WorkloadStatus, is_seeking, workload_status
-from swarmlet.model.brief import PlaceRow, RunRow, WorkloadRow
+from swarmlet.model.brief_views import PlaceRow, RunRow, WorkloadRow
 from swarmlet.model.coordinators import NO_ROOM
 from swarmlet.model.health import Health
 from swarmlet.model.membership import NodeState

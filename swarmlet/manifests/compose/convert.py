@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.compose.build import Build, build_of
+from swarmlet.manifests.compose.colocation import connected, is_spread, unordered
 from swarmlet.manifests.compose.fields import Ask, ProjectContext
 from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.compose.keys import misspelt
@@ -20,7 +21,6 @@ from swarmlet.manifests.compose.mounts import NO_PATHS, Paths
 from swarmlet.manifests.compose.ports import Taken, with_free_ports
 from swarmlet.manifests.compose.secrets import keep_secrets
 from swarmlet.manifests.compose.service import Service
-from swarmlet.manifests.compose.together import connected, is_spread, unordered
 from swarmlet.manifests.compose.volumes import placed
 from swarmlet.manifests.deploy.workloads import count_workloads, too_many
 from swarmlet.manifests.document import Fault, Value

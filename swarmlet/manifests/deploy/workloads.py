@@ -17,7 +17,7 @@ import msgspec
 
 from swarmlet.config.parse import SIZES, in_units
 from swarmlet.errors import SwarmletError
-from swarmlet.manifests import body, pasted, shell_words
+from swarmlet.manifests import body, pasted_text, shell_words
 from swarmlet.manifests.budget import (
     MOST_ENTRIES,
     MOST_FAULTS,
@@ -383,13 +383,12 @@ def _list(item: Any, value: Value, faults: list[Fault]) -> list[Any]:
 
 
 def _words(command: str, value: Value, faults: list[Fault]) -> list[str]:
-    command = pasted.restored_command(command)
-    if option := pasted.dashed_option(command):
-        detail = (
-            f"{option} begins with {pasted.look_alike_in(option)}: type - or --, or put it in quotation marks"
-        )
+    command = pasted_text.restored_command(command)
+    if option := pasted_text.dashed_option(command):
+        dash = pasted_text.look_alike_in(option)
+        detail = f"{option} begins with {dash}: type - or --, or put it in quotation marks"
         faults.append(value.fault(detail))
-    if escape := pasted.web_escape(command):
+    if escape := pasted_text.web_escape(command):
         faults.append(value.fault(f"{escape} is an escape of a web page: type what it stands for"))
     try:
         return shell_words.split(command)

@@ -11,8 +11,8 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from swarmlet.manifests.kubernetes.names import Key, volume_name
+from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
-from swarmlet.manifests.kubernetes.parts import Part
 from swarmlet.model.paths import is_in
 
 #: Words of each refusal that concerns other users of a claim.

@@ -7,7 +7,7 @@ from typing import Final
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.mounts import set_mounts
-from swarmlet.manifests.kubernetes.parts import Part
+from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.probes import set_health
 from swarmlet.manifests.kubernetes.variables import set_program
 from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES

@@ -19,8 +19,8 @@ from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.drafts import Sources
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, Manifest, app_of, secret_name
 from swarmlet.manifests.kubernetes.namespaces import Namespace, Options
+from swarmlet.manifests.kubernetes.object_reader import Effect, Part, Remark, Wait, part_of
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
-from swarmlet.manifests.kubernetes.parts import Effect, Part, Remark, Wait, part_of
 from swarmlet.manifests.kubernetes.pods import drafts_of
 from swarmlet.manifests.kubernetes.references import count_references
 from swarmlet.manifests.kubernetes.services import Service

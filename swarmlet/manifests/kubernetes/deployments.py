@@ -14,8 +14,8 @@ from swarmlet.manifests.facts import Facts
 from swarmlet.manifests.kubernetes.convert import Converted, Options, convert_all, deployment
 from swarmlet.manifests.kubernetes.files import Objects
 from swarmlet.manifests.kubernetes.names import Key, key_of, pod_of, secret_name, workload_name
+from swarmlet.manifests.kubernetes.object_reader import Remark, Wait, part_of
 from swarmlet.manifests.kubernetes.objects import data_of
-from swarmlet.manifests.kubernetes.parts import Remark, Wait, part_of
 from swarmlet.manifests.options import LoadOptions
 from swarmlet.model.names import is_node_name
 from swarmlet.model.objects import ObjectsRequest

@@ -12,8 +12,8 @@ from swarmlet.errors import SwarmletError
 from swarmlet.manifests import body
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, app_of, secret_name
 from swarmlet.manifests.kubernetes.namespaces import Namespace
+from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
-from swarmlet.manifests.kubernetes.parts import Part
 from swarmlet.manifests.validation import refusals, workload_spec
 from swarmlet.model.workload_requests import SubmitRequest
 

@@ -11,7 +11,7 @@ from swarmlet.manifests import document
 from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.document import Fault, FaultyError, Line, Value
 from swarmlet.manifests.kubernetes.names import DEFAULT, LAST_APPLIED, Key, Manifest, key_of
-from swarmlet.manifests.kubernetes.parts import Remark
+from swarmlet.manifests.kubernetes.object_reader import Remark
 from swarmlet.manifests.values import items_of, parts_of, text_of
 
 #: The beginning of an action of Helm's templates, outside comments.

@@ -11,8 +11,8 @@ from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.claims import APART, sub_path_of
 from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.names import volume_name
+from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
-from swarmlet.manifests.kubernetes.parts import Part
 from swarmlet.manifests.kubernetes.variables import downward
 from swarmlet.model.paths import is_in
 from swarmlet.model.spec import TMP_BYTES

@@ -10,8 +10,8 @@ from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.claims import Claims
 from swarmlet.manifests.kubernetes.names import Key, Manifest
+from swarmlet.manifests.kubernetes.object_reader import Effect, Part, part_of
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
-from swarmlet.manifests.kubernetes.parts import Effect, Part, part_of
 from swarmlet.manifests.kubernetes.services import Service, protocol_of, target_of
 from swarmlet.model.digest import sha256_hex
 

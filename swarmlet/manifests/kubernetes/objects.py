@@ -10,7 +10,7 @@ from typing import Final
 
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.names import Key, Manifest, workload_name
-from swarmlet.manifests.kubernetes.parts import Effect, Part, Row
+from swarmlet.manifests.kubernetes.object_reader import Effect, Part, Row
 
 #: The kinds that run something.
 WORKLOAD_KINDS: Final = frozenset({*tables.CONTROLLERS, "Pod"})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from swarmlet.manifests.kubernetes.drafts import Draft
-from swarmlet.manifests.kubernetes.parts import Part
+from swarmlet.manifests.kubernetes.object_reader import Part
 
 
 def set_health(draft: Draft) -> None:

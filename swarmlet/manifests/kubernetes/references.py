@@ -7,8 +7,8 @@ from typing import Final
 
 from swarmlet.manifests.budget import TooLargeError
 from swarmlet.manifests.kubernetes.namespaces import Namespace
+from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
-from swarmlet.manifests.kubernetes.parts import Part
 
 #: Most containers, volumes and mounts of one pod, and most files that its mounts bring.
 MOST_PARTS: Final = 256

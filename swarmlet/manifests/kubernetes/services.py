@@ -9,8 +9,8 @@ from functools import cached_property
 from typing import Final
 
 from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
-from swarmlet.manifests.kubernetes.parts import Part
 
 #: The ports among which Kubernetes chooses a ``nodePort``.
 _NODE_PORTS: Final = range(30000, 32768)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from swarmlet.manifests.kubernetes.parts import Effect, Row
+from swarmlet.manifests.kubernetes.object_reader import Effect, Row
 
 #: The annotation by which a Namespace or a workload says whether it runs together.
 TOGETHER: Final = "swarmlet/together"

@@ -9,8 +9,8 @@ from typing import Final, NamedTuple
 from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED
 from swarmlet.manifests.kubernetes.namespaces import SPREAD
+from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
-from swarmlet.manifests.kubernetes.parts import Part
 from swarmlet.model.text import HIDDEN
 
 _REFERENCE: Final = re.compile(r"\$\$|\$\(([^()]{1,255})\)")

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from swarmlet.errors import Code, error
-from swarmlet.workloads.containers.answers import meant
+from swarmlet.workloads.containers.engine_errors import meant
 from swarmlet.workloads.containers.pull_progress import words
 from swarmlet.workloads.containers.stream import EngineStreamError, open_stream
 

@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.engines import NEWEST_API, OLDEST_API, api_of, api_text
-from swarmlet.workloads.containers.answers import GoneError, meant
+from swarmlet.workloads.containers.engine_errors import GoneError, meant
 from swarmlet.workloads.containers.features import EngineFeatures, read_facts
 from swarmlet.workloads.containers.pull_progress import words
 

@@ -19,7 +19,7 @@ from swarmlet.model.features import begins_as_root, needs_network_apart
 from swarmlet.model.spec import Isolation, Network, Step
 from swarmlet.model.steps import spec_of_step, steps_of
 from swarmlet.model.workload import Assignment, OnPartition, host_ports
-from swarmlet.workloads.containers import ends, features, identity, request
+from swarmlet.workloads.containers import exit_states, features, identity, request
 from swarmlet.workloads.containers.end_watcher import EndWatcher, Spawn
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.gpus import why_refused
@@ -28,7 +28,7 @@ from swarmlet.workloads.containers.images import pulled_images
 from swarmlet.workloads.containers.images.delivery import Deliveries
 from swarmlet.workloads.containers.images.derived_images import Filling, uncovered, volumes_with_files
 from swarmlet.workloads.containers.images.emulators import is_emulated
-from swarmlet.workloads.containers.images.places import Image, Places, as_asked, with_root
+from swarmlet.workloads.containers.images.user_and_paths import Image, Places, as_asked, with_root
 from swarmlet.workloads.containers.isolation import StrictNetworks
 from swarmlet.workloads.containers.networks import ApplicationNetworks
 from swarmlet.workloads.containers.output import Link, Output, restarted_at
@@ -166,7 +166,7 @@ class ContainerDriver:
         kept = [await place.begin(image.identity, places.owner) for place in grant.places if place.begin]
         program = self._program(assignment, image, facts, lacks_root=places.wants_root)
         if program.is_for_kernel_alone and not await asyncio.to_thread(is_emulated, image.made_for):
-            raise ends.other_processor(program)
+            raise exit_states.other_processor(program)
         async with self.sharing.room(job) as bounds:
             engine = facts._replace(init=facts.init and image.wants_init)
             body = request.create_body(job._replace(bounds=bounds), self._node, engine, places, grant)
@@ -175,7 +175,9 @@ class ContainerDriver:
             try:
                 container_id, warnings = await self._create(assignment, body)
             except SwarmletError as failure:
-                unseen = ends.why_unseen(str(failure.fields.get("detail")), grant.places, self._node.name)
+                unseen = exit_states.why_unseen(
+                    str(failure.fields.get("detail")), grant.places, self._node.name
+                )
                 raise unseen or _explained(failure, program) from failure
             self.sharing.add(container_id, job, bounds)
         self._measure(container_id, assignment)
@@ -311,11 +313,11 @@ class ContainerDriver:
 
     def _program(
         self, assignment: Assignment, image: Image | None, facts: features.EngineFeatures, *, lacks_root: bool
-    ) -> ends.Program:
+    ) -> exit_states.Program:
         name = assignment.spec.image or ""
         command = assignment.spec.command[0] if assignment.spec.command else f"of {name}"
         made_for = "" if image is None else image.made_for
-        return ends.Program(
+        return exit_states.Program(
             command, self._node.name, name, made_for, facts.processor, lacks_root, facts.kernel
         )
 
@@ -483,9 +485,9 @@ class ContainerDriver:
         return Output(self._engine, run, buffer, self._link, self._clock)
 
 
-def _explained(failure: SwarmletError, program: ends.Program) -> SwarmletError:
+def _explained(failure: SwarmletError, program: exit_states.Program) -> SwarmletError:
     detail = str(failure.fields.get("detail", ""))
     if failure.code != Code.ENGINE_REFUSED or features.lacks_init(detail):
         return failure
-    cause = why_refused(detail, program.node) or ends.why_broken(detail, program.node)
-    return cause or ends.why_unstarted(detail, program) or failure
+    cause = why_refused(detail, program.node) or exit_states.why_broken(detail, program.node)
+    return cause or exit_states.why_unstarted(detail, program) or failure

@@ -10,13 +10,13 @@ from urllib.parse import quote
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.workloads.containers import ends, identity
+from swarmlet.workloads.containers import exit_states, identity
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.output import Link
 from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.containers.stream import EngineStreamError
 from swarmlet.workloads.driver_protocol import Node
-from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.exit_reasons import Exit
 
 #: Seconds without an event after which the agent lists the containers; an event can be lost with the engine.
 RESYNC_S = 60.0
@@ -157,8 +157,8 @@ class EndWatcher:
             return True
         if state is None:
             run.ended.set_result(Exit(code=255, detail="its container was removed by someone else"))
-        elif ends.has_ended(state):
-            outcome = ends.read_exit(state, podman=self._engine.podman)
+        elif exit_states.has_ended(state):
+            outcome = exit_states.read_exit(state, podman=self._engine.podman)
             run.ended.set_result(outcome._replace(unseen=unseen))
         elif run.unsure and state.get("Status") == "created":
             run.ended.set_result(Exit(code=255, detail="the container engine went away before it started"))

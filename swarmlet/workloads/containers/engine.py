@@ -24,13 +24,13 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.engines import usual_sockets
 from swarmlet.model.oci import untagged
 from swarmlet.model.workload import Resources
-from swarmlet.workloads.containers.answers import GoneError, UnderWayError, answered
 from swarmlet.workloads.containers.async_calls import request_json
 from swarmlet.workloads.containers.docker_sdk import CALL_S, fetch, mapped, open_client, pull_request
+from swarmlet.workloads.containers.engine_errors import GoneError, UnderWayError, answered
 from swarmlet.workloads.containers.features import EngineFeatures
 from swarmlet.workloads.containers.identity import LABEL_ASSIGNMENT, LABEL_NODE, Found, read_found
 from swarmlet.workloads.containers.images.inspection import look_into, program_of
-from swarmlet.workloads.containers.images.places import Image, Places, read_image, unseen
+from swarmlet.workloads.containers.images.user_and_paths import Image, Places, read_image, unseen
 from swarmlet.workloads.containers.pull_progress import watch_pull
 from swarmlet.workloads.containers.request import (
     as_oci,

@@ -10,10 +10,10 @@ from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.parts import Size
+from swarmlet.model.exec_frames import Size
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.stream import EngineStreamError, open_both_ways, read_output
-from swarmlet.workloads.endings import Exit, from_shell_code
+from swarmlet.workloads.exit_reasons import Exit, from_shell_code
 from swarmlet.workloads.logs.output import STDOUT
 
 _READ_BYTES = 32 * 1024

@@ -20,8 +20,8 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.names import to_node_name
 from swarmlet.model.spec import Together
 from swarmlet.model.workload import Assignment
-from swarmlet.workloads.containers.answers import GoneError
 from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.engine_errors import GoneError
 from swarmlet.workloads.containers.identity import (
     ENDED,
     LABEL_APP,

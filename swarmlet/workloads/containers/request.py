@@ -28,7 +28,7 @@ from swarmlet.model.spec import (
 from swarmlet.model.workload import Assignment, Resources, WorkloadSpec
 from swarmlet.workloads.containers.features import EngineFeatures
 from swarmlet.workloads.containers.identity import LABEL_LACKS, LABEL_NETWORK_OF, hostname_of, labels
-from swarmlet.workloads.containers.images.places import Folder, Places
+from swarmlet.workloads.containers.images.user_and_paths import Folder, Places
 from swarmlet.workloads.driver_protocol import Job, Measure, Node, offered, variables
 from swarmlet.workloads.resources.grants import Grant
 

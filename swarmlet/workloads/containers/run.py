@@ -8,18 +8,18 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.parts import Size
-from swarmlet.workloads.containers import ends
-from swarmlet.workloads.containers.answers import GoneError
+from swarmlet.model.exec_frames import Size
+from swarmlet.workloads.containers import exit_states
 from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.engine_errors import GoneError
 from swarmlet.workloads.containers.request import read_measure
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
-from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.hints import why_unfit
 from swarmlet.workloads.logs.output import LogBuffer
 
 if TYPE_CHECKING:
-    from swarmlet.workloads.containers.inside import Inside
+    from swarmlet.workloads.containers.commands import Inside
 
 #: Seconds to wait for the rest of an ended container's output.
 DRAIN_S = 5.0
@@ -49,7 +49,7 @@ class ContainerRun:
         *,
         note: str,
         buffer: LogBuffer,
-        program: ends.Program,
+        program: exit_states.Program,
         port: int | None = None,
         network_of: str = "",
     ) -> None:
@@ -82,17 +82,17 @@ class ContainerRun:
         if self.output is not None:
             await asyncio.wait([self.output], timeout=DRAIN_S)
             self.output.cancel()
-        unstarted = self.unstarted() if outcome.code in ends.UNSTARTED_CODES else None
+        unstarted = self.unstarted() if outcome.code in exit_states.UNSTARTED_CODES else None
         if unstarted is not None:
             return outcome._replace(unstarted=str(await self.true_cause(unstarted)))
         if outcome.success:
             return outcome
         output = self._last_output()
-        if self._is_new() and ends.was_taken_for_script(output) and (foreign := await self._foreign()):
+        if self._is_new() and exit_states.was_taken_for_script(output) and (foreign := await self._foreign()):
             return outcome._replace(unstarted=str(foreign))
-        if self.lacked_root is not None and self._is_new() and ends.needs_root(output):
+        if self.lacked_root is not None and self._is_new() and exit_states.needs_root(output):
             await self.lacked_root()
-        return outcome._replace(hint=ends.hint(output, self._program))
+        return outcome._replace(hint=exit_states.hint(output, self._program))
 
     async def address(self, port: int, *, udp: bool = False) -> tuple[str, int] | None:
         """Return where this node reaches a port of the container; it is read once, as it never changes."""
@@ -105,7 +105,7 @@ class ContainerRun:
     async def try_inside(self, command: tuple[str, ...], buffer: LogBuffer) -> Exit:
         """Run a command within the container; return how it ended."""
         if self._inside is None:
-            from swarmlet.workloads.containers.inside import Inside  # noqa: PLC0415 - rarely needed
+            from swarmlet.workloads.containers.commands import Inside  # noqa: PLC0415 - rarely needed
 
             self._inside = Inside(self._engine, self.container_id)
         return await self._inside.run(command, buffer)
@@ -138,12 +138,12 @@ class ContainerRun:
 
     def unstarted(self) -> SwarmletError | None:
         """Return why the program never ran, if the whole output is a message about that."""
-        return ends.unstarted(self._buffer.data(self._began), self._program)
+        return exit_states.unstarted(self._buffer.data(self._began), self._program)
 
     async def true_cause(self, failure: SwarmletError) -> SwarmletError:
         """Return the program's real fault, if the engine reports an existing program as missing."""
         missing = failure.code == Code.COMMAND_NOT_FOUND
-        if not missing and ends.UNKNOWN_FORM not in str(failure):
+        if not missing and exit_states.UNKNOWN_FORM not in str(failure):
             return failure
         program, head = await self._program_file()
         why = program and why_unfit(program, head, missing=missing)

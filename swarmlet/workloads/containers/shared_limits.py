@@ -14,7 +14,7 @@ from typing import Protocol
 
 from swarmlet import _native
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.shares import PARTS
+from swarmlet.model.resource_shares import PARTS
 from swarmlet.model.workload import LEAST_CONTAINER_MB, Resources
 from swarmlet.workloads.driver_protocol import Job
 from swarmlet.workloads.limits import CPU_KEY, MEMORY_KEY

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.model.spec import HealthCheck
 from swarmlet.model.text import printable
-from swarmlet.workloads.endings import Exit, describe
+from swarmlet.workloads.exit_reasons import Exit, describe
 
 #: The first pause while a replica starts, in seconds. Later pauses are a fraction of the time since its
 #: start.

@@ -11,7 +11,7 @@ import msgspec
 
 from swarmlet.model.spec import Schedule
 from swarmlet.model.workload import Observation
-from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.exit_reasons import Exit
 
 
 class Timer(enum.StrEnum):

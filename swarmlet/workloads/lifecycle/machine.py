@@ -28,7 +28,7 @@ from msgspec.structs import replace
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.steps import steps_of, title_of
 from swarmlet.model.workload import Assignment, AssignmentState, RestartPolicy
-from swarmlet.workloads.endings import describe, shell_code, span
+from swarmlet.workloads.exit_reasons import describe, shell_code, span
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import schedule_runs, transitions
 from swarmlet.workloads.lifecycle.replica import RESERVE, Ending, Now, Phase, Replica

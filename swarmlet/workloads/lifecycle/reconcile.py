@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Desired
-from swarmlet.model.shares import counted
+from swarmlet.model.resource_shares import counted
 from swarmlet.model.workload import Assignment, OnPartition, Resources, WorkloadSpec, files_of
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.replica import OCCUPYING, Key, Phase, Replica

@@ -8,7 +8,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from swarmlet.model.workload import AssignmentState, OnPartition
-from swarmlet.workloads.endings import Exit, shell_code
+from swarmlet.workloads.exit_reasons import Exit, shell_code
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.replica import RESERVE, Ending, Now, Phase, Replica
 from swarmlet.workloads.lifecycle.restarts import STEADY_S, backoff_s

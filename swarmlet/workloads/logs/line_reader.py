@@ -9,7 +9,7 @@ from heapq import merge
 from itertools import chain
 from operator import attrgetter
 
-from swarmlet.model.lines import NOBODY, Line, LineKind, Range, encode, split
+from swarmlet.model.log_lines import NOBODY, Line, LineKind, Range, encode, split
 from swarmlet.workloads.logs.output import CHUNK_BYTES, KILLED, REMARK, STDERR, Changes, LogBuffer, OutputPart
 
 #: Seconds in which new lines gather before they are sent together.

@@ -23,8 +23,8 @@ from swarmlet.link.stream_targets import ContentTarget
 from swarmlet.model.digest import Growing
 from swarmlet.model.spec import File
 from swarmlet.workloads.persistence import unfinished_copies
-from swarmlet.workloads.persistence.room import Room, fit, sweep
-from swarmlet.workloads.persistence.sealed import Sealed
+from swarmlet.workloads.persistence.eviction import Room, fit, sweep
+from swarmlet.workloads.persistence.sealed_secrets import Sealed
 
 #: Suffix of an incomplete file.
 _PART = ".part"

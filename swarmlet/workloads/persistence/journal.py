@@ -20,7 +20,7 @@ import msgspec
 from swarmlet import _native
 from swarmlet.errors import Code, SwarmletError, error, from_native
 from swarmlet.model.steps import all_env
-from swarmlet.system import in_place
+from swarmlet.system import copy_on_write
 from swarmlet.workloads.lifecycle.replica import Key, Replica
 from swarmlet.workloads.persistence.reserve import Reserve
 
@@ -156,7 +156,7 @@ class Journal:
             self._save_in_slot(self._in_place)
 
     def _save_in_slot(self, payload: bytes) -> None:
-        in_place.prepare(self._directory)
+        copy_on_write.prepare(self._directory)
         try:
             self._newest = self._slots.save(payload)
         except _native.NativeError as failure:

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from zlib import crc32
 
-from swarmlet.system import in_place
+from swarmlet.system import copy_on_write
 
 #: The size of each file is a multiple of this many bytes.
 LEAST: Final = 64 * 1024
@@ -147,7 +147,7 @@ def _followed(path: Path) -> int | None:
 
 def _discard_if_copied(path: Path) -> None:
     """Remove a file that btrfs copies on write, where a new one would be written in place."""
-    if in_place.is_prepared(str(path.parent)) and not in_place.is_prepared(str(path)):
+    if copy_on_write.is_prepared(str(path.parent)) and not copy_on_write.is_prepared(str(path)):
         path.unlink(missing_ok=True)
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from swarmlet import _native
 from swarmlet.errors import Code, error
-from swarmlet.workloads.persistence.room import KEPT_S
+from swarmlet.workloads.persistence.eviction import KEPT_S
 
 
 def _directory(data_dir: str) -> Path:

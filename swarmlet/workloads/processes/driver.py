@@ -31,7 +31,7 @@ from swarmlet.workloads.logs.output import LogBuffer
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.processes.ports import Ports
 from swarmlet.workloads.processes.python_packages import Packages, command_of, variables_of
-from swarmlet.workloads.processes.readable import Readable
+from swarmlet.workloads.processes.readable_paths import Readable
 from swarmlet.workloads.processes.run import MOST_PROCESSES, Hint, ProcessRun
 from swarmlet.workloads.processes.user_names import RECORDS, UserNames, account_files, own_name
 from swarmlet.workloads.processes.workdirs import FIRST_UID, TEMPORARY, UIDS, WorkDirs

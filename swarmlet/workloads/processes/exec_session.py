@@ -12,8 +12,8 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Protocol
 
 from swarmlet import _native
-from swarmlet.model.parts import Size
-from swarmlet.workloads.endings import Exit
+from swarmlet.model.exec_frames import Size
+from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.logs.output import STDERR, STDOUT
 
 _SIGKILL = 9

@@ -9,9 +9,9 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 
 from swarmlet import _native
-from swarmlet.model.parts import Size
+from swarmlet.model.exec_frames import Size
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
-from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.hints import what_lacks
 from swarmlet.workloads.logs.output import STDERR, STDOUT, LogBuffer
 from swarmlet.workloads.logs.output_rate import Pace

@@ -19,9 +19,9 @@ from zlib import crc32
 from swarmlet import _native
 from swarmlet.errors import Code, error
 from swarmlet.model.spec import File
-from swarmlet.workloads.persistence.room import used_below
+from swarmlet.workloads.persistence.eviction import used_below
 from swarmlet.workloads.processes.accounts import Accounts
-from swarmlet.workloads.processes.neighbours import coordinator_above
+from swarmlet.workloads.processes.protected_files import coordinator_above
 
 #: Name of the directory for temporary files in each private directory.
 TEMPORARY = "tmp"

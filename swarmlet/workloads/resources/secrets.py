@@ -35,7 +35,7 @@ from swarmlet.model.steps import login_of
 from swarmlet.model.workload import secret_files_of
 from swarmlet.system.runtime_directory import runtime_directory
 from swarmlet.workloads.driver_protocol import Job, Node, NotYetError, is_safe_name
-from swarmlet.workloads.persistence.sealed import Sealed
+from swarmlet.workloads.persistence.sealed_secrets import Sealed
 from swarmlet.workloads.resources.grants import Grant, HostPath
 
 logger = logging.getLogger("swarmlet.workloads.secrets")

@@ -28,7 +28,7 @@ from swarmlet.model.volume_paths import SINGLE_FILE, declared_volumes
 from swarmlet.model.volumes import Kept, Key, key_of
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.driver_protocol import Job, NotYetError
-from swarmlet.workloads.persistence.room import used_below
+from swarmlet.workloads.persistence.eviction import used_below
 from swarmlet.workloads.persistence.volume_notes import About, Notes, directory_name
 from swarmlet.workloads.resources.grants import Grant, HostPath
 from swarmlet.workloads.resources.single_files import FileState, User, warning_of

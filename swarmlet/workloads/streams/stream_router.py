@@ -15,7 +15,7 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import CommandTarget, DatagramsTarget, FilesTarget, PortTarget
-from swarmlet.model.parts import Size
+from swarmlet.model.exec_frames import Size
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.workloads.driver_protocol import ExecSession, Run
 

@@ -27,7 +27,7 @@ from swarmlet.transfer.threads import in_thread
 from swarmlet.transfer.tree_reader import ChangedError, Stamp, directory_items
 from swarmlet.workloads.containers.storage.volume_copies import Pass, VolumeCopies
 from swarmlet.workloads.driver_protocol import Run
-from swarmlet.workloads.endings import Exit, describe
+from swarmlet.workloads.exit_reasons import Exit, describe
 from swarmlet.workloads.logs.output import LogBuffer
 from swarmlet.workloads.resources.volumes import Volumes
 

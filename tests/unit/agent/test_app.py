@@ -15,9 +15,9 @@ from swarmlet import _native
 from swarmlet.agent import app
 from swarmlet.agent.app import health, run_agent, status
 from swarmlet.agent.connection.dialer import source_of
+from swarmlet.agent.host import datadir
 from swarmlet.agent.leaving import leave
 from swarmlet.agent.options import Options
-from swarmlet.agent.place import datadir
 from swarmlet.config.node_settings import Config
 from swarmlet.errors import SwarmletError, error
 from swarmlet.identity.store import Vault

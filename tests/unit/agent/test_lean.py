@@ -49,7 +49,7 @@ def test_no_command_loads_what_finds_clusters_before_it_looks(words):
         "zeroconf",
         "dns",
         "swarmlet.discovery.finder",
-        "swarmlet.agent.connection.search_ways",
+        "swarmlet.agent.connection.search_methods",
     }
 
 

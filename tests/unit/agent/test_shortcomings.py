@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.agent.place.startup import shortcomings
+from swarmlet.agent.host.startup import shortcomings
 from swarmlet.config.load import NODE, load
 
 

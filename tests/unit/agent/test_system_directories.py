@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.agent.place.ownership import own
+from swarmlet.agent.host.ownership import own
 from swarmlet.errors import SwarmletError
 from swarmlet.system import privilege
 from swarmlet.system.privilege import User

@@ -14,7 +14,7 @@ from swarmlet.cli.parser import Parser
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import error
 from swarmlet.model.escapes import ColoursOnly
-from swarmlet.model.lines import Line, LineKind, encode
+from swarmlet.model.log_lines import Line, LineKind, encode
 from tests.fakes.api import FakeApi
 
 

@@ -9,8 +9,8 @@ import pytest
 from swarmlet.cli import cluster
 from swarmlet.cli.admin.nodes import parse_labels, readmitted
 from swarmlet.cli.admin.workloads.run_options import parse_memory
+from swarmlet.cli.numbers import number, whole
 from swarmlet.cli.parser import parse
-from swarmlet.cli.words import number, whole
 from swarmlet.client.transport import part
 from swarmlet.errors import SwarmletError
 from swarmlet.model.membership import NodeState

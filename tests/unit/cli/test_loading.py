@@ -59,10 +59,10 @@ def test_a_command_that_asks_loads_little(tmp_path, words, most):
 
 def test_a_coordinator_that_is_alone_loads_nothing_for_several():
     found = loaded("import swarmlet.coordinator.process")
-    several = ("swarmlet.coordinator.peers", "swarmlet.coordinator.store.replicated")
+    several = ("swarmlet.coordinator.peers", "swarmlet.coordinator.store.replicated_writer")
     assert "swarmlet.transfer" not in found
     assert not {name for name in found if name.startswith(several)}
-    assert len([one for one in found if not one.startswith("pattern:")]) <= 847
+    assert len([one for one in found if not one.startswith("pattern:")]) <= 848
 
 
 def test_a_coordinator_that_nobody_asks_by_kubectl_loads_nothing_for_it():

@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from swarmlet.cli.main import takes_color
+from swarmlet.cli.numbers import age, gigabytes, instant, percent_of
 from swarmlet.cli.render import Renderer, layout, to_yaml
-from swarmlet.cli.words import age, gigabytes, instant, percent_of
 from swarmlet.errors import Exit, error
 from swarmlet.model.text import printable
 

@@ -13,14 +13,14 @@ import pytest
 
 from swarmlet.client.transport import Transport
 from swarmlet.errors import SwarmletError
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.views import ClusterView
 
 
 @pytest.fixture
 def short() -> Iterator[Path]:
     """The short directory of a user that does not exist, made by another one that is not root."""
-    made = Path(places.short_directory(random.randrange(10**9, 2 * 10**9)))
+    made = Path(coordinator_paths.short_directory(random.randrange(10**9, 2 * 10**9)))
     made.mkdir(mode=0o700)
     if os.geteuid() == 0:
         os.chown(made, 12345, -1)
@@ -45,7 +45,7 @@ def test_a_socket_in_another_users_directory_hears_nothing(short: Path) -> None:
 def test_a_directory_that_others_may_enter_is_not_trusted(
     short: Path, monkeypatch: pytest.MonkeyPatch, mode: int, heard: bool
 ) -> None:
-    monkeypatch.setattr(places, "short_owner", lambda _directory: short.stat().st_uid)
+    monkeypatch.setattr(coordinator_paths, "short_owner", lambda _directory: short.stat().st_uid)
     short.chmod(mode)
     with pytest.raises(SwarmletError) as refused:
         Transport(str(short / "x.sock")).get(ClusterView, "/v1/cluster")
@@ -63,4 +63,4 @@ def test_a_directory_that_others_may_enter_is_not_trusted(
     ],
 )
 def test_a_short_directory_tells_whose_it_is(directory: str, owner: int | None) -> None:
-    assert places.short_owner(directory) == owner
+    assert coordinator_paths.short_owner(directory) == owner

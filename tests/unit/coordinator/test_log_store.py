@@ -10,7 +10,7 @@ import pytest
 
 from swarmlet.coordinator import log_store
 from swarmlet.coordinator.log_store import LogStore
-from swarmlet.model.lines import Line, LineKind, Seen
+from swarmlet.model.log_lines import Line, LineKind, Seen
 
 
 def line(at_ms: int, text: bytes = b"x") -> Line:

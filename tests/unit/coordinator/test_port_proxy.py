@@ -18,8 +18,8 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
 from swarmlet.model.features import names
 from swarmlet.model.membership import NodeState
-from swarmlet.model.spec import Mode, Port, Transport
-from swarmlet.model.unserved import reached_at
+from swarmlet.model.spec import Mode, Port, PortProtocol
+from swarmlet.model.unserved_ports import reached_at
 from swarmlet.model.workload import AssignmentState, Kind, RestartPolicy
 from tests.fakes.records import CLUSTER, assignment, node, spec, workload
 
@@ -108,7 +108,7 @@ def test_replicas_with_the_published_number_go_to_other_machines() -> None:
 
 def test_people_are_told_the_address_of_each_port_that_is_served() -> None:
     ports = (
-        Port(publish=80), Port(publish=81), Port(port=82), Port(publish=53, protocol=Transport.UDP),
+        Port(publish=80), Port(publish=81), Port(port=82), Port(publish=53, protocol=PortProtocol.UDP),
         Port(publish=83, address="127.0.0.1"),
     )  # fmt: skip
     told = reached_at(ports, {81}, ["127.0.0.1", "fd00::1"], lambda port: "only here" if port.address else "")

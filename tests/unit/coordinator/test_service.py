@@ -27,7 +27,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.link import messages as m
 from swarmlet.link import stream_messages
 from swarmlet.link.engine import ConnectionClosedError, Link
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from swarmlet.model.features import SETTLES
 from swarmlet.model.workload import AssignmentState, Observation
 from tests.fakes.joiner import WAIT_S, Admin, Joiner, expect
@@ -59,7 +59,7 @@ class Cluster:
 
 
 async def found(directory: Path) -> None:
-    if not (directory / places.DATABASE).exists():
+    if not (directory / coordinator_paths.DATABASE).exists():
         await asyncio.to_thread(init_cluster, directory, "test", CLOCK)
 
 
@@ -450,7 +450,7 @@ async def test_a_directory_with_a_long_path_has_its_socket_elsewhere(tmp_path: P
     await found(directory)
     stop = asyncio.Event()
     running = asyncio.create_task(serve(CoordinatorConfig(directory, ANY), CLOCK, stop))
-    path = places.admin_socket(str(directory), os.geteuid())
+    path = coordinator_paths.admin_socket(str(directory), os.geteuid())
     assert len(path) < 108
     async with asyncio.timeout(WAIT_S):
         while not Path(path).exists():

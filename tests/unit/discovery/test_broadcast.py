@@ -13,9 +13,9 @@ from swarmlet.discovery.broadcast import NO_NETWORK, Broadcast, addresses_of
 from swarmlet.discovery.sightings import BROADCAST, Sighting
 from swarmlet.link.datagrams import Datagram
 from swarmlet.link.interfaces import Interface
-from swarmlet.model import inquiry
+from swarmlet.model import discovery_datagrams
+from swarmlet.model.address_scope import Route
 from swarmlet.model.announcement import Announcement
-from swarmlet.model.nearness import Route
 
 NETWORK, MASK = (int.from_bytes(bytes(part), sys.byteorder) for part in ((10, 77, 0, 0), (255, 255, 0, 0)))
 SAID = Announcement(cluster_id="ab" * 16, cluster_name="home", key="cd" * 32, port=7946)
@@ -28,7 +28,7 @@ def asking():
     way = Broadcast((7946,), None)
     way._near = (Route("eth0", NETWORK, MASK),)
     way._tell = seen.append
-    told = inquiry.write_answer(way._question.number, SAID)
+    told = discovery_datagrams.write_answer(way._question.number, SAID)
     return way, seen, Datagram(told, "10.77.0.1", 7946, "eth0", 2, 255, "10.77.0.9")
 
 
@@ -44,7 +44,7 @@ def test_an_answer_is_told_with_what_it_says(asking):
     ("change", "reason"),
     [
         ({"data": b"junk"}, "no answer of ours"),
-        ({"data": inquiry.write_answer(bytes(16), SAID)}, "no answer of ours"),
+        ({"data": discovery_datagrams.write_answer(bytes(16), SAID)}, "no answer of ours"),
         ({"hops": 63}, "not from this link"),
         ({"host": "8.8.8.8"}, "not from this link"),
         ({"interface": "wlan0"}, "not from this link"),
@@ -96,4 +96,4 @@ def test_every_port_is_asked_once_a_turn(monkeypatch):
         monkeypatch, (ETH,), lambda _one, data, host, port, number: sent.append((host, port, len(data)))
     )
     assert way.trouble == ""
-    assert sent == [("255.255.255.255", port, inquiry.LENGTH) for port in (7946, 7947)]
+    assert sent == [("255.255.255.255", port, discovery_datagrams.LENGTH) for port in (7946, 7947)]

@@ -13,9 +13,9 @@ import pytest
 
 from swarmlet import _native
 from swarmlet.clock import SystemClock
+from swarmlet.discovery.cluster_probe import Prover
 from swarmlet.discovery.direct import Resolver
 from swarmlet.discovery.finder import Finder, Given
-from swarmlet.discovery.prove import Prover
 from swarmlet.discovery.report import report
 from swarmlet.discovery.sightings import BROADCAST, DNS, MDNS, Sighting
 from swarmlet.link.engine import Link

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from swarmlet.agent.connection.reach import ReachView
-from swarmlet.agent.place.mounts import Fleeting
+from swarmlet.agent.connection.connection_test import ReachView
+from swarmlet.agent.host.mounts import Fleeting
 from swarmlet.doctor import checks, facts
 from swarmlet.doctor.checks import FAILED, OK, UNKNOWN, WARNING
 from swarmlet.hardware.engine import EngineView, Lack

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from swarmlet.coordinator.host import zones
+from swarmlet.coordinator.host import time_zones
 from swarmlet.model.cron import last_run, next_run, read, run_name
 from swarmlet.model.spec import Schedule
 
@@ -21,7 +21,7 @@ ZONES = ("Europe/Berlin", "Australia/Lord_Howe", "America/Havana", "Africa/Casab
 
 
 def schedule(at: str, zone: str = "UTC", year: int = 2026) -> Schedule:
-    return Schedule(at, zone, shifts=zones._shifts(zone, year))
+    return Schedule(at, zone, shifts=time_zones._shifts(zone, year))
 
 
 def moment(text: str) -> int:

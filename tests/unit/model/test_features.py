@@ -7,9 +7,9 @@ import enum
 import msgspec
 import pytest
 
-from swarmlet.agent.connection.conversation import Conversation
 from swarmlet.agent.connection.events import Garbled, Received
 from swarmlet.agent.connection.session import Session
+from swarmlet.agent.connection.session_loop import Conversation
 from swarmlet.coordinator.feasibility.facts import Usage, demand_of, facts_of
 from swarmlet.coordinator.feasibility.filters import refuse
 from swarmlet.coordinator.nodes.dispatcher import wanted

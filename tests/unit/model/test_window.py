@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from swarmlet.coordinator.host.zones import shifts_of
+from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.model.window import Hours, local_time, opening, read
 from tests.unit.model.test_cron import ZONES, moment
 

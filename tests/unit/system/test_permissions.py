@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.agent.place import datadir
+from swarmlet.agent.host import datadir
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.server.join_group import enter
 from swarmlet.client import context_files

@@ -9,7 +9,7 @@ import pytest
 
 from swarmlet.workloads.hints import placed, why_closed, why_misread, why_not_started, why_variable_closed
 from tests.fakes.opening import open_to_all
-from tests.unit.workloads.processes.test_neighbours import make
+from tests.unit.workloads.processes.test_protected_files import make
 from tests.unit.workloads.test_programs import program
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.workloads.logs.line_reader import LineReader
 from swarmlet.workloads.logs.output import STDOUT, LogBuffer
 from swarmlet.workloads.logs.output_rate import AHEAD_BYTES, PATIENCE_S, Keeper

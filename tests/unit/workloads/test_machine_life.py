@@ -17,7 +17,7 @@ from swarmlet.model.workload import (
     RestartPolicy,
     may_advance,
 )
-from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.machine import recover, step
 from swarmlet.workloads.lifecycle.replica import Now, Phase, Replica

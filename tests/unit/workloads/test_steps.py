@@ -8,7 +8,7 @@ from swarmlet.model.spec import ContainerOptions, HealthCheck, Secret, Step, Tog
 from swarmlet.model.steps import all_env, login_of, spec_of_step, with_env
 from swarmlet.model.workload import AssignmentState as State
 from swarmlet.model.workload import Kind, RestartPolicy, secret_files_of
-from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.machine import recover
 from swarmlet.workloads.lifecycle.replica import Phase

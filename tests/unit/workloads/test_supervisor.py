@@ -13,7 +13,7 @@ import pytest
 from swarmlet.clock import SystemClock
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.cron import run_name
-from swarmlet.model.lines import LineKind, Range, Reader
+from swarmlet.model.log_lines import LineKind, Range, Reader
 from swarmlet.model.spec import Schedule
 from swarmlet.model.workload import AssignmentState as State
 from swarmlet.model.workload import Kind, Observation, OnPartition, Resources, RestartPolicy

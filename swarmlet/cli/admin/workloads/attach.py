@@ -10,7 +10,7 @@ from swarmlet.cli.admin.workloads.logs import Writer, followed_lines
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.client.api import Api
 from swarmlet.errors import SwarmletError
-from swarmlet.model.lines import Line, LineKind
+from swarmlet.model.log_lines import Line, LineKind
 from swarmlet.model.views import WorkloadView
 
 #: With ``since=0`` the coordinator sends what it keeps, which has no gaps.

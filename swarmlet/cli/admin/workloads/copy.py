@@ -11,15 +11,15 @@ import shutil
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
+from swarmlet.cli.numbers import whole
 from swarmlet.cli.output import replicas
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import ReaderGoneError, Renderer
-from swarmlet.cli.words import whole
-from swarmlet.client import copy_in
 from swarmlet.client.api import Api
-from swarmlet.client.copy_out import Remarks, fetch_content
-from swarmlet.client.file_copy import Remote, download, refuse_target, upload, usable_sources
 from swarmlet.client.inputs import open_input, output_descriptor_of
+from swarmlet.client.streams import copy_in
+from swarmlet.client.streams.copy_out import Remarks, fetch_content
+from swarmlet.client.streams.file_copy import Remote, download, refuse_target, upload, usable_sources
 from swarmlet.errors import Code, Exit, SwarmletError, usage_error
 from swarmlet.system import portable
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Iterable
 
-from swarmlet.cli import habits
+from swarmlet.cli import foreign_commands
 from swarmlet.cli.admin.workloads.open_ports import check_accepted, check_open
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
@@ -27,7 +27,7 @@ _GONE = "is no longer in the file and keeps running; to stop it, add --prune"
 
 def add_deploy(parser: Parser) -> None:
     """Add the options of ``deploy``."""
-    parser.habits = habits.DEPLOY
+    parser.equivalents = foreign_commands.DEPLOY
     add_common(parser)
     parser.add_argument(
         "file",

@@ -10,16 +10,16 @@ import sys
 import threading
 from collections.abc import Callable
 
-from swarmlet.cli import habits
+from swarmlet.cli import foreign_commands
+from swarmlet.cli.numbers import whole
 from swarmlet.cli.output import replicas
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import whole
 from swarmlet.client.api import Api
-from swarmlet.client.exec_stream import PIECE, PartSender, received
+from swarmlet.client.streams.exec_stream import PIECE, PartSender, received
 from swarmlet.errors import usage_error
-from swarmlet.model import parts
-from swarmlet.model.parts import Part, Size
+from swarmlet.model import exec_frames
+from swarmlet.model.exec_frames import Part, Size
 from swarmlet.model.requests import ExecRequest
 from swarmlet.system import portable
 
@@ -28,7 +28,7 @@ def add_exec(parser: Parser) -> None:
     """Add the arguments of ``exec``."""
     add_common(parser)
     parser.takes_command = True
-    parser.habits = habits.EXEC
+    parser.equivalents = foreign_commands.EXEC
     parser.add_argument("workload", help="name or id of the workload")
     parser.add_argument("words", nargs="*", metavar="COMMAND", help="what to run; put it after  --")
     parser.add_argument(
@@ -56,11 +56,11 @@ def execute(args: argparse.Namespace, api: Api, render: Renderer) -> int:
         read = stack.enter_context(portable.raw_terminal()) if is_raw else _read_input
         line = PartSender(connection)
         if args.tty:
-            portable.on_resize(lambda: line.send(parts.packed_size(_size())))
+            portable.on_resize(lambda: line.send(exec_frames.packed_size(_size())))
         if args.interactive:
             threading.Thread(target=_send_input, args=(read, line), daemon=True).start()
         else:
-            line.send(parts.packed(Part.INPUT))
+            line.send(exec_frames.packed(Part.INPUT))
         return watch(connection, buffered, args.workload, api, render)
 
 
@@ -73,7 +73,7 @@ def watch(connection: socket.socket, buffered: bytes, workload: str, api: Api, r
         elif kind is Part.ERRORS:
             render.raw_aside(data)
         elif kind is Part.EXIT:
-            code = parts.read_exit(data)
+            code = exec_frames.read_exit(data)
     return code
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import argparse
 from functools import partial
 
+from swarmlet.cli.numbers import instant
 from swarmlet.cli.output import legends, tables
 from swarmlet.cli.output.for_each import with_each
 from swarmlet.cli.parser import Parser, add_app, add_common, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import instant
 from swarmlet.client import applications, wait
 from swarmlet.client.api import Api
 from swarmlet.client.deploy import ports

@@ -10,16 +10,16 @@ import time
 from collections.abc import Iterator
 from functools import partial
 
+from swarmlet.cli.numbers import exact, moment, whole
 from swarmlet.cli.output import replicas
 from swarmlet.cli.parser import Parser, add_app, add_common
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import exact, moment, whole
 from swarmlet.client import applications
 from swarmlet.client.api import Api
-from swarmlet.client.log_stream import Open, follow, follow_lines, in_parts
+from swarmlet.client.streams.log_stream import Open, follow, follow_lines, in_parts
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, NotFoundError, SwarmletError, usage_error
-from swarmlet.model.lines import PARTS, Line, LineKind, Reader
+from swarmlet.model.log_lines import PARTS, Line, LineKind, Reader
 from swarmlet.model.text import one_line
 from swarmlet.model.views import FINISHED, WorkloadState, WorkloadView
 from swarmlet.model.workload import TERMINAL

@@ -12,10 +12,10 @@ import threading
 from collections.abc import Callable
 from functools import partial
 
+from swarmlet.cli.numbers import whole
 from swarmlet.cli.output import replicas
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import whole
 from swarmlet.client.api import Api
 from swarmlet.client.transport import Joined
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
@@ -135,7 +135,7 @@ def _runs_here(item: WorkloadView, api: Api) -> bool:
     """Return whether a process of a workload listens on its port of this very machine."""
     if item.spec.kind.has_own_network or not portable.IS_LINUX:
         return False
-    from swarmlet.link.here import is_here  # noqa: PLC0415 - asks Linux for its interfaces
+    from swarmlet.link.local_nodes import is_here  # noqa: PLC0415 - asks Linux for its interfaces
 
     node_ids = {replica.node_uid for replica in item.assignments if replica.state is AssignmentState.RUNNING}
     nodes = (api.nodes.get(uid) for uid in sorted(node_ids)[:_MOST_NODES])

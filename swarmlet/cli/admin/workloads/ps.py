@@ -11,7 +11,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit
-from swarmlet.model.brief import Page, WorkloadRow
+from swarmlet.model.brief_views import Page, WorkloadRow
 from swarmlet.model.views import WorkloadList
 
 _WORKLOADS = listing.ItemKind(

@@ -6,7 +6,7 @@ import argparse
 
 from msgspec.structs import replace
 
-from swarmlet.cli import habits
+from swarmlet.cli import foreign_commands
 from swarmlet.cli.admin.workloads import run_options
 from swarmlet.cli.admin.workloads.open_ports import check_open
 from swarmlet.cli.admin.workloads.run_request import build_request
@@ -36,7 +36,7 @@ def add_run(parser: Parser) -> None:
     """Add the options of ``run``."""
     add_common(parser)
     parser.takes_command = True
-    parser.habits = habits.RUN
+    parser.equivalents = foreign_commands.RUN
     run_options.add_options(parser)
     parser.add_argument(
         "--wait", action="store_true", help="wait until it has ended and exit with its exit code"

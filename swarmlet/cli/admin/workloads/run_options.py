@@ -9,9 +9,9 @@ import argparse
 import re
 from typing import Any, Final
 
-from swarmlet.cli import habits
+from swarmlet.cli import foreign_commands
+from swarmlet.cli.numbers import number, whole
 from swarmlet.cli.parser import Parser
-from swarmlet.cli.words import number, whole
 from swarmlet.config.parse import SIZES, in_units
 from swarmlet.config.text_decoding import trimmed, unbent
 from swarmlet.errors import usage_error
@@ -395,7 +395,7 @@ def _device(name: str) -> str:
 def _network(name: str) -> str:
     if name in {one.value for one in Network}:
         return name
-    raise usage_error(f"--network {name!r} is none that work can have", habits.PORTS)
+    raise usage_error(f"--network {name!r} is none that work can have", foreign_commands.PORTS)
 
 
 def _port(text: str) -> Port:

@@ -7,10 +7,10 @@ import contextlib
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
+from swarmlet.cli.numbers import whole
 from swarmlet.cli.output import legends, tables
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
-from swarmlet.cli.words import whole
 from swarmlet.client.api import Api
 from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.errors import Exit, SwarmletError

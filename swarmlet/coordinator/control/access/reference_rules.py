@@ -161,7 +161,7 @@ RULES: Final[Mapping[Class, Callable[[Part, Reference], Objection | None]]] = {
     # Operations look these up in the section, where a hidden one is missing like one that never existed.
     Class.WORKLOAD: _free,
     Class.NODE: _free,
-    # A dry run names files that were never sent; others count by ``possession.py``.
+    # A dry run names files that were never sent; others count by ``known_files.py``.
     Class.CONTENT: _free,
     Class.LENT: _free,
 }

@@ -1,7 +1,7 @@
 """Lists the fields of requests that name something of the cluster, and finds these names in a request. Pure.
 
 A field that stands in no table here names nothing;
-``tests/unit/coordinator/control/access/test_permissions.py`` lists those, and fails for a field that is in
+``tests/unit/coordinator/control/access/test_name_checks.py`` lists those, and fails for a field that is in
 neither list.
 """
 

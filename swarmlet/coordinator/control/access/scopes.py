@@ -18,7 +18,7 @@ from swarmlet.coordinator.feasibility.user_scopes import has_workload, kept_with
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.scheduling.explanations import SectionPlanning
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
-from swarmlet.coordinator.state.section import Section
+from swarmlet.coordinator.state.scoped_state import Section
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store import backup_records, queries
 from swarmlet.coordinator.store.commands import AnyCommand
@@ -171,7 +171,7 @@ class _EmptyStore:
         self._whole = whole
 
     async def read(self, query: object, *_given: object, **_options: object) -> Any:
-        if query is backup_records.folders:  # for ``permissions.py``
+        if query is backup_records.folders:  # for ``name_checks.py``
             return await self._whole.read(backup_records.folders)
         return _EMPTY[query]
 

@@ -9,9 +9,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments import project_volumes
-from swarmlet.coordinator.scheduling.node_pool import NodePool
-from swarmlet.coordinator.scheduling.pending_reasons import remedy
-from swarmlet.coordinator.scheduling.together import (
+from swarmlet.coordinator.scheduling.colocation import (
     AppPlacement,
     best_node,
     best_place,
@@ -19,6 +17,8 @@ from swarmlet.coordinator.scheduling.together import (
     members_of,
     runs_on,
 )
+from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.scheduling.pending_reasons import remedy
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import unique_name

@@ -21,7 +21,7 @@ from swarmlet.coordinator.control.deployments.compose_releases import (
 from swarmlet.coordinator.feasibility.facts import Usage, demand_of
 from swarmlet.coordinator.feasibility.filters import refuse
 from swarmlet.coordinator.scheduling.candidates import Candidates
-from swarmlet.coordinator.scheduling.together import best_place, current_seat, members_of
+from swarmlet.coordinator.scheduling.colocation import best_place, current_seat, members_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import oldest_first

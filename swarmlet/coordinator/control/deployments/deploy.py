@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.access.permissions import permitted
+from swarmlet.coordinator.control.access.name_checks import permitted
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import file_volumes, volume_users
@@ -37,11 +37,11 @@ from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads.submissions import submitted_spec
 from swarmlet.coordinator.feasibility.facts import Demand, demand_of
 from swarmlet.coordinator.feasibility.filters import barred, refuse
-from swarmlet.coordinator.host import zones
+from swarmlet.coordinator.host import time_zones
 from swarmlet.coordinator.scheduling.candidates import Candidates
+from swarmlet.coordinator.scheduling.colocation import AppPlacement
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.shared_volumes import rows_of, why_split
-from swarmlet.coordinator.scheduling.together import AppPlacement
 from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
@@ -126,7 +126,7 @@ async def planned(
     """
     ids, cluster = [secrets.token_hex(8) for _ in request.workloads], context.services.cluster
     requested = _specs(request, ids)
-    zones.refuse_unknown(requested)
+    time_zones.refuse_unknown(requested)
     if found is None:
         found = await _found(context, request, requested)
     now_ms = context.now_ms()
@@ -192,7 +192,7 @@ def _changes(diffs: Iterable[Difference]) -> bool:
 async def fetch(context: Context, request: DeployRequest) -> AsyncGenerator[FetchLine, None]:
     """Let nodes fetch the images of a deployment; change nothing else."""
     requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
-    zones.refuse_unknown(requested)
+    time_zones.refuse_unknown(requested)
     errands = await _errands(context, request, requested)
     return fetched(context.services, request.app, errands, pull=bool(request.pull))
 
@@ -212,7 +212,7 @@ async def _found(
 async def checked_specs(context: Context, request: DeployRequest) -> list[WorkloadSpec]:
     """Return the workloads that a request would deploy, or its refusal; change nothing."""
     requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
-    zones.refuse_unknown(requested)
+    time_zones.refuse_unknown(requested)
     specs, _ = await _completed(context, replace(request, prune=False), requested, is_trial=True)
     cluster = context.services.cluster
     differences(cluster, request.app, specs, prune=False)
@@ -270,13 +270,13 @@ def _every(request: DeployRequest) -> tuple[str, str] | None:
     """Return the times and the time zone at which the cluster shall pull; refuse what is none."""
     if request.every is UNSET:
         return None
-    zone = request.timezone or zones.UTC
+    zone = request.timezone or time_zones.UTC
     if request.every:
         try:
             cron.read(request.every)
         except ValueError as fault:
             raise invalid_request(f"every (--every) {fault}", "--every night") from None
-        if problem := zones.unknown(zone):
+        if problem := time_zones.unknown(zone):
             raise invalid_request(*problem)
     return request.every, zone
 

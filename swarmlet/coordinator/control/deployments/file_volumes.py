@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.feasibility.filters import excluded
-from swarmlet.coordinator.scheduling.together import current_seat, members_of, total_of
+from swarmlet.coordinator.scheduling.colocation import current_seat, members_of, total_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import usage_error
 from swarmlet.model.deployment_view import Change

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from swarmlet.coordinator.control.context import Services
-from swarmlet.coordinator.sealing import copies
+from swarmlet.coordinator.sealing import copied_values
 from swarmlet.coordinator.sealing.environment import close
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store.work_commands import Asked
@@ -27,7 +27,7 @@ class Sealer(NamedTuple):
 
     def stored(self, spec: WorkloadSpec) -> WorkloadSpec:
         """Return a specification without the values of its variables."""
-        return with_env(copies.marked(spec) if self.has_marks else spec, {})
+        return with_env(copied_values.marked(spec) if self.has_marks else spec, {})
 
     def asked(self, workload_id: str, spec: WorkloadSpec) -> Asked:
         """Return a workload in the form of a command, with its environment sealed."""
@@ -36,12 +36,14 @@ class Sealer(NamedTuple):
 
 async def _older_coordinator(services: Services) -> str:
     """Return the name of a coordinator that would send marks to nodes, and mount single files as folders."""
-    return "" if services.group is None else await services.group.older_than(copies.FORM)
+    return "" if services.group is None else await services.group.older_than(copied_values.FORM)
 
 
 def _with_copies(services: Services, specs: Iterable[WorkloadSpec]) -> list[str]:
     """Return the workloads whose commands have values of their variables, if there are other coordinators."""
-    return [spec.own_name for spec in specs if services.group is not None and copies.copied_values(spec)]
+    return [
+        spec.own_name for spec in specs if services.group is not None and copied_values.copied_values(spec)
+    ]
 
 
 async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Sealer:

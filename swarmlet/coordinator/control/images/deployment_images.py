@@ -10,8 +10,8 @@ from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.images.image_survey import Outcome, PullTask, Survey, nodes_of
+from swarmlet.coordinator.scheduling.colocation import best_node
 from swarmlet.coordinator.scheduling.node_pool import NodePool
-from swarmlet.coordinator.scheduling.together import best_node
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store.work_commands import Adjust, Deploy
 from swarmlet.errors import Code, SwarmletError, error

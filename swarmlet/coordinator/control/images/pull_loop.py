@@ -22,7 +22,7 @@ from swarmlet.coordinator.control.deployments.differences import differences
 from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.images.deployment_images import NEW, errand_for, note
 from swarmlet.coordinator.control.images.image_survey import Outcome, Survey, can_fetch
-from swarmlet.coordinator.host.zones import shifts_of
+from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.nodes.image_requests import tidy_images
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.errors import SwarmletError

@@ -11,12 +11,12 @@ from swarmlet.coordinator.nodes.relay import BrokenStreamError
 from swarmlet.coordinator.views.kept_lines import KeptSource, kept_lines
 from swarmlet.errors import Code, error
 from swarmlet.model.features import LINES
-from swarmlet.model.lines import AGENT, Range, Reader, Seen, UnreadableError, encode
+from swarmlet.model.log_lines import AGENT, Range, Reader, Seen, UnreadableError, encode
 from swarmlet.model.records import NodeRecord
 
 
 async def lines(context: Context, ref: str, requested: Range) -> AsyncGenerator[bytes, None]:
-    """Return the latest log of a node's agent, by lines (``model/lines.py``)."""
+    """Return the latest log of a node's agent, by lines (``model/log_lines.py``)."""
     collecting = context.services.collecting
     node = await lookup.node(context, ref)
     if collecting is not None and collecting.logbook.find(place_of(node.node_uid)) is not None:

@@ -8,7 +8,7 @@ from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.nodes.relay import GONE, BrokenStreamError
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.workload import TERMINAL, AssignmentState
 

@@ -19,7 +19,7 @@ from swarmlet.coordinator.state.workload_status import is_seeking, state_of
 from swarmlet.coordinator.views.kept_lines import KeptSource, kept_lines, not_here_yet
 from swarmlet.errors import Code, NotFoundError, SwarmletError
 from swarmlet.model.features import LINES
-from swarmlet.model.lines import (
+from swarmlet.model.log_lines import (
     NOBODY,
     Joiner,
     Line,
@@ -56,7 +56,7 @@ class _NodeSource(NamedTuple):
 async def lines(
     context: Context, ref: str, replica: int | None, wanted: Range, *, parts: bool = False
 ) -> AsyncGenerator[bytes, None]:
-    """Return the lines (``model/lines.py``) of all replicas or one; with ``parts`` also unfinished ones."""
+    """Return the lines (``log_lines.py``) of all replicas or one; with ``parts`` also unfinished ones."""
     chunks = _in_parts(context, ref, replica, wanted)
     if parts:
         return chunks

@@ -18,7 +18,7 @@ from swarmlet.coordinator.scheduling.pending_reasons import Prospect, prospect_o
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.views.workloads import with_left_out, workload_row, workload_view
-from swarmlet.model.brief import WorkloadRow
+from swarmlet.model.brief_views import WorkloadRow
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Obstacle
 from swarmlet.model.spec import Mode

@@ -50,7 +50,7 @@ def _well_replica(context: Context, row: WorkloadRecord, number: int | None) -> 
 
 
 async def execute(context: Context, ref: str, request: ExecRequest) -> Upgrade:
-    """Run a command inside a replica, by ``model/parts.py``."""
+    """Run a command inside a replica, by ``model/exec_frames.py``."""
     row = lookup.workload(context, ref)
     record = running(context, row, request.replica)
     # A command line may hold a secret: its first word and its length say enough.

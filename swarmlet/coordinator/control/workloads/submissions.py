@@ -5,14 +5,14 @@ from __future__ import annotations
 import secrets
 
 from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.access.permissions import permitted
+from swarmlet.coordinator.control.access.name_checks import permitted
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.stored_specs import sealer_for
 from swarmlet.coordinator.control.images.pushed import with_image
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
-from swarmlet.coordinator.host import zones
+from swarmlet.coordinator.host import time_zones
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store.work_commands import StopWorkload, SubmitWorkload
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
@@ -57,7 +57,7 @@ async def submitted_spec(context: Context, request: SubmitRequest, workload_id: 
         raise invalid_request(fault.detail, "stratoswarm deploy FILE")
     (allowed,) = await permitted(context, [workload_spec(request, workload_id)])
     spec = await with_secrets(context.reader, await with_image(context.reader, allowed))
-    zones.refuse_unknown([spec])
+    time_zones.refuse_unknown([spec])
     context.services.publishing.refuse_taken([spec])
     context.services.publishing.refuse_shared([spec])
     return spec

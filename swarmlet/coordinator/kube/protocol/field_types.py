@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-from swarmlet.manifests.kubernetes.parts import Part, Remark, Remarks
+from swarmlet.manifests.kubernetes.object_reader import Part, Remark, Remarks
 
 _TEXT: Final = "a text: put it in quotes"
 _NUMBER: Final = "a whole number, without quotes"

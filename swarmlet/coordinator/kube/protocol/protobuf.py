@@ -10,7 +10,7 @@ import functools
 from collections.abc import Iterator
 from typing import Any, Final
 
-from swarmlet.manifests.kubernetes.parts import Effect
+from swarmlet.manifests.kubernetes.object_reader import Effect
 from swarmlet.manifests.kubernetes.tables import KINDS
 
 MEDIA_TYPE: Final = "application/vnd.kubernetes.protobuf"

@@ -11,7 +11,7 @@ from typing import Final
 from swarmlet.coordinator.kube.protocol.patches import merge_key
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.manifests.kubernetes import tables
-from swarmlet.manifests.kubernetes.parts import Effect, Row
+from swarmlet.manifests.kubernetes.object_reader import Effect, Row
 
 _TOP: Final = "apiVersion kind metadata:Metadata"
 _VOLUME_SOURCES: Final = (

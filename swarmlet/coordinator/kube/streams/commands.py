@@ -31,8 +31,8 @@ from swarmlet.coordinator.kube.streams.connections import (
 from swarmlet.coordinator.kube.streams.logs import ENDED_BY_STOP, new_output
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.manifests import body as bodies
-from swarmlet.model import parts
-from swarmlet.model.parts import Part, Parts, Size
+from swarmlet.model import exec_frames
+from swarmlet.model.exec_frames import Part, Parts, Size
 from swarmlet.model.requests import ExecRequest
 
 _V4, _V5 = "v4.channel.k8s.io", "v5.channel.k8s.io"
@@ -131,7 +131,7 @@ async def execute(request: web.Request, context: Context, container: Located) ->
     )
     async with on_node(upgrade) as node, upgraded(request, protocol) as line:
         if Channel.STDIN not in wanted:
-            await send_or_drop(node, parts.packed(Part.INPUT))
+            await send_or_drop(node, exec_frames.packed(Part.INPUT))
         await _converse(request, line, _parts_from(node), node, context.services.stopping)
     return line.response
 
@@ -182,7 +182,7 @@ async def _converse(
             async for part, data in output:
                 channel = Channel.STDOUT if part is Part.OUTPUT else Channel.STDERR
                 if part is Part.EXIT:
-                    status = exit_status(parts.read_exit(data))
+                    status = exit_status(exec_frames.read_exit(data))
                     return
                 if channel in wanted:
                     await channels.send(channel, data)
@@ -217,11 +217,13 @@ class _TerminalSize(msgspec.Struct, rename="pascal"):
 def input_parts(channel: int, data: bytes) -> list[bytes]:
     """Return the parts for a command that stand for bytes of a client's channel."""
     if channel == Channel.STDIN:
-        return [parts.packed(Part.INPUT, data[at : at + PIECE]) for at in range(0, len(data) or 1, PIECE)]
+        return [
+            exec_frames.packed(Part.INPUT, data[at : at + PIECE]) for at in range(0, len(data) or 1, PIECE)
+        ]
     if channel == Channel.RESIZE:
         with contextlib.suppress(msgspec.MsgspecError, UnicodeDecodeError):
             sizes = msgspec.json.Decoder(_TerminalSize).decode_lines(data)
-            return [parts.packed_size(Size(size.height, size.width)) for size in sizes[-1:]]
+            return [exec_frames.packed_size(Size(size.height, size.width)) for size in sizes[-1:]]
     return []
 
 
@@ -232,7 +234,7 @@ async def _parts_from(node: Connection) -> AsyncGenerator[tuple[Part, bytes], No
         while data := await node.reader.read(PIECE):
             for part, payload in reader.feed(data):
                 if part is Part.FAILED:
-                    raise parts.read_failure(payload)
+                    raise exec_frames.read_failure(payload)
                 yield part, payload
     raise error(Code.EXEC_CUT_OFF, workload="the pod", detail="the connection to its node ended")
 

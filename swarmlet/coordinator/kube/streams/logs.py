@@ -18,7 +18,7 @@ from swarmlet.coordinator.http.call import Query
 from swarmlet.coordinator.kube.pods import Located
 from swarmlet.coordinator.kube.protocol.status import sentence_of
 from swarmlet.errors import SwarmletError, invalid_request
-from swarmlet.model.lines import PARTS, Line, LineKind, Range, Reader, beginning_of
+from swarmlet.model.log_lines import PARTS, Line, LineKind, Range, Reader, beginning_of
 
 ENDED_BY_STOP: Final = "the coordinator stops or hands over, and the pod runs on; run the command again"
 _MOST: Final = 1 << 40

@@ -10,7 +10,7 @@ from swarmlet.coordinator.kube.owners import Owner, Owners
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.views.values import dig, mapping, mappings, new_object
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.homes import volumes_of
+from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.manifests.kubernetes.names import Key, kind_of, namespace_of, pod_of, volume_name
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Volume

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from swarmlet.coordinator.kube.protocol.status import Object
-from swarmlet.coordinator.kube.views.troubles import NO_IMAGE, lacks_image
+from swarmlet.coordinator.kube.views.pod_problems import NO_IMAGE, lacks_image
 from swarmlet.coordinator.kube.views.values import stamp
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.spec import Mode

@@ -7,14 +7,14 @@ from typing import Final, NamedTuple
 
 from swarmlet.coordinator.kube.owners import Owner
 from swarmlet.coordinator.kube.protocol.status import Object
-from swarmlet.coordinator.kube.views.pods import replicas_of, revision_name
-from swarmlet.coordinator.kube.views.troubles import (
+from swarmlet.coordinator.kube.views.pod_problems import (
     NO_IMAGE,
     REPLICA_FAILURE,
     failure_of,
     lacks_image,
     trouble_of,
 )
+from swarmlet.coordinator.kube.views.pods import replicas_of, revision_name
 from swarmlet.coordinator.kube.views.values import condition, mapping, new_object, stamp
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
 from swarmlet.model.records import WorkloadRecord

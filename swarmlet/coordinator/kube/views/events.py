@@ -7,7 +7,7 @@ from typing import Final
 
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.views.container_states import INITIALIZING, OUT_OF_MEMORY
-from swarmlet.coordinator.kube.views.troubles import NO_IMAGE, REPLICA_FAILURE, UP_TO_DATE, lacks_image
+from swarmlet.coordinator.kube.views.pod_problems import NO_IMAGE, REPLICA_FAILURE, UP_TO_DATE, lacks_image
 from swarmlet.coordinator.kube.views.values import dig, mappings, new_object, stamp, uid_of
 from swarmlet.coordinator.mesh.node_events import Happening
 from swarmlet.manifests.kubernetes.names import DEFAULT, Key

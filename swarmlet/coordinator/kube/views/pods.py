@@ -11,7 +11,7 @@ from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.views import container_states as states
 from swarmlet.coordinator.kube.views.containers import running_spec
 from swarmlet.coordinator.kube.views.nodes import address_of
-from swarmlet.coordinator.kube.views.troubles import NO_IMAGE, UP_TO_DATE, lacks_image, trouble_of
+from swarmlet.coordinator.kube.views.pod_problems import NO_IMAGE, UP_TO_DATE, lacks_image, trouble_of
 from swarmlet.coordinator.kube.views.values import (
     condition,
     containers_in,

@@ -18,7 +18,7 @@ from swarmlet.coordinator.kube.redaction import containers_of, without_copies, w
 from swarmlet.coordinator.kube.views.controllers import REVISION
 from swarmlet.coordinator.kube.views.values import mapping, mappings, template_in
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED, Key
-from swarmlet.manifests.kubernetes.parts import Effect, Remark
+from swarmlet.manifests.kubernetes.object_reader import Effect, Remark
 from swarmlet.manifests.kubernetes.tables import KINDS
 from swarmlet.model.text import HIDDEN
 

@@ -22,7 +22,7 @@ from swarmlet.coordinator.kube.writes.removal import went_with_namespace
 from swarmlet.coordinator.kube.writes.staging import is_committed
 from swarmlet.errors import NotFoundError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.names import Key
-from swarmlet.manifests.kubernetes.parts import Remark
+from swarmlet.manifests.kubernetes.object_reader import Remark
 
 _APPLY: Final = "application/apply-patch+yaml"
 _JSON_PATCH: Final = "application/json-patch+json"

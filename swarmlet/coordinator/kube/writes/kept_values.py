@@ -17,7 +17,7 @@ from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.redaction import containers_of, values_of, words_of
 from swarmlet.coordinator.kube.views.values import dig, mapping, mappings, template_in
-from swarmlet.coordinator.sealing.copies import has_copy
+from swarmlet.coordinator.sealing.copied_values import has_copy
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.manifests.kubernetes.names import Key
 

@@ -15,18 +15,18 @@ from swarmlet.coordinator.kube.protocol import ownership, patches
 from swarmlet.coordinator.kube.protocol.status import Object, StatusError, bad_request, sentence_of
 from swarmlet.coordinator.kube.records import Record, RecordState, records_of, state_of
 from swarmlet.coordinator.kube.views.controllers import REVISION
-from swarmlet.coordinator.kube.views.stored import CHANGES
+from swarmlet.coordinator.kube.views.plain_objects import CHANGES
 from swarmlet.coordinator.kube.views.values import mapping, template_in, with_services
 from swarmlet.coordinator.kube.writes import authors, bodies, kept_values
 from swarmlet.coordinator.kube.writes.reconciler import Reconciler
 from swarmlet.coordinator.kube.writes.removal import remove
 from swarmlet.coordinator.kube.writes.staging import Staging
 from swarmlet.coordinator.kube.writes.workload_edits import WorkloadEdit, note_metadata
-from swarmlet.coordinator.sealing.copies import copied_values
+from swarmlet.coordinator.sealing.copied_values import copied_values
 from swarmlet.errors import Code, error
 from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.object_reader import Remark
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
-from swarmlet.manifests.kubernetes.parts import Remark
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.steps import steps_of
 

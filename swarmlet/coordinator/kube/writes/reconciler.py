@@ -27,8 +27,8 @@ from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, deployment
 from swarmlet.manifests.kubernetes.files import unrendered
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, app_of, namespace_of, secret_name
+from swarmlet.manifests.kubernetes.object_reader import Remark
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
-from swarmlet.manifests.kubernetes.parts import Remark
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING
 from swarmlet.model.spec import Mode

@@ -25,7 +25,7 @@ from swarmlet.coordinator.store.work_commands import PlanAssignments
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.manifests import body
 from swarmlet.manifests.kubernetes.names import Key
-from swarmlet.manifests.kubernetes.parts import Remark
+from swarmlet.manifests.kubernetes.object_reader import Remark
 from swarmlet.model.membership import Availability
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.requests import LabelsRequest

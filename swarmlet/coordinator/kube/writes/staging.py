@@ -21,7 +21,7 @@ from swarmlet.coordinator.kube.views.values import template_in
 from swarmlet.coordinator.kube.writes.authors import check_configs, with_authors
 from swarmlet.coordinator.scheduling.updates.rollout import go_back
 from swarmlet.coordinator.scheduling.updates.update_window import wait_of
-from swarmlet.coordinator.sealing.copies import filled
+from swarmlet.coordinator.sealing.copied_values import filled
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.store import objects, queries
 from swarmlet.coordinator.store.commands import AnyCommand

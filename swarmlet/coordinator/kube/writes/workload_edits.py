@@ -22,7 +22,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.manifests import body
 from swarmlet.manifests.kubernetes.convert import Converted, Options, convert
 from swarmlet.manifests.kubernetes.names import Key
-from swarmlet.manifests.kubernetes.parts import Remark, Wait
+from swarmlet.manifests.kubernetes.object_reader import Remark, Wait
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.redeploy_request import deployment_of
 from swarmlet.model.requests import DeployRequest

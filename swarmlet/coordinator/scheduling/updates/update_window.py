@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.host.zones import shifts_of
+from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.scheduling.updates import failures
 from swarmlet.coordinator.scheduling.updates import rollout as exchange
 from swarmlet.coordinator.scheduling.updates.copies import Now

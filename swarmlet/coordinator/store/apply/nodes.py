@@ -26,7 +26,7 @@ from swarmlet.coordinator.store.commands import (
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.work_commands import EnterReplica
 from swarmlet.errors import Code, error, invalid_request
-from swarmlet.model.marks import same_device
+from swarmlet.model.device_marks import same_device
 from swarmlet.model.membership import NodeState, may_follow
 from swarmlet.model.records import NodeRecord
 

@@ -21,8 +21,8 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.oci import Manifest, Part, Platform, read_manifest
 from swarmlet.model.spec import Pushed
 from swarmlet.model.workload import WorkloadSpec
-from swarmlet.workloads.containers.ends import Program, may_run
 from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.exit_states import Program, may_run
 from swarmlet.workloads.containers.images.registry import Held, Registry
 from swarmlet.workloads.containers.pull_progress import watch_pull
 from swarmlet.workloads.containers.request import image_of

@@ -25,7 +25,7 @@ from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.file_archive import archive_of, order
 from swarmlet.workloads.containers.identity import LABEL_BASE, LABEL_FILES
-from swarmlet.workloads.containers.images.places import Image, Places
+from swarmlet.workloads.containers.images.user_and_paths import Image, Places
 from swarmlet.workloads.containers.pull_progress import words
 from swarmlet.workloads.containers.stream import EngineStreamError, Feed
 from swarmlet.workloads.driver_protocol import Node

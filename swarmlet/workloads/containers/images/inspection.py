@@ -15,7 +15,7 @@ from functools import partial
 from typing import Any
 
 from swarmlet.model.tar_limits import BoundedTar
-from swarmlet.workloads.containers.images.places import LOOKED_AT, Image, ImageFile, Places, places
+from swarmlet.workloads.containers.images.user_and_paths import LOOKED_AT, Image, ImageFile, Places, places
 
 #: Most bytes that are read of one directory; files behind them in a large image stay unknown.
 MOST_BYTES = 64 * 1024 * 1024

@@ -15,12 +15,12 @@ from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import ImageTarget
 from swarmlet.model.pull_progress import Fetched, Fetching, NotFetched, Report
 from swarmlet.model.workload import Assignment, Resources, WorkloadSpec
-from swarmlet.workloads.containers.ends import Program, may_run, other_processor
 from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.exit_states import Program, may_run, other_processor
 from swarmlet.workloads.containers.images import pulled_images
 from swarmlet.workloads.containers.images.delivery import Deliveries
 from swarmlet.workloads.containers.images.emulators import is_emulated
-from swarmlet.workloads.containers.images.places import Image
+from swarmlet.workloads.containers.images.user_and_paths import Image
 from swarmlet.workloads.containers.request import image_of
 from swarmlet.workloads.driver_protocol import Job, Node, NotYetError
 

@@ -13,17 +13,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.workloads.containers.answers import GoneError
 from swarmlet.workloads.containers.async_calls import request_json
+from swarmlet.workloads.containers.engine_errors import GoneError
 from swarmlet.workloads.containers.file_archive import archive_of_folders
 from swarmlet.workloads.containers.pull_progress import words
 from swarmlet.workloads.containers.storage.volumes import sizes_of
 from swarmlet.workloads.containers.stream import EngineStreamError
-from swarmlet.workloads.persistence.room import used_below
+from swarmlet.workloads.persistence.eviction import used_below
 
 if TYPE_CHECKING:
     from swarmlet.workloads.containers.engine import Engine
-    from swarmlet.workloads.containers.images.places import Folder
+    from swarmlet.workloads.containers.images.user_and_paths import Folder
     from swarmlet.workloads.containers.storage.scratch import SharedScratch
 
 #: Seconds that an engine may take to measure its containers.

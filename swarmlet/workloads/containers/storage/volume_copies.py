@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.volumes import Key
-from swarmlet.transfer.copier import Copier, Mount, copier, mount_to_read, remove_copier
+from swarmlet.transfer.engine_volumes import Copier, Mount, copier, mount_to_read, remove_copier
 from swarmlet.transfer.staging import unwritable
 from swarmlet.transfer.threads import in_thread
 from swarmlet.transfer.tree_reader import Item, directory_items

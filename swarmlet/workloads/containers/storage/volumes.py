@@ -26,7 +26,7 @@ from swarmlet.workloads.containers.pull_progress import words
 from swarmlet.workloads.containers.stream import EngineStreamError, Feed
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.persistence.contents import Contents
-from swarmlet.workloads.persistence.room import used_below
+from swarmlet.workloads.persistence.eviction import used_below
 from swarmlet.workloads.resources.grants import HostPath
 from swarmlet.workloads.resources.single_files import FileState, User
 

@@ -20,10 +20,10 @@ import pytest
 from swarmlet.cli.admin.workloads import copy
 from swarmlet.cli.output import replicas
 from swarmlet.cli.render import Renderer
-from swarmlet.client import copy_in
+from swarmlet.client.streams import copy_in
 from swarmlet.errors import Exit, SwarmletError
-from swarmlet.model import parts
-from swarmlet.model.parts import Part
+from swarmlet.model import exec_frames
+from swarmlet.model.exec_frames import Part
 from swarmlet.model.requests import FilesRequest
 from swarmlet.model.workload import Kind
 from swarmlet.workloads.file_copy import commands
@@ -111,13 +111,13 @@ class Replica(FakeApi):
             feeding.start()
             with contextlib.suppress(OSError):
                 for kind, pipe in ((Part.OUTPUT, process.stdout), (Part.ERRORS, process.stderr)):
-                    while pipe and (data := pipe.read(parts.MOST)):
-                        line.sendall(parts.packed(kind, data))
-                line.sendall(parts.packed_exit(process.wait()))
+                    while pipe and (data := pipe.read(exec_frames.MOST)):
+                        line.sendall(exec_frames.packed(kind, data))
+                line.sendall(exec_frames.packed_exit(process.wait()))
             feeding.join()
 
     def _feed(self, line: socket.socket, pipe: IO[bytes]) -> None:
-        reader = parts.Parts()
+        reader = exec_frames.Parts()
         with contextlib.suppress(OSError), pipe:
             while received := line.recv(65536):
                 for _, data in reader.feed(received):

@@ -13,7 +13,7 @@ import yaml
 
 from swarmlet.cli.cluster import main
 from swarmlet.coordinator.api.server import served
-from swarmlet.model.places import admin_socket
+from swarmlet.model.coordinator_paths import admin_socket
 from tests.unit.coordinator.api.test_https_port import outside
 
 OTHERS = {

@@ -19,7 +19,7 @@ from swarmlet.coordinator.api.routes import ROUTES, SAFE, Route
 from swarmlet.coordinator.content import Content
 from swarmlet.coordinator.control.access.roles import Role, role_of
 from swarmlet.coordinator.control.context import Services
-from swarmlet.coordinator.http import visitors
+from swarmlet.coordinator.http import connection_origins
 from swarmlet.coordinator.http.call import Nothing
 from swarmlet.coordinator.joining.pairing import PairingService
 from swarmlet.coordinator.joining.pairings import Pairings
@@ -34,7 +34,7 @@ from swarmlet.coordinator.updating.own_program import OwnProgram
 from swarmlet.errors import StateError, error
 from swarmlet.link.messages import MeshMeasured
 from swarmlet.model.health import Reading
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.model.membership import NodeState
 from swarmlet.model.mesh import MeshView
 from swarmlet.model.views import API_VERSION, ClusterView, MintedView
@@ -346,7 +346,7 @@ def named(route: Route, name: str) -> str:
 @pytest.mark.parametrize("role", Role)
 @pytest.mark.parametrize("route", ROUTES, ids=lambda route: f"{route.method} {route.path}")
 async def test_each_role_gets_its_routes_and_no_other(tmp_path, monkeypatch, route, role) -> None:
-    monkeypatch.setattr(visitors, "role_of", lambda _uid, _own: role)
+    monkeypatch.setattr(connection_origins, "role_of", lambda _uid, _own: role)
     path = named(route, "nothing")
     async with api(tmp_path) as client:
         status, body = await client.ask(route.method, path)
@@ -514,7 +514,7 @@ async def test_the_values_of_an_environment_are_for_the_nodes_and_for_an_adminis
         assert one["spec"]["env"] == env
         _, listed = await client.ask("GET", "/v1/workloads")
         assert listed["items"][0]["spec"]["env"] == names
-        monkeypatch.setattr(visitors, "role_of", lambda _uid, _own: Role.OPERATOR)
+        monkeypatch.setattr(connection_origins, "role_of", lambda _uid, _own: Role.OPERATOR)
         _, one = await client.ask("GET", "/v1/workloads/work")
         assert one["spec"]["env"] == names
         _, stopped = await client.ask("POST", "/v1/workloads/work/stop")
@@ -909,7 +909,7 @@ async def test_a_socket_left_by_a_killed_coordinator_is_replaced_and_a_file_is_n
 async def test_a_workload_of_the_coordinators_own_user_may_do_nothing(tmp_path, monkeypatch) -> None:
     """An agent that is not root runs workloads as its own user, who may run the coordinator too."""
     workload = Caller(4242, os.geteuid(), confined=True)
-    monkeypatch.setattr(visitors, "judge", lambda _connection: workload)
+    monkeypatch.setattr(connection_origins, "judge", lambda _connection: workload)
     async with api(tmp_path) as client:
         for route in ROUTES:
             path = named(route, "x")

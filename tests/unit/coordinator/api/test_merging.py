@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swarmlet.coordinator.control.logs.workload_lines import Merge
-from swarmlet.model.lines import Line, LineKind
+from swarmlet.model.log_lines import Line, LineKind
 
 
 def line(at_ms: int, text: bytes = b"") -> Line:

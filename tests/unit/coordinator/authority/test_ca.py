@@ -20,9 +20,9 @@ from hypothesis import strategies as st
 from swarmlet import _native
 from swarmlet.coordinator.authority import ca
 from swarmlet.coordinator.authority.ca import Authority, BadCsrError, Role, check_csr
+from swarmlet.coordinator.authority.certificate_template import Leaf
 from swarmlet.coordinator.authority.files import AuthorityFiles
-from swarmlet.coordinator.authority.stamp import Leaf
-from swarmlet.coordinator.sealing.armour import SealError
+from swarmlet.coordinator.sealing.authority_format import SealError
 from swarmlet.errors import SwarmletError
 from tests.fakes.requests_for_certificates import asking_for_more, not_to_be_read
 

@@ -14,7 +14,7 @@ from swarmlet.coordinator.backups.restore import restore_backup
 from swarmlet.coordinator.sealing.environment import close
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.errors import SwarmletError
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 from tests.fakes.history import Bench, submit
 
 
@@ -25,7 +25,7 @@ def directory(tmp_path: Path) -> Path:
 
 
 def hold_something_sealed(directory: Path) -> None:
-    bench = Bench(directory / places.DATABASE)
+    bench = Bench(directory / coordinator_paths.DATABASE)
     bench.do(submit(closed=close(Keys.open(directory).data, "w", {"KEY": "value"})))
     bench.close()
 
@@ -39,27 +39,27 @@ def backed_up(directory: Path) -> str:
 
 
 def test_a_cluster_of_an_earlier_version_gets_a_key_for_its_data_once(directory: Path) -> None:
-    (directory / places.DATA_KEYS).unlink()
+    (directory / coordinator_paths.DATA_KEYS).unlink()
     closed = Keys.open(directory).data.seal(b"x")
-    assert (directory / places.DATA_KEYS).stat().st_mode & 0o777 == 0o600
+    assert (directory / coordinator_paths.DATA_KEYS).stat().st_mode & 0o777 == 0o600
     assert Keys.open(directory).data.unseal(closed) == b"x"
 
 
 def test_a_missing_key_is_not_made_anew_where_something_is_sealed(directory: Path) -> None:
     hold_something_sealed(directory)
-    (directory / places.DATA_KEYS).unlink()
+    (directory / coordinator_paths.DATA_KEYS).unlink()
     with pytest.raises(SwarmletError) as caught:
         Keys.open(directory)
     assert caught.value.code == "SWL-612"
-    assert places.DATA_KEYS in caught.value.what
-    assert f"{directory / places.DATA_KEYS} is missing" in backed_up(directory)
+    assert coordinator_paths.DATA_KEYS in caught.value.what
+    assert f"{directory / coordinator_paths.DATA_KEYS} is missing" in backed_up(directory)
 
 
 def test_the_key_of_another_cluster_is_no_backup(directory: Path) -> None:
     hold_something_sealed(directory)
     kek = (directory / "secrets/kek").read_bytes()
-    (directory / places.DATA_KEYS).write_text(DataKeys.new().to_text(kek))
-    assert f"{directory / places.DATA_KEYS} is of another cluster" in backed_up(directory)
+    (directory / coordinator_paths.DATA_KEYS).write_text(DataKeys.new().to_text(kek))
+    assert f"{directory / coordinator_paths.DATA_KEYS} is of another cluster" in backed_up(directory)
 
 
 def test_a_key_that_is_turned_while_a_backup_is_made_is_in_it(directory: Path, tmp_path: Path) -> None:
@@ -67,7 +67,7 @@ def test_a_key_that_is_turned_while_a_backup_is_made_is_in_it(directory: Path, t
 
     def passphrase() -> bytes:  # somebody types it, and meanwhile the cluster goes on
         keys.data.turn(keys.files.keep_data_keys)
-        bench = Bench(directory / places.DATABASE)
+        bench = Bench(directory / coordinator_paths.DATABASE)
         bench.do(submit(closed=close(keys.data, "w", {"KEY": "value"})))
         bench.close()
         return b"correct horse"

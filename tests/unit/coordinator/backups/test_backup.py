@@ -19,14 +19,14 @@ import pytest
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.authority.bootstrap import init_cluster
 from swarmlet.coordinator.authority.keys import Keys
-from swarmlet.coordinator.backups import form
+from swarmlet.coordinator.backups import archive_format
 from swarmlet.coordinator.backups.backup import BackupOptions, stream_backup, write_backup
 from swarmlet.coordinator.backups.restore import restore_backup
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.connection import open_reader
 from swarmlet.errors import SwarmletError
-from swarmlet.model import places
+from swarmlet.model import coordinator_paths
 
 PASSPHRASE = b"correct horse"
 ROOT = Path(__file__).parents[4]
@@ -60,7 +60,12 @@ def test_a_backup_is_an_archive_that_usual_tools_check_and_that_holds_no_open_ke
     assert sorted(one.name for one in tmp_path.iterdir()) == ["backup.tar", "cluster"]
     place = tmp_path / "unpacked"
     with tarfile.open(file) as archive:
-        assert archive.getnames() == [form.MANIFEST, form.SUMS, form.KEYS, form.DATABASE]
+        assert archive.getnames() == [
+            archive_format.MANIFEST,
+            archive_format.SUMS,
+            archive_format.KEYS,
+            archive_format.DATABASE,
+        ]
         archive.extractall(place, filter="data")
     subprocess.run(["sha256sum", "-c", "SHA256SUMS"], cwd=place, check=True, capture_output=True)
     data = file.read_bytes()
@@ -75,14 +80,14 @@ def test_a_backup_of_a_cluster_that_an_earlier_version_ran_holds_no_open_environ
     before = {path: path.read_bytes() for path in old.rglob("*") if path.is_file()}
     file = tmp_path / "backup.tar"
     write_backup(options(old), str(file))
-    assert b'"GREETING":"hello"' in before[old / form.DATABASE]
+    assert b'"GREETING":"hello"' in before[old / archive_format.DATABASE]
     assert b"hello" not in file.read_bytes()
     kept = {path: path.read_bytes() for path in before}
     assert kept == before  # whoever runs the earlier version can go on
-    assert not (old / places.DATA_KEYS).exists()
+    assert not (old / coordinator_paths.DATA_KEYS).exists()
     restore_backup(str(file), tmp_path / "new", lambda: PASSPHRASE)
     keys = Keys.open(tmp_path / "new").data
-    with contextlib.closing(open_reader(tmp_path / "new" / form.DATABASE)) as db:
+    with contextlib.closing(open_reader(tmp_path / "new" / archive_format.DATABASE)) as db:
         envs = {row.spec.name: whole_spec(keys, row).env for row in queries.workloads(db)}
     assert envs["always-sleep"] == {"GREETING": "hello"}
 
@@ -92,7 +97,12 @@ def test_what_is_written_to_a_pipe_is_what_is_written_to_a_file(cluster: Path) -
     stream_backup(options(cluster), out)
     out.seek(0)
     with tarfile.open(fileobj=out) as archive:
-        assert archive.getnames() == [form.MANIFEST, form.SUMS, form.KEYS, form.DATABASE]
+        assert archive.getnames() == [
+            archive_format.MANIFEST,
+            archive_format.SUMS,
+            archive_format.KEYS,
+            archive_format.DATABASE,
+        ]
 
 
 def test_a_pipe_that_breaks_is_not_spoken_of_as_a_file(cluster: Path) -> None:
@@ -126,7 +136,7 @@ def test_writes_without_a_pause_neither_end_up_half_in_it_nor_hold_it_up(
     cluster: Path, tmp_path: Path
 ) -> None:
     """Each transaction writes two rows: a copy of one moment holds as many of the one as of the other."""
-    database = cluster / form.DATABASE
+    database = cluster / archive_format.DATABASE
     with sqlite3.connect(database) as db:
         db.execute("CREATE TABLE one (at INTEGER)")
         db.execute("CREATE TABLE two (at INTEGER, filler BLOB)")
@@ -154,8 +164,8 @@ def test_writes_without_a_pause_neither_end_up_half_in_it_nor_hold_it_up(
     counts = []
     for number in range(5):
         with tarfile.open(tmp_path / f"{number}.tar") as archive:
-            archive.extract(form.DATABASE, tmp_path / str(number), filter="data")
-        db = sqlite3.connect(tmp_path / str(number) / form.DATABASE)
+            archive.extract(archive_format.DATABASE, tmp_path / str(number), filter="data")
+        db = sqlite3.connect(tmp_path / str(number) / archive_format.DATABASE)
         counts.append(db.execute("SELECT (SELECT count(*) FROM one), (SELECT count(*) FROM two)").fetchone())
         db.close()
     assert all(one == two for one, two in counts)
@@ -186,7 +196,7 @@ def test_a_link_to_the_newest_backup_stays_a_link(cluster: Path, tmp_path: Path)
 def test_what_a_killed_backup_left_is_no_hindrance(cluster: Path, tmp_path: Path) -> None:
     left = tmp_path / "backup.tar.new"
     left.mkdir()
-    for name in ("backup.tar", form.DATABASE):
+    for name in ("backup.tar", archive_format.DATABASE):
         (left / name).write_bytes(bytes(100))
     write_backup(options(cluster), str(tmp_path / "backup.tar"))
     assert not left.exists()

@@ -23,7 +23,7 @@ from hypothesis import strategies as st
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.authority.bootstrap import init_cluster
 from swarmlet.coordinator.authority.keys import Keys
-from swarmlet.coordinator.backups import form
+from swarmlet.coordinator.backups import archive_format
 from swarmlet.coordinator.backups.backup import BackupOptions, write_backup
 from swarmlet.coordinator.backups.restore import restore_backup
 from swarmlet.coordinator.host import lock
@@ -54,7 +54,7 @@ def push(cluster: Path, *layers: bytes) -> list[str]:
     for digest, layer in zip(digests, layers, strict=True):
         (cluster / "content" / digest).write_bytes(layer)
     sizes = json.dumps({digest: len(layer) for digest, layer in zip(digests, layers, strict=True)})
-    with contextlib.closing(sqlite3.connect(cluster / form.DATABASE)) as db, db:
+    with contextlib.closing(sqlite3.connect(cluster / archive_format.DATABASE)) as db, db:
         image = ("web", digests[0], len(layers[0]), "[]", sizes, 0, "uid:0", 1)
         db.execute("INSERT INTO image VALUES (?, ?, ?, ?, ?, ?, ?, ?)", image)
     return digests
@@ -77,7 +77,7 @@ def tree(directory: Path) -> dict[str, bytes]:
     return {
         str(path.relative_to(directory)): path.read_bytes()
         for path in directory.rglob("*")
-        if path.is_file() and not path.name.startswith(("coordinator.lock", form.DATABASE))
+        if path.is_file() and not path.name.startswith(("coordinator.lock", archive_format.DATABASE))
     }
 
 
@@ -100,15 +100,15 @@ def of_another(_: bytes) -> bytes:
 
 
 def newer(_: bytes) -> bytes:
-    return form.whole(form.MANIFEST, b'{"format": 3, "version": "9.1", "parts": []}', 0)
+    return archive_format.whole(archive_format.MANIFEST, b'{"format": 3, "version": "9.1", "parts": []}', 0)
 
 
 def with_more(whole: bytes) -> bytes:
-    return whole[:-1024] + form.whole("../../etc/passwd", b"x", 0) + bytes(1024)
+    return whole[:-1024] + archive_format.whole("../../etc/passwd", b"x", 0) + bytes(1024)
 
 
 def huge(whole: bytes) -> bytes:
-    return form.header(form.MANIFEST, 1 << 40, 0) + whole[512:]
+    return archive_format.header(archive_format.MANIFEST, 1 << 40, 0) + whole[512:]
 
 
 BAD: dict[str, tuple[Callable[[bytes], bytes], str, str]] = {
@@ -164,25 +164,27 @@ def test_a_changed_digest_of_the_database_is_no_wrong_passphrase(backup: Path, t
 
 
 def test_one_changed_byte_of_a_header_is_found(backup: Path) -> None:
-    block = backup.read_bytes()[: form.BLOCK]
-    for at in range(form.BLOCK):
+    block = backup.read_bytes()[: archive_format.BLOCK]
+    for at in range(archive_format.BLOCK):
         changed = bytearray(block)
         changed[at] ^= 1
-        with pytest.raises(form.UnusableError):
-            form.read_header(bytes(changed), form.MANIFEST)
+        with pytest.raises(archive_format.UnusableError):
+            archive_format.read_header(bytes(changed), archive_format.MANIFEST)
 
 
 def test_one_changed_byte_of_the_sums_is_found() -> None:
-    sums = form.write_sums(dict.fromkeys((form.MANIFEST, form.DATABASE, form.KEYS), "0a" * 32))
-    assert len(form.read_sums(sums)) == 3
+    sums = archive_format.write_sums(
+        dict.fromkeys((archive_format.MANIFEST, archive_format.DATABASE, archive_format.KEYS), "0a" * 32)
+    )
+    assert len(archive_format.read_sums(sums)) == 3
     for at in range(len(sums)):
         for other in set(range(256)) - {sums[at]}:
             changed = sums[:at] + bytes((other,)) + sums[at + 1 :]
             try:
-                digests = form.read_sums(changed)
-            except form.UnusableError:
+                digests = archive_format.read_sums(changed)
+            except archive_format.UnusableError:
                 continue
-            assert form.write_sums(digests) == changed, "a digest that no file has"
+            assert archive_format.write_sums(digests) == changed, "a digest that no file has"
 
 
 def test_a_manifest_that_is_no_text_is_found(backup: Path, tmp_path: Path) -> None:
@@ -214,7 +216,7 @@ def test_a_directory_with_a_cluster_is_left_alone_and_the_next_command_moves_it(
 def test_a_link_to_a_directory_that_was_moved_away_leads_to_the_new_one(backup: Path, tmp_path: Path) -> None:
     (tmp_path / "link").symlink_to(tmp_path / "private")
     restore(backup, tmp_path / "link")
-    assert (tmp_path / "private" / form.DATABASE).exists()
+    assert (tmp_path / "private" / archive_format.DATABASE).exists()
     assert (tmp_path / "link").is_symlink()
 
 
@@ -254,7 +256,7 @@ def test_a_restore_that_was_killed_at_any_move_is_no_cluster_and_the_next_one_wo
         if done.returncode == 0:
             break
         assert done.returncode == 9
-        assert not (place / form.DATABASE).exists()
+        assert not (place / archive_format.DATABASE).exists()
         restore(backup, place)
         assert Keys.open(place).authority.cluster_id
         assert not list(place.glob("restore.*"))

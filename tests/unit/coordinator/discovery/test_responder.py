@@ -8,10 +8,10 @@ import pytest
 
 from swarmlet.coordinator.discovery.responder import ALTOGETHER, PER_SOURCE, SOURCES, Answerer
 from swarmlet.link.datagrams import Datagram
-from swarmlet.model import inquiry
+from swarmlet.model import discovery_datagrams
+from swarmlet.model.address_scope import Route
 from swarmlet.model.announcement import Announcement
-from swarmlet.model.inquiry import Question
-from swarmlet.model.nearness import Route
+from swarmlet.model.discovery_datagrams import Question
 
 NUMBER = bytes(range(16))
 WHAT = Announcement(
@@ -24,13 +24,15 @@ WHAT = Announcement(
 )
 NETWORK, MASK = (int.from_bytes(bytes(part), sys.byteorder) for part in ((10, 77, 0, 0), (255, 255, 0, 0)))
 NEAR = (Route("eth0", NETWORK, MASK),)
-ASKED = Datagram(inquiry.write_question(Question(NUMBER)), "10.77.0.9", 40_000, "eth0", 2, 255, "10.77.0.1")
+ASKED = Datagram(
+    discovery_datagrams.write_question(Question(NUMBER)), "10.77.0.9", 40_000, "eth0", 2, 255, "10.77.0.1"
+)
 ANY = "0.0.0.0"  # noqa: S104 - compared, not bound
 
 
 def told(came, bind=ANY, now=0.0, answerer=None):
     data = (answerer or Answerer(bind)).answer(came, WHAT, NEAR, now)
-    return None if data is None else inquiry.read_answer(data, NUMBER)
+    return None if data is None else discovery_datagrams.read_answer(data, NUMBER)
 
 
 def test_a_neighbour_is_told_where_the_cluster_is():
@@ -41,8 +43,8 @@ def test_a_neighbour_is_told_where_the_cluster_is():
     ("change", "reason"),
     [
         ({"data": b"junk"}, "junk"),
-        ({"data": bytes(inquiry.LENGTH)}, "junk"),
-        ({"data": inquiry.write_question(Question(NUMBER, "ee" * 16))}, "for_others"),
+        ({"data": bytes(discovery_datagrams.LENGTH)}, "junk"),
+        ({"data": discovery_datagrams.write_question(Question(NUMBER, "ee" * 16))}, "for_others"),
         ({"hops": 254}, "routed"),
         ({"hops": 0}, "routed"),
         ({"host": "10.78.0.9"}, "off_link"),
@@ -59,7 +61,10 @@ def test_everybody_else_is_told_nothing_and_counted(change, reason):
 
 
 def test_who_looks_for_this_cluster_is_told():
-    assert told(ASKED._replace(data=inquiry.write_question(Question(NUMBER, WHAT.cluster_id)))) == WHAT
+    assert (
+        told(ASKED._replace(data=discovery_datagrams.write_question(Question(NUMBER, WHAT.cluster_id))))
+        == WHAT
+    )
 
 
 @pytest.mark.parametrize(

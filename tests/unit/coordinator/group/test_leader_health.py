@@ -21,7 +21,7 @@ from swarmlet.coordinator.group.leader_health import (
     cluster_time,
     handover,
 )
-from swarmlet.coordinator.nodes.attendance import NodeCounts, devices_among
+from swarmlet.coordinator.nodes.heard_nodes import NodeCounts, devices_among
 from swarmlet.model.membership import NodeState
 
 WELL = Report(wall_ms=1)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swarmlet.coordinator.peers.places import CoordinatorAddresses, moved, still_there
+from swarmlet.coordinator.peers.addresses import CoordinatorAddresses, moved, still_there
 from swarmlet.model.address import Address
 from swarmlet.model.coordinators import CoordinatorRecord
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from swarmlet.coordinator.kube.streams.logs import Formatter
-from swarmlet.model.lines import Line, LineKind, beginning_of
+from swarmlet.model.log_lines import Line, LineKind, beginning_of
 
 LINES = [
     (LineKind.NOTE, beginning_of("init")),

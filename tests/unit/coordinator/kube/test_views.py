@@ -17,7 +17,7 @@ from swarmlet.model.runs import Ran
 from swarmlet.model.steps import title_of
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import AssignmentState
-from swarmlet.workloads.endings import Exit, describe
+from swarmlet.workloads.exit_reasons import Exit, describe
 from tests.fakes.records import profile
 from tests.unit.coordinator.kube.test_reads import APPS, PODS, Api, served
 from tests.unit.coordinator.kube.writes.test_handlers import Kube, kube_api, thing, workload

@@ -33,7 +33,7 @@ from swarmlet.coordinator.store.work_commands import (
 from swarmlet.errors import error
 from swarmlet.link import messages as m
 from swarmlet.link import stream_messages
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.model.membership import NodeState
 from swarmlet.model.workload import AssignmentState, Observation
 from swarmlet.tokens.check import portless

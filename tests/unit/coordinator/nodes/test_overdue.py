@@ -21,7 +21,7 @@ from swarmlet.coordinator.nodes.session import Phase
 from swarmlet.coordinator.store.commands import RenewCertificate
 from swarmlet.coordinator.store.work_commands import StopWorkload, SubmitWorkload
 from swarmlet.link import messages as m
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.model.membership import NodeState
 from swarmlet.model.workload import AssignmentState, Observation
 from tests.fakes.coordinator import inside

@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from swarmlet.coordinator.nodes.brake import SETTLE_S, WINDOW_S, Brake
 from swarmlet.coordinator.nodes.node_states import AT_ONCE, NodeStates
+from swarmlet.coordinator.nodes.reassignment_hold import SETTLE_S, WINDOW_S, Brake
 from swarmlet.model.membership import NodeState, may_follow
 from tests.fakes.records import node
 

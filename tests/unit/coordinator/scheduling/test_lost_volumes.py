@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from swarmlet.coordinator.nodes.volume_records import greeted, volumes_command
-from swarmlet.coordinator.state.losses import losses, outdated_with
+from swarmlet.coordinator.state.lost_volumes import losses, outdated_with
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.link.messages import Hello
 from swarmlet.model import features

@@ -7,7 +7,7 @@ import datetime as dt
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.coordinator.host import zones
+from swarmlet.coordinator.host import time_zones
 from swarmlet.coordinator.nodes.dispatcher import wanted
 from swarmlet.coordinator.scheduling.planner import Plan, plan
 from swarmlet.coordinator.scheduling.replica_steps import GRACE_S, PlanContext
@@ -190,15 +190,15 @@ def test_a_schedule_runs_to_its_end_and_is_tried_again_as_asked() -> None:
 )
 def test_an_unknown_time_zone_is_refused_with_the_one_that_may_be_meant(name: str, meant: str) -> None:
     with pytest.raises(SwarmletError, match="no time zone") as refused:
-        zones.refuse_unknown([backup(schedule=Schedule("@daily", name)).spec])
+        time_zones.refuse_unknown([backup(schedule=Schedule("@daily", name)).spec])
     assert str(refused.value.fields["hint"]).startswith(f"--timezone {meant}")
-    zones.refuse_unknown([backup().spec, backup(schedule=Schedule("@daily")).spec])
+    time_zones.refuse_unknown([backup().spec, backup(schedule=Schedule("@daily")).spec])
 
 
 def test_a_machine_without_a_list_of_time_zones_knows_utc_alone(monkeypatch: pytest.MonkeyPatch) -> None:
     import zoneinfo  # noqa: PLC0415 - what is looked through here
 
-    monkeypatch.setattr(zones, "_offset", lambda _name, _at: None)
+    monkeypatch.setattr(time_zones, "_offset", lambda _name, _at: None)
     monkeypatch.setattr(zoneinfo, "available_timezones", set)
-    assert zones.unknown("UTC") is None
-    assert "no list of time zones" in (zones.unknown("Europe/Berlin") or ("",))[0]
+    assert time_zones.unknown("UTC") is None
+    assert "no list of time zones" in (time_zones.unknown("Europe/Berlin") or ("",))[0]

@@ -18,7 +18,7 @@ from swarmlet.model.volumes import key_of
 from swarmlet.model.workload import AssignmentState
 from tests.fakes.judging import apply
 from tests.fakes.records import assignment
-from tests.unit.coordinator.scheduling.test_together import cluster, host, service
+from tests.unit.coordinator.scheduling.test_colocation import cluster, host, service
 
 WEB = service("web", replicas=2)
 SIDE = service("side", replicas=2, together=Together(("side",), sidecar_of="web"))

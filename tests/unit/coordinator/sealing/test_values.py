@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from swarmlet.coordinator.sealing import environment
-from swarmlet.coordinator.sealing.armour import SealError
+from swarmlet.coordinator.sealing.authority_format import SealError
 from swarmlet.coordinator.sealing.values import MOST, DataKeys
 from tests.fakes.records import spec, workload
 

@@ -14,7 +14,7 @@ from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.apply.dispatch import decode
-from swarmlet.coordinator.store.unsealed import as_written, holds_sealed, open_sealed
+from swarmlet.coordinator.store.encryption_migration import as_written, holds_sealed, open_sealed
 from swarmlet.errors import SwarmletError
 from tests.fakes.history import Bench, dump, init, submit
 

@@ -18,7 +18,7 @@ from swarmlet.workloads.containers.driver import ContainerDriver
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.storage.volumes import sizes_of
 from swarmlet.workloads.driver_protocol import Job, Node, NotYetError
-from swarmlet.workloads.endings import describe
+from swarmlet.workloads.exit_reasons import describe
 from swarmlet.workloads.logs.output import LogBuffer
 from tests.fakes.engines import Answer, FakeEngine, fake_engine, refusal
 from tests.fakes.waiting import until

@@ -19,13 +19,20 @@ from swarmlet.model.spec import (
     Isolation,
     Network,
     Port,
-    Transport,
+    PortProtocol,
     Ulimit,
 )
 from swarmlet.model.workload import Kind, OnPartition, Resources, RestartPolicy, WorkloadSpec
 from swarmlet.workloads.containers import features, identity, request
 from swarmlet.workloads.containers.end_watcher import _container_of
-from swarmlet.workloads.containers.images.places import Folder, Image, Places, as_asked, unseen, with_root
+from swarmlet.workloads.containers.images.user_and_paths import (
+    Folder,
+    Image,
+    Places,
+    as_asked,
+    unseen,
+    with_root,
+)
 from swarmlet.workloads.containers.stream import EngineStreamError, open_stream, read_output
 from swarmlet.workloads.driver_protocol import Job, Node, bad_environment, is_safe_name, variables
 from swarmlet.workloads.resources.grants import Grant, HostPath
@@ -273,7 +280,7 @@ def test_only_an_engine_whose_containers_are_not_reached_forwards_their_ports_an
 ):
     def opened(facts: features.EngineFeatures, **more: Any) -> Any:
         check, ports = HealthCheck(http="/", port=81), (Port(82, host=8082),)
-        published = (Port(53, protocol=Transport.UDP), Port(80), Port(82))
+        published = (Port(53, protocol=PortProtocol.UDP), Port(80), Port(82))
         plain = assignment(image="img", port=80, health=check, ports=ports, **more)
         job = Job(msgspec.structs.replace(plain, published=published), Resources())
         return request.create_body(job, NODE, facts, unseen(""))["HostConfig"]["PortBindings"]

@@ -10,7 +10,7 @@ from swarmlet.errors import error
 from swarmlet.model.spec import HealthCheck, ReadyCheck
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.driver_protocol import Job
-from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.health.checker import check_once, watch
 from swarmlet.workloads.logs.output import LogBuffer
 from tests.fakes.drivers import FakeRun

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swarmlet.model.spec import HealthCheck
-from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.health import rules
 from swarmlet.workloads.health.rules import Health, judged, pause_s, reason_to_give_up
 

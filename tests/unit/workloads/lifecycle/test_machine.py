@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from swarmlet.model.spec import Mode
 from swarmlet.model.workload import AssignmentState as State
 from swarmlet.model.workload import OnPartition, RestartPolicy
-from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import machine, restarts, transitions
 from swarmlet.workloads.lifecycle.machine import IllegalTransitionError, recover, step

@@ -7,13 +7,13 @@ import random
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.coordinator.host import zones
+from swarmlet.coordinator.host import time_zones
 from swarmlet.model.cron import next_run
 from swarmlet.model.runs import MOST_RUNS, Ran, last_runs
 from swarmlet.model.spec import Overlap, Schedule
 from swarmlet.model.workload import Assignment, OnPartition
 from swarmlet.model.workload import AssignmentState as State
-from swarmlet.workloads.endings import Exit
+from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import reconcile as rc
 from swarmlet.workloads.lifecycle import schedule_runs
@@ -299,7 +299,7 @@ def test_in_a_year_every_run_happens_once(
     text: str, most_s: float, seeds: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(schedule_runs, "LOOK_S", most_s)
-    schedule = Schedule(text, "Europe/Berlin", shifts=zones._shifts("Europe/Berlin", 2026), since=BEGAN)
+    schedule = Schedule(text, "Europe/Berlin", shifts=time_zones._shifts("Europe/Berlin", 2026), since=BEGAN)
     for seed in range(seeds):
         print(f"seed {seed}")
         device = Device(schedule, seed)

@@ -9,7 +9,7 @@ from contextlib import aclosing
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.model.lines import LONGEST, Joiner, Line, LineKind, Range, Reader, Seen
+from swarmlet.model.log_lines import LONGEST, Joiner, Line, LineKind, Range, Reader, Seen
 from swarmlet.workloads.logs.line_reader import LineReader, read_lines
 from swarmlet.workloads.logs.output import STDERR, STDOUT, Changes, LogBuffer
 

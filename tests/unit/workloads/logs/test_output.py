@@ -7,7 +7,7 @@ import asyncio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.model.lines import Range
+from swarmlet.model.log_lines import Range
 from swarmlet.workloads.logs.line_reader import read_text
 from swarmlet.workloads.logs.output import KILLED, STDERR, STDOUT, LogBuffer, LogBuffers
 

@@ -18,7 +18,7 @@ from swarmlet.model.workload import AssignmentState
 from swarmlet.workloads.lifecycle.replica import Ending, Phase
 from swarmlet.workloads.persistence.journal import MAGIC, Journal, JournalState
 from swarmlet.workloads.persistence.reserve import Reserve
-from swarmlet.workloads.persistence.sealed import Sealed
+from swarmlet.workloads.persistence.sealed_secrets import Sealed
 from tests.unit.workloads.samples import replica
 
 STATE = JournalState(
@@ -111,7 +111,7 @@ _WRITER = """
 import sys
 from msgspec.structs import replace
 from swarmlet.workloads.persistence.journal import Journal, JournalState
-from swarmlet.workloads.persistence.sealed import Sealed
+from swarmlet.workloads.persistence.sealed_secrets import Sealed
 from tests.unit.workloads.samples import replica
 from pathlib import Path
 journal = Journal(sys.argv[1], Sealed(Path(sys.argv[1]).parent / "secrets", lambda: None).key)

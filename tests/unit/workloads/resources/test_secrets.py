@@ -23,7 +23,7 @@ from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.spec import Secret
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.driver_protocol import Job, Node, NotYetError
-from swarmlet.workloads.persistence import sealed
+from swarmlet.workloads.persistence import sealed_secrets
 from swarmlet.workloads.resources import secrets
 from tests.unit.workloads.samples import assignment
 
@@ -45,7 +45,7 @@ class Cluster:
 
     def start(self) -> None:
         """Begin as an agent does after a reboot."""
-        self.sealed = sealed.Sealed(self.directory / "secrets", self.changed)
+        self.sealed = sealed_secrets.Sealed(self.directory / "secrets", self.changed)
         self.sealed.needed = lambda: self.needed
         self.provider = secrets.Secrets(self.sealed, self.node)
 
@@ -135,7 +135,7 @@ async def test_what_a_killed_agent_left_goes_with_the_next_end(cluster: Cluster)
 async def test_a_start_without_the_coordinator_is_tried_again_later(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sealed, "PATIENCE_S", 0.01)
+    monkeypatch.setattr(sealed_secrets, "PATIENCE_S", 0.01)
     cluster.answers = False
     with pytest.raises(NotYetError, match="SWL-544: the secret password is not on the node yet"):
         await cluster.provider.grant(cluster.job())
@@ -231,7 +231,7 @@ async def test_replicas_that_start_together_store_their_secret_in_turn(cluster: 
         with contextlib.suppress(threading.BrokenBarrierError):
             both.wait(0.2)
 
-    monkeypatch.setattr(sealed.os, "fsync", fsync)
+    monkeypatch.setattr(sealed_secrets.os, "fsync", fsync)
     cluster.answers = False
     starts = asyncio.gather(cluster.sealed.get(ONE), cluster.sealed.get(ONE))
     await asyncio.sleep(0.1)

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.client import copy_in
-from swarmlet.client.copy_out import Remarks, fetch
+from swarmlet.client.streams import copy_in
+from swarmlet.client.streams.copy_out import Remarks, fetch
 from swarmlet.errors import SwarmletError, error
 
 

@@ -7,7 +7,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments.differences import differences
-from swarmlet.coordinator.host import zones
+from swarmlet.coordinator.host import time_zones
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.scheduling.updates.copies import Now
@@ -156,7 +156,7 @@ def test_a_window_that_cannot_be_is_refused(given, said: str) -> None:
 def test_a_zone_that_there_is_not_is_refused_with_the_one_that_may_be_meant() -> None:
     wrong = spec(update=UpdatePolicy(window=Window("02:00-05:00", "Europe/Berln")))
     with pytest.raises(SwarmletError, match=r"update\.zone") as refused:
-        zones.refuse_unknown([wrong])
+        time_zones.refuse_unknown([wrong])
     assert "Europe/Berlin" in str(refused.value.fields["hint"])
 
 

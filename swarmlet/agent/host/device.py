@@ -1,0 +1,42 @@
+"""Reads the properties of the device at the agent's start."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from typing import NamedTuple
+
+from swarmlet.agent.host.engine_watch import EngineWatch
+from swarmlet.clock import Clock, ClusterTime, boot_id
+from swarmlet.config.node_settings import Config
+from swarmlet.hardware.engine import find_engine
+from swarmlet.hardware.probe import probe
+from swarmlet.model.profile import Profile
+
+
+class Device(NamedTuple):
+    """The device's profile, the id of this boot, its clocks, and its container engine."""
+
+    profile: Profile
+    boot_id: str
+    clock: Clock
+    cluster_time: ClusterTime
+    engine: EngineWatch
+
+
+async def read_device(config: Config, clock: Clock) -> Device:
+    """Read the profile and the boot id of this device; cluster time is still unknown."""
+
+    def read() -> Device:
+        engine = find_engine(config.docker_host)
+        hardware = probe(
+            node_name=config.node_name,
+            data_dir=config.data_dir,
+            found=engine,
+            listed=config.devices,
+            folders=config.folders,
+        )
+        boot = boot_id() or f"unknown-{random.getrandbits(64):016x}"
+        return Device(hardware, boot, clock, ClusterTime(clock), EngineWatch(config.docker_host, engine))
+
+    return await asyncio.to_thread(read)

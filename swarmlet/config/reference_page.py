@@ -1,0 +1,358 @@
+"""docs/operations.md, made from the tables that the programs use. Pure: ``make docs`` writes the file."""
+# ruff: noqa: E501 - rows of Markdown tables cannot be broken
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from swarmlet.config import cluster_settings, node_settings
+from swarmlet.config.node_settings import Setting
+from swarmlet.config.show import default_text
+from swarmlet.model.classification import NODE_CLASSES, RULES, Rule
+from swarmlet.model.node_conditions import MEANINGS
+
+_AILMENTS = """\
+## What the agent logged
+The agent writes its log lines to standard error, where `docker logs` or `journalctl` shows them. It also keeps the last 128 KB in memory, so that you can
+read them from the coordinator: `stratoswarm nodes logs NODE`, with `--follow`, `--tail`, `--since` and `--timestamps` as for a workload's output. With
+`SWARM_LOG_EXPORT=cluster` the coordinator keeps the lines of that agent for 7 days.
+
+## What ails a node
+
+`stratoswarm nodes ls` shows these words beside a node's state, and `stratoswarm nodes inspect` explains them. On the node `swarmlet health` shows more.
+Work that runs on the node goes on. A service moves only if its new copy may run beside the old one, and does not come back by itself.
+"""
+
+_INTRODUCTION = """\
+# Settings, and what nodes do
+
+`make docs` writes this page from the tables in `swarmlet/config/` and `model/classification.py`: edit those.
+
+You can give every setting in three places. **A flag wins over the environment, the environment over the file, and the
+file over the default.** `swarmlet config show --origin` prints each setting, its value and where it came from. If values are wrong, the program
+lists all of them in one `SWL-401` and does not start.
+
+- **Variables**: an empty variable counts as not set. The program removes one pair of quotation marks, spaces around a value and a comment after it, because
+  `docker run --env-file` keeps them. A path begins with `/` or `~`; `$HOME` and the like do not work.
+- **Misspelled variables**: the program refuses a variable that begins with `SWARM_` and nearly is a setting, and warns of others. It ignores the variables
+  that Kubernetes sets in a pod for a Service named `swarm...`.
+- **The configuration file** is TOML, with one `name = value` a line. The names are those of the variables in small letters, without the prefix. The program refuses
+  unknown names. `--config PATH` names a file; without it the program reads the default file if it exists.
+- **Encodings**: files are UTF-8 or UTF-16 (which Windows calls Unicode), with any line ends.
+- **Sizes** are decimal: a megabyte is 10^6 bytes, a gigabyte 10^9.
+"""
+
+_TOKENS = """\
+## The join token
+
+There is **no variable for a token**, only for the file that holds it: every child process inherits an environment, `/proc` and
+`docker inspect` list it, and programs log it. The agent refuses `SWARM_TOKEN` and the like, and never shows their value. It checks who may use the token's file
+(`SWARM_AUTH_TOKEN_FILE`, `--token-file`, `-` for standard input):
+
+| other users may | the agent |
+|---|---|
+| do nothing | reads it |
+| read it | reads it and warns; Docker and Kubernetes secrets are like this |
+| write it | refuses it (`SWL-113`): whoever can write it chooses the cluster |
+
+You can save the token with text around it: quotation marks, a comment, the whole command, line breaks of a terminal or a mail. If the file holds two tokens, put `#`
+before the one that you do not want; otherwise `SWL-126` names their lines.
+
+The agent follows symbolic links, because Kubernetes' secrets are links. It does not read the file any more when the device has its identity.
+"""
+
+_PLACES = """\
+## Ports
+
+| port | protocol | who listens | when |
+|---|---|---|---|
+| 7946 | TCP | the coordinator: joining, heartbeats, work, logs; the agent for new devices, by HTTPS | always; nodes only connect outwards |
+| 7946 | UDP | the coordinator and each agent, at one address of theirs: members' gossip | unless `STRATOSWARM_GOSSIP_MS=off` |
+| 7946 | UDP, only broadcasts and multicasts | the coordinator: devices on its networks that look for a cluster | unless `STRATOSWARM_ANNOUNCE=false` |
+| 5353 | UDP | the coordinator, and a device while it looks for a cluster: mDNS | likewise |
+| 8080 | TCP | the agent on loopback: `/health`, `/cluster/status`, `/metrics` | always |
+| 9090 | TCP | the agent on loopback: `/metrics` alone | with `SWARM_METRICS_PORT=9090` |
+| 7947 | UDP | several coordinators: a new address of another one, by broadcast | while one of them is missing |
+| 7947 | TCP | the coordinator: people and programs on other machines, over HTTPS | with `STRATOSWARM_API=0.0.0.0` |
+| 7947 | TCP | the coordinator on loopback: logins of this machine's users | after `sudo stratoswarm up --at-boot` |
+| 443 | TCP | the coordinator: the same service as on 7946 | with `STRATOSWARM_SECOND_PORT=443` |
+
+If a default port is taken, the program uses a free one and says which. A port that you chose must be free (`SWL-304`).
+The agent of `stratoswarm up` gives 8080 up to a workload that publishes it or listens on it, unless you chose that port; `swarmlet status` shows
+the new one. A device that joined keeps 8080. That is no obstacle to `8080:80`, which opens at the coordinator's machine.
+In a bridged container you cannot publish port 8080, because the agent listens on loopback inside the container: run
+`docker exec swarmlet /swarmlet health`, or use `--network host`.
+
+## Volumes
+
+| mount | for |
+|---|---|
+| `-v /opt/swarmlet/data:/data` | the node's identity and journal; without it the node must join again with a new token |
+| `-v /opt/swarmlet/config:/config` | `/config/swarmlet.toml` |
+| `-v /var/run/docker.sock:/var/run/docker.sock` | container workloads; without it only process workloads run |
+| `-v /dev/shm:/dev/shm` | secrets for container workloads, which the engine finds there |
+"""
+
+_CONTAINER = """\
+On btrfs a snapshot shares the blocks that are kept for a full disk. If that disk fills up then, a node cannot save its journal or a new certificate, and a
+coordinator stops until there is room: give their data directories a subvolume without snapshots.
+
+## Stored formats
+
+A newer version opens everything that an older one stored. An older version refuses a newer database (`SWL-609`) and a newer backup (`SWL-620`).
+Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call themselves 0.1.0, and `32b09f17` is 0.2.0.
+
+| what | format | since |
+|---|---|---|
+| the cluster's database | 1, 2, 5, 12, 15 | `34040a0`, `c0fc4cf`, `789812e`, `83b5fb21`, `32b09f17` |
+| backup of a cluster | 1 | `83b5fb21` |
+| what coordinators keep together: `group.json`, `group.keys`, `group/` | 1 | `83b5fb21`; an older coordinator refuses the database beside it |
+| API tokens, invitations of people and of coordinators | 1 | `83b5fb21` |
+| what somebody is logged in to: `~/.config/stratoswarm/contexts` | 1 | `83b5fb21` |
+| what a node that votes keeps for the coordinators: `identity/votes` | 1 | `83b5fb21` |
+| a node's identity, its journal, the join token, the control protocol | 1 | `c0fc4cf` |
+| removed nodes that a node knows of: `identity/removals`; its key for secrets: `secrets/key` | 1 | `83b5fb21` |
+| a node's journal while work has an environment: encrypted with `secrets/key` | 2 | `83b5fb21`; an older agent sets it aside and asks the cluster |
+| reserve of a node's journal: `reserve-a`, `reserve-b` | 1 | `83b5fb21`; an older agent does not read them |
+| that a node's cluster removed or replaced it: the empty file `identity/removed` | 1 | `32b09f17`; an older agent does not read it |
+| which restore copied a node's identity, and whether this is the copy: `identity/copied` | 1 | `32b09f17`; an older agent does not read it |
+| why a coordinator ended for good: `ended.json` | 1 | `32b09f17`; an older version does not read it |
+| the volumes that a node knows of: `volumes-known/` | 1 | `32b09f17`; an older agent does not read it |
+| a service of `--at-boot`: its file of settings, and the first comment of its unit or script | 1 | `32b09f17` |
+| updates of a program: `programs/state.json`; the signed description of a program: `FILE.sig` | 1 | `32b09f17`; an older version does not read them |
+| which restore a cluster comes from, which one outranks it, and whether it is a trial: `restores.json` | 1 | `32b09f17`; an older coordinator does not read it |
+| the disks of lent folders: `folders-known/` | 1 | 0.3.0; an older agent does not read it |
+| what was deployed to a file that a service writes to: `deployed` in its volume | 1 | 0.3.0; an older agent gets no such volume |
+| backup of an application's volumes | 1 | `32b09f17`; a newer format is refused (`SWL-574`) |
+| backup of an application's volumes, with holes and extended attributes | 2 | 0.3.0 |
+
+## In a container
+
+The agent starts as root to read the token file, to take over `/data` and to learn the group of the engine's socket. Then it changes to the user in
+`SWARM_RUN_AS` for good. If you take capabilities away from the container, leave it `CHOWN`, `DAC_OVERRIDE`, `SETGID` and `SETUID` for that.
+If you start it with `--user 1234`, `/data` and the token file must belong to that user, and to use the engine's socket the container needs `--group-add`.
+The agent warns at each start, and in `swarmlet status`, if the data directory is not a volume or is in memory.
+
+`swarmlet health` is the image's health check:
+
+| exit | when | would a restart help |
+|---|---|---|
+| 0 | the agent works, or it is starting, joining or cut off from its cluster (*degraded*) | no: it tries again by itself |
+| 1 | a part is failing, or no agent answers within 5 s | perhaps |
+
+If a join fails, the container ends with the exit code of the error, and `--restart unless-stopped` tries again. On `docker stop` the agent leaves containers running, asks
+processes to end and kills them after at most 8 s, so that it ends within Docker's 10 s.
+
+## Container engines
+
+A node runs containers with Docker 17.06 or Podman 4.3, or newer ones. It uses the first socket that its user may use: Docker's, Podman's
+(`systemctl enable --now podman.socket`), then the rootless ones of its own user in `/run/user/UID`. `SWARM_DOCKER_HOST` names another.
+The engine may start after the agent, end, or be updated: the cluster knows it within seconds, and places the work that waits. Once the agent has used an
+engine, it takes another one only after its own restart. `swarmlet status` says why it cannot use one.
+An engine with a newer API than 1.51 (Docker 28.5) is asked in 1.51, or in its oldest if that is newer. `doctor`, the agent's start and `why` say so, and name an
+engine that is too old.
+
+**User**: a container runs as the user of its image. If that is root, or the image names none, it begins as root, as start scripts expect, where the node's owner allows that. Else it runs as the owner of the image's volumes, or as nobody, and keeps that user for as long as it keeps its volumes; `user: root` changes that.
+
+| who allows that | how |
+|---|---|
+| the owner of a new node | `--allow docker`, and not `--allow docker,no-root`; `stratoswarm up`, and not `up --no-root` |
+| the owner of a node that joined before | `stratoswarm nodes grant NODE --allow root` |
+| an engine that runs without root, or maps users | nobody has to |
+
+Root in a container may give files away, change its user, end processes, listen below port 1024, use `chroot` and give rights to programs (`setcap`), all within the container. No program gains rights that the container lacks. With `isolation: strict` nothing begins as root.
+
+**Network**: a container has a network of its own. An owner may allow more, with `--allow` of the token or later: `stratoswarm nodes grant NODE --allow host-network`.
+
+| permission | what a container can do then |
+|---|---|
+| `host-network` | use the device's own network (`network: host`), as home automation needs to find devices. It reaches every port of the device, also those that listen on 127.0.0.1 alone |
+| `net-admin` | change the settings of its own network (`container: {net_admin: true, sysctls: {...}}`), as VPNs do |
+
+**Files**: a container may write wherever its image lets its user, and to `/tmp`. That lies on the disk, is gone with the container, and counts in `SWARM_MAX_STORAGE_GB`; a container that writes more is ended.
+`/run` (8 MB) and `/dev/shm` are in memory, and count as the container's. A container that may not begin as root also owns the directories below `/var` and in its working directory that the image leaves empty.
+
+With `isolation: strict` or `container: {read_only: true}` it may write only to its volumes, `/tmp`, `/run` and those empty directories. All but the volumes are then in memory, and hold 64 MB each.
+
+**Processes**: a container may have 4096 processes and threads, with `isolation: strict` 256, or the number in `container: {pids: 6000}`. It never gets more than a quarter of what the device can have: 8192, or 2048 with 1 GB of memory.
+
+**SELinux**, as on Fedora and RHEL, lets containers open only files with their label. Volumes and secrets get it by themselves. A lent folder needs
+`sudo chcon -R -t container_file_t -l s0 PATH`, which `swarmlet doctor` names; the agent never changes your labels. Lent devices need
+`sudo setsebool -P container_use_devices on`, and an agent in a container `--security-opt label=disable` to use the engine's socket.
+
+If a container fails for lack of rights, `stratoswarm ps` says what helps.
+
+**A 32-bit system on a 64-bit kernel**, such as the 32-bit Raspberry Pi OS on a Pi 4 or 5, runs only 32-bit images (`linux/arm/v7`). `build:` makes those for it, and
+for a container the constraint `arch` means the engine's. `swarmlet doctor` says if a device is one.
+
+**Images**: the cluster gives the node an image that was [pushed](images.md#images-without-a-registry). Any other that it does not have it pulls. If the connection or the registry fails, it tries again after pauses of up to five minutes, and `stratoswarm ps` says why.
+If the registry does not have the image or refuses it, the workload fails at once.
+
+With Podman install `catatonit` too: without it a program may ignore a stop. Containers go on while their engine restarts (Docker with `live-restore`, Podman always), and `stratoswarm logs` shows what they wrote meanwhile.
+"""
+
+_PROCESSES = """\
+## What a process workload gets
+
+| it gets | by | elsewhere |
+|---|---|---|
+| the system and its program to read, its own directory (`$HOME`) to write | Landlock, Linux 5.13 | before that: what its user may read and write |
+| if the agent is root, a user of its own with a name, such as `swarmlet-47365`, which ssh and git need | its own copy of `/etc/passwd` and `/etc/group`, by the mounts of the next row | a record in `/run/userdb`, for systemd 249 or newer with `libnss-systemd`; else the name is only in `$USER` and `$LOGNAME` |
+| its own `/tmp`, `/var/tmp`, `/dev/shm` and terminals, which disappear when it ends | mounts that only it sees, if the agent is root or the kernel lets other users make user namespaces | in most containers, in the units of `deploy/` and `--at-boot`, and on Ubuntu 24.04 if the agent is not root: only `$TMPDIR`, and no locks of Python's `multiprocessing` |
+| the memory that it asked for, or all that the node allows workloads | a control group, for all its processes together | a limit for each process; the agent measures the sum every few seconds, also that of processes and containers, and kills the replica that grew beyond it |
+| the same for processor time | a control group | the agent pauses it for moments after it has used its share (`pauses`) |
+| 256 processes and threads; if it needs more and fails, `inspect` says so | a control group | a limit of its user, if the agent is root |
+| the disk space that the node allows all workloads together | a limit of the kernel for each file; the agent counts all files, more often while they grow fast | |
+
+`enforcement` in `swarmlet profile-hardware` shows which of these a device has. With `landlock-partial` (Linux 5.13 to 6.1) a workload cannot write to files elsewhere, but can empty them.
+Before Linux 5.19, such as on Ubuntu 22.04, a program cannot move a file from one directory to another, not even among its own: it gets `EXDEV`, and `mv` copies.
+The agent's own ports do not answer workloads. If the agent is root and may change the machine's network, a routing rule also keeps the users of its
+workloads from the addresses at which clouds give credentials to their machines (`ip rule` shows it).
+Containers with `isolation: strict` get the network `swarmlet-strict` of their engine, whose bridge `swarmlet0` has the same rule (with Podman 4 or newer, a network each); others use the engine's own bridge and reach those addresses. If the agent is not root, root's files appear as `nobody`'s.
+"""
+
+_CLASSES = """\
+## Node classes
+
+The kind of a device decides its class, or its size if the kind does not say enough. The first row that fits counts.
+`swarmlet profile-hardware` shows the class and the reason. A graphics processor adds `gpu_compute`.
+In a container the container's limits count as the size, except for boards of a known family.
+"""
+
+_PROFILE = """\
+## The hardware profile
+
+`swarmlet profile-hardware` prints what the agent finds out about the device. Unknown values are `null`, never a guess.
+
+| field | meaning |
+|---|---|
+| `node_id` | the node's name: `SWARM_NODE_NAME`, else the host's name, else `swarmlet-KIND-MARK` when that says nothing |
+| `hardware.cpu_model` | the model; of ARM processors the core's name, two of them where there are two kinds |
+| `hardware.cpu_cores` | cores that workloads may use: online, allowed to this process, within its cgroup's quota |
+| `hardware.memory_gb` | memory the kernel has, or the least cgroup limit above this process, rounded down |
+| `hardware.storage_gb` | size of the file system that holds the data directory |
+| `hardware.architecture` | `x86_64`, `arm64`, `armv7`, `armv6`, `x86`, or the kernel's own name; of the program, not the kernel, where they differ |
+| `hardware.device_type` | `raspberry_pi_4`, `jetson_orin_nano`, `laptop`, `desktop`, `server`, `embedded_pc`, `virtual_machine`, the model of another board, `board` when its container hides the model, or `container` when its container hides the hardware or it is a part of a server |
+| `hardware.device_type_reason` | the sign that decided, where the model does not say it: a battery counts for more than what firmware calls a device |
+| `capabilities.gpu_count` | graphics processors and other accelerators that work can use: cards whose driver runs, and a Jetson's; not a processor's own graphics. `gpus` also lists the other cards, with what they lack |
+| `capabilities.network_bandwidth_mbps` | link speed of the interface of the default route; `null` on wireless and virtual ones |
+| `capabilities.battery_powered` | whether it has a battery of its own |
+| `capabilities.thermal_constraints` | where it slows down and how warm it is; of a Raspberry Pi the firmware's 85 degrees |
+| `classification` | the class, what it suits, and the reason |
+| `fingerprint` | SHA-256 over the board's serial numbers, else its makers' Ethernet addresses, else the machine id; tells devices apart, proves nothing |
+| `marks` | hashes of other things that are this device's own (network cards, disks, machine id): makers write one serial number on many boards |
+| `gpus` | the model and memory of each graphics processor, and what it lacks where work cannot use it; only on devices that have some |
+| `container_engine` | what answers on the engine's socket |
+| `old_engine` | true for a member whose engine is too old to be used; only the cluster shows it |
+| `container_architecture` | the architecture of the engine and so of its containers; only where that is not the agent's |
+| `devices` | what the owner lends to workloads (`SWARM_DEVICES`); `trouble` says why they cannot use it now |
+| `enforcement` | what this kernel really enforces on workloads, or `unenforced` |
+"""
+
+
+def operations() -> str:
+    """Return the whole of docs/operations.md."""
+    return (
+        "\n".join(
+            (
+                _INTRODUCTION,
+                settings_table(
+                    "Settings of a node",
+                    "swarmlet",
+                    node_settings.PREFIX,
+                    node_settings.DEFAULT_FILE,
+                    node_settings.SETTINGS,
+                ),
+                settings_table(
+                    "Settings of a coordinator",
+                    "stratoswarm",
+                    cluster_settings.PREFIX,
+                    cluster_settings.DEFAULT_FILE,
+                    cluster_settings.SETTINGS,
+                ),
+                _TOKENS,
+                _PLACES,
+                _CONTAINER,
+                _PROCESSES,
+                classes_table(),
+                _PROFILE,
+                ailments_table(),
+            )
+        ).rstrip()
+        + "\n"
+    )
+
+
+def settings_table(title: str, program: str, prefix: str, default_file: str, table: Sequence[Setting]) -> str:
+    """Return the settings of one program: a table, then an explanation of each."""
+    lines = [
+        f"## {title}",
+        "",
+        f"Read by `{program}`; the default file is `{default_file}`.",
+        "",
+        "| variable | flag | in the file | accepts | default |",
+        "|---|---|---|---|---|",
+    ]
+    for key in table:
+        flag = f"`{key.flag}`" if key.flag else ""
+        cells = (
+            f"`{prefix}{key.field.upper()}`",
+            flag,
+            f"`{key.field}`",
+            key.parser.accepts,
+            default_text(key),
+        )
+        lines.append("| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |")
+    lines.append("")
+    for key in table:
+        related = f" *Related:* {key.related}." if key.related else ""
+        lines.append(f"- **`{prefix}{key.field.upper()}`**: {key.meaning}. {sentence(key.choose)}{related}")
+    return "\n".join((*lines, ""))
+
+
+def sentence(text: str) -> str:
+    """Return a text as a sentence."""
+    return text[:1].upper() + text[1:] + "."
+
+
+def classes_table() -> str:
+    """Return the table of node classes in words."""
+    lines = [
+        _CLASSES,
+        "| kinds of device | at least | class | suits |",
+        "|---|---|---|---|",
+    ]
+    for rule in RULES:
+        cells = (kinds_text(rule), least_text(rule), rule.node_class, ", ".join(rule.suitability))
+        lines.append("| " + " | ".join(cells) + " |")
+    names = ", ".join(f"`{name}`" for name in NODE_CLASSES)
+    lines += ["", "A device about which nothing is known is Edge."]
+    lines += ["", f"A token's `--node-type` takes these names in any case: {names}.", ""]
+    return "\n".join(lines)
+
+
+def ailments_table() -> str:
+    """Return the table of ailments and their meanings."""
+    lines = [_AILMENTS, "| word | meaning | what helps | what the cluster does |", "|---|---|---|---|"]
+    for word, meaning in MEANINGS.items():
+        cells = (f"`{word}`", meaning.words, meaning.help, meaning.rule or "others get new work first")
+        lines.append("| " + " | ".join(cells) + " |")
+    return "\n".join((*lines, ""))
+
+
+def kinds_text(rule: Rule) -> str:
+    """Return the devices that a row matches."""
+    if rule.kinds is None:
+        families = [f"`{family}...`" for family in rule.families if family]
+        return "boards: " + ", ".join(families) if families else "other boards"
+    return ", ".join(f"`{kind}`" if kind else "unknown" for kind in rule.kinds)
+
+
+def least_text(rule: Rule) -> str:
+    """Return the least sizes of a row."""
+    parts = []
+    if rule.cores:
+        parts.append(f"{rule.cores:g} cores")
+    if rule.memory_gb:
+        parts.append(f"{rule.memory_gb:g} GB of memory")
+    return " and ".join(parts)
