@@ -22,8 +22,14 @@ async def guarded(coroutine: Coroutine[Any, Any, None]) -> None:
 
 
 def begun(group: asyncio.TaskGroup, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-    """Return a task that awaits ``coroutine`` once, guarded."""
-    task = group.create_task(guarded(coroutine))
+    """Return a task that awaits ``coroutine`` once, guarded; it is cancelled if the group is ending."""
+    work = guarded(coroutine)
+    try:
+        task = group.create_task(work)
+    except RuntimeError:  # a callback came after the supervisor's end
+        work.close()
+        task = asyncio.create_task(asyncio.sleep(0))
+        task.cancel()
     # Python warns of a coroutine that was cancelled before it began, unless it is closed.
     task.add_done_callback(lambda _: coroutine.close())
     return task

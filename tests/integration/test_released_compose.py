@@ -103,6 +103,19 @@ class Shop:
             item["name"].rpartition("/")[2]: item for item in json.loads(done.stdout)["items"]
         }, done.stderr
 
+    def deploy_to_first_agents(self, attempts: int = 5) -> None:
+        """Deploy the shop to agents of 0.1.0. They pad their archives, and a busy Docker hangs up on that."""
+        try:
+            self.deploy("shop", SHOP)
+        except AssertionError as failure:
+            if "SWL-503" not in str(failure) or attempts == 1:
+                raise
+            # A job that failed runs again only after a change. Without its volume it needs no archive.
+            self.deploy(
+                "shop", SHOP.replace('>>/d/log], restart: "no", volumes: ["seeded:/d"]', '], restart: "no"')
+            )
+            self.deploy_to_first_agents(attempts - 1)
+
     def changes(self, app: str, text: str, *words: str) -> tuple[dict[str, str], str]:
         """As :meth:`deploy`, with the kind of each change."""
         items, said = self.deploy(app, text, *words)
@@ -132,13 +145,7 @@ def test_files_of_the_release_deploy_at_each_step_of_an_update(tmp_path: Path) -
     with shell_image() as image, seen_off(World(tmp_path)) as world:
         world.of_cluster = world.of_devices = programs("83b5fb21", tmp_path / "released")
         shop = Shop(world, image)
-        try:
-            shop.deploy("shop", SHOP)
-        except AssertionError as failure:
-            # That release's agent pads the archives that it sends, and a busy Docker hangs up on the padding.
-            if "SWL-503" not in str(failure):
-                raise
-            shop.deploy("shop", SHOP)
+        shop.deploy_to_first_agents()
         shop.deploy("left", LEFT_OUT, "--dry-run")
         inspected = set(filled(world.view("inspect", "web")))
         volumes = lambda: {path for path in filled(world.view("nodes", "ls")) if ".volumes" in path}  # noqa: E731

@@ -18,3 +18,17 @@ async def test_work_that_is_called_off_before_it_began_is_not_told_as_forgotten(
         begun(group, work()).cancel()
     gc.collect()  # a warning would fail the test
     assert done == []
+
+
+async def test_work_that_comes_after_the_end_of_its_group_is_cancelled() -> None:
+    done: list[bool] = []
+
+    async def work() -> None:
+        done.append(True)
+
+    async with asyncio.TaskGroup() as group:
+        pass
+    task = begun(group, work())
+    await asyncio.wait([task])
+    gc.collect()  # a warning would fail the test
+    assert (task.cancelled(), done) == (True, [])
