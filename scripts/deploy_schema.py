@@ -15,7 +15,7 @@ from typing import Annotated, Any, Final, Union, get_args, get_origin
 import msgspec
 
 from swarmlet.manifests import body
-from swarmlet.manifests.deploy import workloads
+from swarmlet.manifests.deploy_file import workloads
 from swarmlet.manifests.short_forms import RESTARTS
 from swarmlet.model.workload_requests import MOST_WORKLOADS, SubmitRequest
 

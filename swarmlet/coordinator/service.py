@@ -26,7 +26,7 @@ from swarmlet.coordinator.authority import clock_recovery
 from swarmlet.coordinator.authority.ca import Authority
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.leaf import Leaf
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.control.images.pull_loop import PullLoop
 from swarmlet.coordinator.discovery.announcer import Announcing

@@ -8,7 +8,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
 from swarmlet.manifests.compose.build import Build
-from swarmlet.manifests.deploy.scripts import Needed
+from swarmlet.manifests.deploy_file.scripts import Needed
 from swarmlet.manifests.document import Fault
 from swarmlet.manifests.uploads import UploadList
 from swarmlet.model.requests import DeployRequest

@@ -1,7 +1,7 @@
 """From the bytes of a file to its values, each with the line it stands on. Pure.
 
 YAML, JSON and TOML become one tree of texts, lists and maps. What a text means is for the field that it is
-the value of to say (``deploy/workloads.py``): ``NO``, ``1.10`` and ``0755`` stay what was written.
+the value of to say (``deploy_file/workloads.py``): ``NO``, ``1.10`` and ``0755`` stay what was written.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 It reads neither disk nor environment nor cluster: it is given ``files.py``, variables and ``facts.py``.
 A Compose project first becomes a deploy file (``compose/project.py``), and that becomes workloads
-(``deploy/workloads.py``). Manifests become workloads in ``kubernetes/deployments.py``.
+(``deploy_file/workloads.py``). Manifests become workloads in ``kubernetes/deployments.py``.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from swarmlet.errors import usage_error
 from swarmlet.manifests import document
 from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.bundle import Bundle, Droppable, Format
-from swarmlet.manifests.compose import convert
+from swarmlet.manifests.compose import to_deploy_file
 from swarmlet.manifests.compose.merge import TAGS
 from swarmlet.manifests.compose.project import Project
-from swarmlet.manifests.deploy import scripts, sources
-from swarmlet.manifests.deploy.workloads import count_workloads, parse_workloads
+from swarmlet.manifests.deploy_file import scripts, sources
+from swarmlet.manifests.deploy_file.workloads import count_workloads, parse_workloads
 from swarmlet.manifests.document import Fault, FaultyError, Value
 from swarmlet.manifests.facts import Facts
 from swarmlet.manifests.files import Files, Folder
@@ -66,7 +66,7 @@ def _from_first_file(
     path, budget = files.paths[0], Budget()
     name = files.shown(path)
     root, faults = _read(files.contents[path], "" if path == "-" else path, budget)
-    if convert.is_compose(root):
+    if to_deploy_file.is_compose(root):
         project = Project(files, (root, faults), budget, environment, facts, adopts=options.adopt)
         return _from_compose(project, files, options)
     if options.adopt:
@@ -85,7 +85,7 @@ def _from_first_file(
 def _read(data: bytes, name: str, budget: Budget) -> tuple[Value, list[Fault]]:
     """Return what a deploy file or a Compose file holds, and its faults; only Compose has tags."""
     root, faults = document.read(data, name, budget=budget)
-    return document.read(data, name, TAGS) if faults and convert.is_compose(root) else (root, faults)
+    return document.read(data, name, TAGS) if faults and to_deploy_file.is_compose(root) else (root, faults)
 
 
 def _from_deploy_file(root: Value, faults: list[Fault], folder: Folder, *, prune: bool) -> Bundle:
@@ -110,14 +110,14 @@ def _from_compose(project: Project, files: Files, options: LoadOptions) -> Bundl
         requests=(replace(bundle.requests[0], app_volumes=converted.volumes or UNSET, compose=placing),),
         secrets=secrets,
         builds=converted.builds,
-        warnings=[f"{notice.place(name)} {notice.text}" for notice in convert.grouped(converted.lost)],
+        warnings=[f"{notice.place(name)} {notice.text}" for notice in to_deploy_file.grouped(converted.lost)],
         droppable=_droppable(project, bundle.faults) if bundle.faults else Droppable(),
         compose_files=project.paths,
         included=project.named,
     )
 
 
-def _converted(project: Project, folder: Folder, without: Collection[str]) -> convert.Converted:
+def _converted(project: Project, folder: Folder, without: Collection[str]) -> to_deploy_file.Converted:
     """Return the deploy file that a Compose project stands for, without refused values of some keys."""
     while True:
         converted = project.converted()

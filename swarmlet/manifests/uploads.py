@@ -8,7 +8,7 @@ from swarmlet.model.spec import File
 
 
 class UploadList:
-    """The ``FileSource`` of ``deploy/sources.py`` that remembers what it was asked for.
+    """The ``FileSource`` of ``deploy_file/sources.py`` that remembers what it was asked for.
 
     Attributes:
         paths: The digests of files and folders, by the paths that name them.

@@ -15,7 +15,7 @@ from swarmlet.coordinator.scheduling.planner import Plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.scheduling.scoring import worth
 from swarmlet.coordinator.scheduling.successors import Successors
-from swarmlet.coordinator.scheduling.updates.copies import Now
+from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model import features

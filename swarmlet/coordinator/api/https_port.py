@@ -26,7 +26,7 @@ from swarmlet.coordinator.dashboard.files import HEADERS, add_files
 from swarmlet.coordinator.host.limiter import source_of
 from swarmlet.coordinator.host.listeners import Flood
 from swarmlet.coordinator.host.tasks import cancel_all
-from swarmlet.coordinator.http.auth import Authenticator, Visitor
+from swarmlet.coordinator.http.authentication import Authenticator, Visitor
 from swarmlet.coordinator.http.certificates import ServerCertificate
 from swarmlet.coordinator.http.connection_origins import Accepted
 from swarmlet.coordinator.http.sockets import Connection, attended

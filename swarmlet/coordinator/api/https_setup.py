@@ -17,7 +17,7 @@ from swarmlet.coordinator.authority import api_authority
 from swarmlet.coordinator.authority.api_authority import ApiAuthority
 from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.host.listeners import Flood
-from swarmlet.coordinator.http.auth import Authenticator
+from swarmlet.coordinator.http.authentication import Authenticator
 from swarmlet.coordinator.http.certificates import Own, ServerCertificate
 from swarmlet.coordinator.http.proxies import Proxies
 from swarmlet.coordinator.sealing.authority_format import SealError

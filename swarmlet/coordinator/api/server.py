@@ -1,8 +1,7 @@
-"""Serves the route table, also on a unix socket. Checks the sender and the form of requests, decides nothing.
+"""Serves the route table, also on a unix socket.
 
-The checks have this order: the sender (by the kernel or a token), the sender's role (by the table), the
-form of the request (P3), and the names in it. Only then the handler runs. Errors are the catalogue's; any
-other failure is logged and returned as ``SWL-799``.
+The kernel or a token names the sender, and ``authorization.py`` checks the request. Only then the handler
+runs. Errors are the catalogue's; any other failure is logged and returned as ``SWL-799``.
 """
 
 from __future__ import annotations
@@ -20,25 +19,21 @@ from aiohttp import web
 from aiohttp.typedefs import Middleware
 
 from swarmlet.coordinator.api import live
+from swarmlet.coordinator.api.authorization import authorized_call
 from swarmlet.coordinator.api.live import Boards, Live
-from swarmlet.coordinator.api.routes import AUTHORITY, MAX_KEY, ROUTES, SAFE, Route
-from swarmlet.coordinator.control.access import name_checks, references
-from swarmlet.coordinator.control.access.roles import Access, Role
+from swarmlet.coordinator.api.routes import AUTHORITY, ROUTES, Route
+from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.access.scopes import Sections
-from swarmlet.coordinator.control.contents import Incoming
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.http import answers
-from swarmlet.coordinator.http.auth import Authenticator
-from swarmlet.coordinator.http.call import Call, Query
+from swarmlet.coordinator.http.authentication import Authenticator
 from swarmlet.coordinator.http.connection_origins import Accepted, local_user
 from swarmlet.coordinator.http.long_answers import stream
-from swarmlet.coordinator.http.raw_body import TAPPED, Tap
-from swarmlet.coordinator.http.request_body import read_body
+from swarmlet.coordinator.http.raw_body import TAPPED
 from swarmlet.coordinator.http.sockets import listening
 from swarmlet.coordinator.http.upgrades import upgrade
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
-from swarmlet.manifests import body as bodies
 from swarmlet.model.coordinator_paths import KUBERNETES
 
 #: The largest request body, in bytes (P3).
@@ -107,7 +102,7 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Authentica
         access = local_user(request) if gate is None else gate.greet(request)
         if gate is not None and access.is_unproven and route.handler is live.stream and not request.query:
             return await greeted(request, gate)
-        call = await _call(route, sections, request, access)
+        call = await authorized_call(route, sections, request, access)
         if whole.group is not None:
             await whole.store.confirm()
         answer = await route.handler(call)
@@ -129,7 +124,9 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Authentica
         if access.refusal(route.role, part=route.part) is not None:
             await page.close(code=4403, message=b"the role is not enough")
             return page
-        return await _converse(page, (await _call(route, sections, request, access)).context, boards)
+        return await _converse(
+            page, (await authorized_call(route, sections, request, access)).context, boards
+        )
 
     return endpoint
 
@@ -143,51 +140,6 @@ async def _converse(page: web.WebSocketResponse, context: Context, boards: Board
             await page.close(code=4429, message=b"too many watches")
             return page
         return await live.converse(page, context, boards)
-
-
-# ---- before the handler
-
-
-async def _call(route: Route, sections: Sections, request: web.Request, access: Access) -> Call[Any]:
-    """Check everything that does not depend on the meaning of the request.
-
-    Raises:
-        SwarmletError: ``SWL-701``, ``SWL-706``, ``SWL-716``: it is not allowed. ``SWL-608``: it is malformed.
-    """
-    refusal = access.refusal(route.role, exec=route.exec, part=route.part)
-    if refusal is not None:
-        raise refusal
-    unknown = sorted(set(request.query).difference(route.query))
-    if unknown:
-        known = ", ".join(sorted(route.query)) or "none"
-        raise invalid_request(f"the parameter {unknown[0][:40]!r} is not known", f"known: {known}")
-    key = "" if route.method in SAFE else _key(route, access.actor, request)
-    body = await _body(route, request)
-    # A user who logs in may be signed in as another one already.
-    context = sections.context(access if route.role > Role.NONE else access._replace(scope=""), key)
-    call = Call(context, dict(request.match_info), Query(request.query), body)
-    await name_checks.check_names(context, references.in_request(route.path, call.params, call.query, body))
-    return call
-
-
-async def _body(route: Route, request: web.Request) -> Any:
-    if route.body is None:
-        return None
-    if route.body is bytes:
-        length = request.content_length
-        return Incoming(partial(Tap, request, length or 0), length)
-    return bodies.read(route.body, await read_body(request))
-
-
-def _key(route: Route, actor: str, request: web.Request) -> str:
-    key = request.headers.get("Idempotency-Key", "")
-    if not key or len(key) > MAX_KEY or not (key.isascii() and key.isprintable()):
-        detail = f"a change needs an Idempotency-Key of 1 to {MAX_KEY} printable characters"
-        raise invalid_request(detail, "send one random key a change, and the same when you repeat it")
-    return f"{route.method} {route.path} {actor.removeprefix('uid:')} {key}"
-
-
-# ---- after the handler
 
 
 @web.middleware

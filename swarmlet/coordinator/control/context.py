@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, Proto
 import msgspec
 
 from swarmlet.clock import Clock
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.control.access.known_files import Possession
 from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.watches import Watches

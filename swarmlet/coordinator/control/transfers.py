@@ -22,7 +22,7 @@ from swarmlet.coordinator.store.backup_records import INTO_FOLDER
 from swarmlet.coordinator.store.commands import SetAvailability
 from swarmlet.coordinator.store.work_commands import EnterReplica
 from swarmlet.coordinator.transfers import backups, move_plans, restore_plans
-from swarmlet.coordinator.transfers.applications import Application, application_named, application_of
+from swarmlet.coordinator.transfers.application_lookup import Application, application_named, application_of
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.move_plans import Unit
 from swarmlet.coordinator.transfers.moves import Move

@@ -17,7 +17,7 @@ import msgspec
 
 from swarmlet import _native
 from swarmlet.clock import Clock
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.host.limiter import Pace, Rate
 from swarmlet.coordinator.nodes.clones import Clones
 from swarmlet.coordinator.nodes.connections import Greeting, Handler, Peer, node_bytes, resettle

@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager
 from typing import Any, get_args
 
 from swarmlet.clock import Clock
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.nodes.connections import Handler, Peer
 from swarmlet.coordinator.nodes.node_stream import NodeStream
 from swarmlet.coordinator.nodes.relay import BrokenStreamError, Relay, Stream

@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 from aiohttp import web
 
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.group.leadership import Leadership
 from swarmlet.coordinator.peers.file_server import in_time, send
 from swarmlet.coordinator.peers.messages import MEMBER, PeerServer

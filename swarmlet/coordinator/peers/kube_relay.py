@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from aiohttp import web
 
 from swarmlet.coordinator.host.tasks import wait_for_first
-from swarmlet.coordinator.http.auth import Visitor
+from swarmlet.coordinator.http.authentication import Visitor
 from swarmlet.coordinator.http.connection_origins import opener
 from swarmlet.coordinator.http.request_body import read_body
 from swarmlet.coordinator.http.sockets import Connection

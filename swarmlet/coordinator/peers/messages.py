@@ -17,7 +17,7 @@ from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.group.leader_health import Report
 from swarmlet.coordinator.host.tasks import wait_for_first
 from swarmlet.coordinator.http import answers
-from swarmlet.coordinator.http.auth import Visitor
+from swarmlet.coordinator.http.authentication import Visitor
 from swarmlet.coordinator.http.connection_origins import opener
 from swarmlet.coordinator.peers.connections import HEARTBEAT_S, LONGEST, PATH, WAITING
 from swarmlet.errors import SwarmletError

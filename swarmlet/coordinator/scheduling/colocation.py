@@ -18,7 +18,7 @@ from swarmlet.coordinator.feasibility.facts import Demand, Usage, demand_of
 from swarmlet.coordinator.feasibility.filters import NodeRefusal, crowded
 from swarmlet.coordinator.scheduling.candidates import Candidates, Pick
 from swarmlet.coordinator.scheduling.node_pool import NodePool
-from swarmlet.coordinator.scheduling.updates.copies import is_drained
+from swarmlet.coordinator.scheduling.updates.replica_evaluation import is_drained
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of, why_lost

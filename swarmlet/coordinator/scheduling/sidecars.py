@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from swarmlet.coordinator.scheduling.colocation import members_of
-from swarmlet.coordinator.scheduling.updates.copies import Sidecar
+from swarmlet.coordinator.scheduling.updates.replica_evaluation import Sidecar
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live, is_well
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord

@@ -19,7 +19,7 @@ from swarmlet.coordinator.scheduling.daemons import unwanted
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.replica_steps import ImageKey, PlanContext
 from swarmlet.coordinator.scheduling.sidecars import follows_update, latest_sidecars
-from swarmlet.coordinator.scheduling.updates.copies import Now, Successor
+from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now, Successor
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of, loss_on, why_lost

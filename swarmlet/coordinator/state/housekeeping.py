@@ -11,7 +11,7 @@ import logging
 from collections.abc import Callable
 
 from swarmlet.clock import Clock
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.retention import spent
 from swarmlet.coordinator.state.state_writer import StateWriter

@@ -10,10 +10,11 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.state.volume_locations import volumes_of
-from swarmlet.coordinator.transfers.applications import Application, owners_by_node
+from swarmlet.coordinator.transfers.application_lookup import Application, owners_by_node
 from swarmlet.coordinator.transfers.folder_guard import commands_sealed, reserve_folder
 from swarmlet.coordinator.transfers.jobs import Job
-from swarmlet.coordinator.transfers.steps import Open, Steps
+from swarmlet.coordinator.transfers.node_copy import Open
+from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import ArchiveTarget, ExportTarget, MarkTarget, ReceiveTarget, Written
 from swarmlet.model.backups import COORDINATOR, BackupRequest, FetchRequest

@@ -10,9 +10,9 @@ from functools import partial
 
 import msgspec
 
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.transfers.applications import Application
+from swarmlet.coordinator.transfers.application_lookup import Application
 from swarmlet.coordinator.transfers.images import images_of
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, error

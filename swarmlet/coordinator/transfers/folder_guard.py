@@ -12,7 +12,7 @@ from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store import backup_records
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.work_commands import EnterReplica
-from swarmlet.coordinator.transfers.applications import Application
+from swarmlet.coordinator.transfers.application_lookup import Application
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 

@@ -11,7 +11,7 @@ from swarmlet.coordinator.nodes.image_requests import FetchedImage, fetch_image
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.work_commands import Adjust, Deploy
-from swarmlet.coordinator.transfers.applications import node_of
+from swarmlet.coordinator.transfers.application_lookup import node_of
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, error
 from swarmlet.model.pulls import Finding, Pulled

@@ -13,7 +13,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.shared_volumes import Member, groups_of, rows_of, why_split
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import oldest_first, shown_name
-from swarmlet.coordinator.transfers.applications import node_of, owner_of, volumes_on
+from swarmlet.coordinator.transfers.application_lookup import node_of, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_incomplete, why_unreachable
 from swarmlet.coordinator.transfers.steps import Replica
 from swarmlet.errors import Code, error

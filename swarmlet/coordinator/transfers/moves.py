@@ -15,7 +15,7 @@ from typing import Final
 
 from swarmlet.coordinator.scheduling.updates.failures import MOST_RESTARTS
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_in_place, is_live
-from swarmlet.coordinator.transfers.applications import volumes_on
+from swarmlet.coordinator.transfers.application_lookup import volumes_on
 from swarmlet.coordinator.transfers.backups import why_incomplete, why_inexact
 from swarmlet.coordinator.transfers.images import bring_images, pin_images
 from swarmlet.coordinator.transfers.jobs import Job

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.volume_locations import volumes_of
-from swarmlet.coordinator.transfers.applications import ON, owner_of, volumes_on
+from swarmlet.coordinator.transfers.application_lookup import ON, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_unreachable
 from swarmlet.coordinator.transfers.move_plans import choose_node
 from swarmlet.coordinator.transfers.steps import Replica

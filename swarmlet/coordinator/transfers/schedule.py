@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.transfers.applications import (
+from swarmlet.coordinator.transfers.application_lookup import (
     Application,
     application_of,
     owners_by_node,

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import socket
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping
-from contextlib import AbstractAsyncContextManager
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
@@ -14,9 +12,9 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.clock import Clock
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.nodes.members import Members
-from swarmlet.coordinator.nodes.node_stream import Carrier, read_answer
+from swarmlet.coordinator.nodes.node_stream import read_answer
 from swarmlet.coordinator.nodes.volume_records import volumes_command
 from swarmlet.coordinator.scheduling.updates.update_window import begin
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -25,23 +23,21 @@ from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignments, Steer
-from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.coordinator.transfers import node_copy
+from swarmlet.coordinator.transfers.node_copy import Open
+from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import AnyTarget, Installed, ReceiveTarget
-from swarmlet.model.backups import INTERRUPTED
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.rollout import Moved
 
-#: Seconds between two tries to copy, and between two looks at the cluster.
-_RETRY_S, _LOOK_S = 1.0, 0.05
+#: Seconds between two looks at the cluster.
+_LOOK_S: Final = 0.05
 #: Seconds beyond its grace in which a replica has to end.
 _STOP_S: Final = 60.0
 
 #: A replica: the id of its workload, and its number.
 Replica = tuple[str, int]
 _Answer = TypeVar("_Answer")
-
-
-Open = Callable[[], AbstractAsyncContextManager[Carrier]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,24 +57,8 @@ class Steps:
         return lambda: self.members.open_stream(node_uid, target)
 
     async def copy(self, sender: Open, node_uid: str, target: ReceiveTarget, *, patience_s: float) -> None:
-        """Copy from a sender to a node, and go on after each interruption.
-
-        Raises:
-            SwarmletError: The failure of either end; also if they found no contact for ``patience_s``.
-        """
-        until = self.clock.boot() + patience_s
-        while True:
-            began = self.clock.boot()
-            try:
-                async with self.opener(node_uid, target)() as receiving, sender() as sending:
-                    await _join(sending, receiving)
-            except SwarmletError as failure:
-                until += max(0.0, self.clock.boot() - began - _RETRY_S)
-                if failure.code not in INTERRUPTED or self.clock.boot() >= until:
-                    raise
-            else:
-                return
-            await asyncio.sleep(_RETRY_S)
+        """Copy from a sender to a node; raises as :func:`node_copy.copy`."""
+        await node_copy.copy(sender, self.opener(node_uid, target), self.clock, patience_s)
 
     async def ask(self, node_uid: str, target: AnyTarget, kind: type[_Answer]) -> _Answer:
         """Return the answer of a node, which may work long for it.
@@ -190,7 +170,7 @@ class Steps:
         )
 
     async def repeat_awaited(self, workload_ids: Iterable[str]) -> None:
-        """Let the ended ones among workloads run again that others await: a node knows only its own."""
+        """Run finished workloads again if others depend on them: a node knows only its own."""
         rows = [self.cluster.workloads[workload_id] for workload_id in dict.fromkeys(workload_ids)]
         awaited = {name for row in rows if row.spec.together for name in row.spec.together.after}
         again = tuple(
@@ -215,20 +195,3 @@ class Steps:
                 steers.append(Steer(workload_id, step.version, step.rollout or row.rollout))
         if steers:
             await self.state_writer.apply(PlanAssignments(at_ms=now_ms, actor=ACTOR, steer=tuple(steers)))
-
-
-async def _join(sending: Carrier, receiving: Carrier) -> None:
-    """Connect two ends until both have ended; raise the failure that says most."""
-
-    async def carry(end: Carrier, connection: socket.socket) -> None:
-        try:
-            await end.carry(connection.fileno(), connection.fileno())
-        finally:
-            connection.shutdown(socket.SHUT_RDWR)
-
-    left, right = socket.socketpair()
-    with left, right:
-        ends: list[Awaitable[None]] = [carry(sending, left), carry(receiving, right)]
-        failures = [end for end in await asyncio.gather(*ends, return_exceptions=True) if end is not None]
-    if failures:
-        raise min(failures, key=lambda failure: getattr(failure, "code", "") in INTERRUPTED)

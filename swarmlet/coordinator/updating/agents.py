@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.errors import Code, error
 from swarmlet.model.releases import is_higher
 from swarmlet.updates.files import ProgramFile, agents_in, check_content

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from swarmlet import __version__
 from swarmlet.clock import Clock
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.state.cluster_state import ClusterState

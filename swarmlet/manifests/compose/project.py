@@ -10,7 +10,7 @@ from typing import Final
 
 from swarmlet.manifests import document, env_files
 from swarmlet.manifests.budget import Budget
-from swarmlet.manifests.compose import assembly, convert, leniency, refusals
+from swarmlet.manifests.compose import assembly, leniency, refusals, to_deploy_file
 from swarmlet.manifests.compose.interpolation import Missing
 from swarmlet.manifests.compose.known_paths import KnownPaths
 from swarmlet.manifests.compose.merge import TAGS
@@ -128,12 +128,12 @@ class Project:
 
     # ---- all of it
 
-    def converted(self) -> convert.Converted:
+    def converted(self) -> to_deploy_file.Converted:
         """Return the deploy file that the project stands for."""
         lost, faults = [*self._lost], [*self._faults]
         missing = Missing(lost, faults, self._advice)
         name = self._environment.get("COMPOSE_PROJECT_NAME", PurePath(self._folder.absolute(".")).name)
-        converted = convert.convert(
+        converted = to_deploy_file.convert(
             self.root,
             self._environment,
             self._load,

@@ -10,9 +10,9 @@ import pytest
 
 from swarmlet.client.deploy.local_folder import LocalFolder
 from swarmlet.manifests.body import limited
-from swarmlet.manifests.deploy.scripts import prepared
-from swarmlet.manifests.deploy.sources import resolved
-from swarmlet.manifests.deploy.workloads import LATER, FileRequests, megabytes, parse_workloads, seconds
+from swarmlet.manifests.deploy_file.scripts import prepared
+from swarmlet.manifests.deploy_file.sources import resolved
+from swarmlet.manifests.deploy_file.workloads import LATER, FileRequests, megabytes, parse_workloads, seconds
 from swarmlet.manifests.document import read
 from swarmlet.manifests.uploads import UploadList
 from swarmlet.model.spec import HealthCheck, LogsPolicy, Mode

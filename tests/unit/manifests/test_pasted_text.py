@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.manifests.deploy.workloads import parse_workloads
+from swarmlet.manifests.deploy_file.workloads import parse_workloads
 from swarmlet.manifests.document import FaultyError, Value, read, scalars
 from swarmlet.manifests.pasted_text import restored_command, restored_yaml
 

@@ -7,7 +7,7 @@ from typing import Any
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.manifests.deploy.workloads import parse_workloads
+from swarmlet.manifests.deploy_file.workloads import parse_workloads
 from swarmlet.manifests.document import read
 from swarmlet.manifests.shared_volumes import begun_before, with_owners
 from swarmlet.model.spec import File, Volume

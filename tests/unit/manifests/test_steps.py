@@ -13,7 +13,7 @@ from swarmlet.model.features import lacking, names, needs, needs_root
 from swarmlet.model.redeploy_request import deployment_of
 from swarmlet.model.spec import HealthCheck, Pushed, Secret, Step
 from swarmlet.model.workload import WorkloadSpec, content_of, secret_files_of
-from tests.unit.manifests.compose.test_convert import read_all
+from tests.unit.manifests.compose.test_to_deploy_file import read_all
 from tests.unit.manifests.test_fields import asked, told
 
 

@@ -12,7 +12,7 @@ from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.errors import Code, SwarmletError, error
 
 #: Most files that are remembered for one part; an earlier one has to be sent again.

@@ -51,7 +51,7 @@ from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
 from swarmlet.coordinator.transfers.backups import folder_warnings
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
-from swarmlet.manifests.deploy.backups import disagreements
+from swarmlet.manifests.deploy_file.backups import disagreements
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model import cron

@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.control.context import Context, Reader
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import PushImage, RemoveImage

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from swarmlet.coordinator.scheduling.updates.copies import Copy, Now, copies_of
+from swarmlet.coordinator.scheduling.updates.replica_evaluation import Copy, Now, copies_of
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.errors import Code
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.scheduling.updates.copies import Copy, Now
 from swarmlet.coordinator.scheduling.updates.failures import hindrance, is_proven, unhealthy_reason
+from swarmlet.coordinator.scheduling.updates.replica_evaluation import Copy, Now
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle, Rollout

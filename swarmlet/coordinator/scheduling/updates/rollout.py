@@ -25,8 +25,14 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from swarmlet.coordinator.scheduling.updates import failures
-from swarmlet.coordinator.scheduling.updates.copies import Copy, Now, Successor, copies_of, is_drained
 from swarmlet.coordinator.scheduling.updates.obstacles import Wait, with_obstacle
+from swarmlet.coordinator.scheduling.updates.replica_evaluation import (
+    Copy,
+    Now,
+    Successor,
+    copies_of,
+    is_drained,
+)
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, is_live
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle, Phase, Rollout, format_numbers, free, untried

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.scheduling.updates import failures
 from swarmlet.coordinator.scheduling.updates import rollout as exchange
-from swarmlet.coordinator.scheduling.updates.copies import Now
+from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now
 from swarmlet.coordinator.scheduling.updates.rollout import Next
 from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, Rollout, untried, waiting_rollout

@@ -16,7 +16,7 @@ import pytest
 
 from swarmlet.coordinator.api import server
 from swarmlet.coordinator.api.routes import ROUTES, SAFE, Route
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.control.access.roles import Role, role_of
 from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.http import connection_origins

@@ -18,8 +18,8 @@ from swarmlet.coordinator.control.images.pull_rules import is_stale
 from swarmlet.coordinator.nodes.dispatcher import _assignment
 from swarmlet.coordinator.nodes.image_requests import FetchedImage
 from swarmlet.errors import error
-from swarmlet.manifests.compose import convert
-from swarmlet.manifests.deploy.workloads import parse_workloads
+from swarmlet.manifests.compose import to_deploy_file
+from swarmlet.manifests.deploy_file.workloads import parse_workloads
 from swarmlet.manifests.document import read
 from swarmlet.model import features
 from swarmlet.model.pulls import Pulled
@@ -206,7 +206,7 @@ def test_an_image_is_new_by_what_engines_have_and_its_digest_is_the_one_for_all_
 )  # fmt: skip
 def test_pull_policy_says_how_old_the_last_question_may_be(policy, fresh_h, stale_h) -> None:
     root, _ = read(f"services: {{web: {{image: web, pull_policy: {policy}}}}}".encode())
-    converted = convert.convert(root, {}, lambda _: {}, "shop")
+    converted = to_deploy_file.convert(root, {}, lambda _: {}, "shop")
     (request,) = parse_workloads(converted.root)[0].workloads
     assert converted.lost == []
     assert fresh_h is None or not is_stale(request.spec("web"), fresh_h * HOUR_MS)
@@ -215,7 +215,7 @@ def test_pull_policy_says_how_old_the_last_question_may_be(policy, fresh_h, stal
 
 def test_pull_policy_build_builds_a_service_that_names_an_image() -> None:
     root, _ = read(b"services: {web: {image: web, build: ., pull_policy: build}}")
-    converted = convert.convert(root, {}, lambda _: {}, "shop")
+    converted = to_deploy_file.convert(root, {}, lambda _: {}, "shop")
     assert (list(converted.builds), converted.lost) == (["web"], [])
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from swarmlet import _native
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.host.limiter import Rate
 from swarmlet.coordinator.nodes import members as module
 from swarmlet.coordinator.nodes.connections import MOST_WAITING, Connections, node_bytes

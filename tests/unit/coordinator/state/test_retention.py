@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.coordinator.content import Content
+from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.state import retention
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.housekeeping import Housekeeping

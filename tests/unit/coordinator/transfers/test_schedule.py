@@ -6,7 +6,7 @@ import pytest
 
 from swarmlet.coordinator.nodes.volume_records import volumes_command
 from swarmlet.coordinator.transfers import schedule
-from swarmlet.coordinator.transfers.applications import application_of
+from swarmlet.coordinator.transfers.application_lookup import application_of
 from swarmlet.coordinator.transfers.schedule import is_due
 from swarmlet.model.spec import BackupPolicy
 from swarmlet.model.volumes import Kept

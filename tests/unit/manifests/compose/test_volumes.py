@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from swarmlet.manifests.compose.convert import convert
 from swarmlet.manifests.compose.mounts import LentPath, NoPaths
+from swarmlet.manifests.compose.to_deploy_file import convert
 from swarmlet.manifests.document import read
 from swarmlet.manifests.files import PathKind
 from swarmlet.manifests.values import parts_of

@@ -10,7 +10,7 @@ from swarmlet.coordinator.control.deployments.differences import differences
 from swarmlet.coordinator.host import time_zones
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
-from swarmlet.coordinator.scheduling.updates.copies import Now
+from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now
 from swarmlet.coordinator.scheduling.updates.update_window import advance, begin, wait_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.views.workloads import update_view

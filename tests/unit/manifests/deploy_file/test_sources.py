@@ -6,8 +6,8 @@ import hashlib
 from pathlib import Path
 
 from swarmlet.client.deploy.local_folder import LocalFolder
-from swarmlet.manifests.deploy.sources import resolved
-from swarmlet.manifests.deploy.workloads import parse_workloads
+from swarmlet.manifests.deploy_file.sources import resolved
+from swarmlet.manifests.deploy_file.workloads import parse_workloads
 from swarmlet.manifests.document import read
 from swarmlet.manifests.uploads import UploadList
 from swarmlet.model.workload_requests import SubmitRequest

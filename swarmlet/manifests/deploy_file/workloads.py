@@ -26,7 +26,7 @@ from swarmlet.manifests.budget import (
     Budget,
     TooLargeError,
 )
-from swarmlet.manifests.deploy import backups
+from swarmlet.manifests.deploy_file import backups
 from swarmlet.manifests.document import Fault, Value, spend_on
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.short_forms import RESTARTS, folder_of, published, volume_of

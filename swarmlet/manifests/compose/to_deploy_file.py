@@ -22,7 +22,7 @@ from swarmlet.manifests.compose.ports import Taken, with_free_ports
 from swarmlet.manifests.compose.secrets import keep_secrets
 from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.compose.volumes import placed
-from swarmlet.manifests.deploy.workloads import count_workloads, too_many
+from swarmlet.manifests.deploy_file.workloads import count_workloads, too_many
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.names import to_node_name

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swarmlet.manifests.deploy.scripts import prepared
+from swarmlet.manifests.deploy_file.scripts import prepared
 from swarmlet.manifests.document import Value, read
 
 HERE = frozenset({

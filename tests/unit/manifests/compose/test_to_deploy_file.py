@@ -9,10 +9,10 @@ import pytest
 from msgspec import UNSET
 
 from swarmlet.manifests.compose.assembly import assemble
-from swarmlet.manifests.compose.convert import convert, grouped, is_compose
 from swarmlet.manifests.compose.interpolation import Missing
 from swarmlet.manifests.compose.secrets import kept_name
-from swarmlet.manifests.deploy.workloads import parse_workloads
+from swarmlet.manifests.compose.to_deploy_file import convert, grouped, is_compose
+from swarmlet.manifests.deploy_file.workloads import parse_workloads
 from swarmlet.manifests.document import Fault, Value, read
 from swarmlet.manifests.variables import NotSetError, filled, raw_variables, variables_in
 from swarmlet.model.spec import CALLED, MOST_PIDS, Condition, ContainerOptions, Mode, Network, Together

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec import UNSET
 
-from swarmlet.manifests.compose import convert
-from swarmlet.manifests.deploy.workloads import parse_workloads
+from swarmlet.manifests.compose import to_deploy_file
+from swarmlet.manifests.deploy_file.workloads import parse_workloads
 from swarmlet.manifests.document import read
 from swarmlet.model.spec import BackupPolicy
 from swarmlet.model.workload import for_node
@@ -20,7 +20,7 @@ def parsed(top: str, db: str, web: str, *, is_compose: bool) -> tuple[tuple[Subm
     top, db, web = (f"{key}: {text}" if text else "" for text in (top, db, web))
     root, faults = read(f"{top}\n{head}\n  db: {{image: d, {db}}}\n  web: {{image: w, {web}}}\n".encode())
     if is_compose:
-        root, _, faults, *_ = convert.convert(root, {}, lambda _: {}, "a")
+        root, _, faults, *_ = to_deploy_file.convert(root, {}, lambda _: {}, "a")
     requests, more = parse_workloads(root)
     return requests.workloads, [f"{fault.line} {fault.text}" for fault in faults + more]
 

@@ -1,0 +1,63 @@
+"""Checks a request before its handler runs: the role that its route asks for, its form (P3), and its names.
+
+``routes.py`` has the role of each route, and ``control/access/`` the rules.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+from aiohttp import web
+
+from swarmlet.coordinator.api.routes import MAX_KEY, SAFE, Route
+from swarmlet.coordinator.control.access import name_checks, references
+from swarmlet.coordinator.control.access.roles import Access, Role
+from swarmlet.coordinator.control.access.scopes import Sections
+from swarmlet.coordinator.control.contents import Incoming
+from swarmlet.coordinator.http.call import Call, Query
+from swarmlet.coordinator.http.raw_body import Tap
+from swarmlet.coordinator.http.request_body import read_body
+from swarmlet.errors import invalid_request
+from swarmlet.manifests import body as bodies
+
+
+async def authorized_call(
+    route: Route, sections: Sections, request: web.Request, access: Access
+) -> Call[Any]:
+    """Return the call of a request whose sender may make it, and whose form is right.
+
+    Raises:
+        SwarmletError: ``SWL-701``, ``SWL-706``, ``SWL-716``: it is not allowed. ``SWL-608``: it is malformed.
+    """
+    refusal = access.refusal(route.role, exec=route.exec, part=route.part)
+    if refusal is not None:
+        raise refusal
+    unknown = sorted(set(request.query).difference(route.query))
+    if unknown:
+        known = ", ".join(sorted(route.query)) or "none"
+        raise invalid_request(f"the parameter {unknown[0][:40]!r} is not known", f"known: {known}")
+    key = "" if route.method in SAFE else _key(route, access.actor, request)
+    body = await _body(route, request)
+    # A user who logs in may be signed in as another one already.
+    context = sections.context(access if route.role > Role.NONE else access._replace(scope=""), key)
+    call = Call(context, dict(request.match_info), Query(request.query), body)
+    await name_checks.check_names(context, references.in_request(route.path, call.params, call.query, body))
+    return call
+
+
+async def _body(route: Route, request: web.Request) -> Any:
+    if route.body is None:
+        return None
+    if route.body is bytes:
+        length = request.content_length
+        return Incoming(partial(Tap, request, length or 0), length)
+    return bodies.read(route.body, await read_body(request))
+
+
+def _key(route: Route, actor: str, request: web.Request) -> str:
+    key = request.headers.get("Idempotency-Key", "")
+    if not key or len(key) > MAX_KEY or not (key.isascii() and key.isprintable()):
+        detail = f"a change needs an Idempotency-Key of 1 to {MAX_KEY} printable characters"
+        raise invalid_request(detail, "send one random key a change, and the same when you repeat it")
+    return f"{route.method} {route.path} {actor.removeprefix('uid:')} {key}"
