@@ -20,7 +20,8 @@ Commands for a cluster also take `--context NAME` (one of `stratoswarm context l
 `--config FILE`. [Settings](operations.md) are options of `up`, `cluster start`, `join` and `run`.
 
 ## Completion
-The Tab key completes commands, options and their values after you add one line to the shell's start file.
+The Tab key completes commands, options and values from a fixed list, but no names of the cluster,
+after you add one line to the shell's start file.
 For the agent write `swarmlet` in its place.
 
 | file | line |

@@ -680,7 +680,7 @@ class Code:
         "nothing else was started", "correct that {location}, or in the files that you brought, or run another command",
     )
     WAIT_OVER: Final = _entry(
-        "SWL-511", UnreachableError, Exit.TIMED_OUT,
+        "SWL-511", WorkError, Exit.TIMED_OUT,
         "{workload} is still {state} after {seconds} s",
         "{workload} goes on", "stratoswarm inspect {workload}, or  stratoswarm {command} {workload}",
     )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final
 
@@ -95,12 +95,17 @@ def _offered(command: argparse.ArgumentParser, previous: str, typed: str) -> dic
     option, equals, _ = typed.partition("=")
     if previous.startswith("-") and _takes_next(previous, options):
         action = options.get(previous) or options[f"-{previous[-1]}"]
-        return {str(choice): "" for choice in action.choices or ()}
+        return {str(choice): "" for choice in _values(action)}
     if equals and option in options:
-        return {f"{option}={choice}": "" for choice in options[option].choices or ()}
+        return {f"{option}={choice}": "" for choice in _values(options[option])}
     if typed.startswith("-"):
         return {name: action.help or "" for name, action in options.items()}
     if commands := _subparsers(command):
         return {name: inner.description or "" for name, inner in commands.items()}
     arguments = (action for action in actions if not action.option_strings)
     return {str(choice): "" for action in arguments for choice in action.choices or ()}
+
+
+def _values(option: argparse.Action) -> Iterable[object]:
+    """Return the values of an option that has a fixed list; the parser does not check those of settings."""
+    return option.choices or tuple(getattr(option, "completions", ()))

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from swarmlet.client.workload import Workload
     from swarmlet.errors import (
         Code,
+        LocalError,
         NotFoundError,
         RefusedError,
         SwarmletError,
@@ -25,8 +26,9 @@ if TYPE_CHECKING:
     from swarmlet.model.views import EventView, NodeView, WorkloadView
 
 __all__ = [
-    "Code", "DeploymentView", "EventView", "NodeView", "NotFoundError", "Plan", "RefusedError", "Swarm",
-    "SwarmletError", "UnreachableError", "UsageError", "WorkError", "Workload", "WorkloadView",
+    "Code", "DeploymentView", "EventView", "LocalError", "NodeView", "NotFoundError", "Plan",
+    "RefusedError", "Swarm", "SwarmletError", "UnreachableError", "UsageError", "WorkError", "Workload",
+    "WorkloadView",
 ]  # fmt: skip
 
 #: The module of each public name that is no error. A command imports none that it does not need.

@@ -48,6 +48,11 @@ def connect(context: str, say: Say, data_dir: str | None = None) -> Api:
     """
     if context == ACCESS:
         return connect_with_access(_access_of_variables(), say, source=ACCESS)
+    if "swarm_" in context:  # no name has that, and an error about the name would show a secret
+        hint = (
+            f"a line of access goes into Swarm(access=LINE) or {ACCESS}, an invitation to  stratoswarm login"
+        )
+        raise usage_error("the context is a secret, not a name", hint)
     if context == LOCAL and not portable.IS_LINUX:
         detail = f"{portable.NAME} can be no coordinator yet, and no cluster on another machine is chosen"
         hint = f"stratoswarm login INVITATION, or set {ACCESS}"

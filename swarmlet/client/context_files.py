@@ -21,6 +21,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.names import is_node_name
 from swarmlet.system import portable
@@ -120,7 +121,7 @@ def read(name: str) -> Context:
         _refuse_open(name, folder)
         return Context(
             name,
-            msgspec.json.decode((folder / _FACTS).read_bytes(), type=ContextInfo),
+            decoding.from_json((folder / _FACTS).read_bytes(), ContextInfo),
             (folder / _AUTHORITY).read_text("ascii"),
             (folder / _TOKEN).read_text("ascii").strip(),
         )

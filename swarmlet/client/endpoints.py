@@ -82,7 +82,10 @@ class Here:
             raise self._away(
                 "its directory belongs to another user or is open to others, so nothing was sent"
             )
-        connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+        try:
+            connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+        except OSError as failure:
+            raise self._refusal(failure) from None
         try:
             connection.settimeout(timeout_s)
             connection.connect(self.shown)

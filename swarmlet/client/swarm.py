@@ -12,22 +12,20 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 import msgspec
 
+from swarmlet.client.arguments import AnyPath, check, checked
 from swarmlet.client.connection import connect, connect_with_access, default_context
 from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.log_reporter import LogReporter
 from swarmlet.client.transport import riding
 from swarmlet.client.workload import Workload
-from swarmlet.config.parse import near_miss
+from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.errors import usage_error
 from swarmlet.model.deployment_view import DeploymentView
-from swarmlet.model.requests import DeployRequest
 from swarmlet.model.views import EventView, NodeView
+from swarmlet.tokens.access import Invitation
 
 if TYPE_CHECKING:
     from swarmlet.client.deploy.plan import Plan
-
-#: A path of this machine.
-AnyPath = str | os.PathLike[str]
 
 #: The fields that say how long a workload lives; without any it runs once, to its end.
 _LIFE: Final = frozenset({"mode", "restart", "schedule", "replicas"})
@@ -40,8 +38,9 @@ _OPTIONS: Final = (
 _EVENTS_AT_ONCE: Final = 1000
 _EVENTS_PAUSE_S: Final = 0.5
 
-# msgspec prepares a type at its first use, which two threads must not do at once.
-msgspec.json.Decoder(DeployRequest)
+# Code that the library shares with the agent reads these types without ``decoding.py``, which says why
+# they are prepared before any thread needs them.
+msgspec.json.Decoder(tuple[ClusterConfig, Invitation])
 
 
 class Swarm:
@@ -57,6 +56,7 @@ class Swarm:
         api: A typed method for each route of the admin API, such as ``api.nodes.get("pi")``.
     """
 
+    @checked
     def __init__(self, context: str | None = None, access: str | None = None) -> None:
         self._reporter = LogReporter()
         if access is None:
@@ -77,14 +77,17 @@ class Swarm:
         """Close idle connections. Workloads go on."""
         self.api.close()
 
+    @checked
     def nodes(self) -> tuple[NodeView, ...]:
         """Return the members of the cluster."""
         return self.api.nodes.list().items
 
+    @checked
     def workloads(self, *, ended: bool = False) -> list[Workload]:
         """Return the workloads, newest first; those that have ``ended`` only if asked for."""
         return [Workload(self.api, view) for view in self.api.workloads.list(ended=ended).items]
 
+    @checked
     def workload(self, name: str) -> Workload:
         """Return the workload with a name, ``APP/NAME`` or id.
 
@@ -93,6 +96,7 @@ class Swarm:
         """
         return Workload(self.api, self.api.workloads.get(name))
 
+    @checked
     def run(
         self,
         command: Sequence[AnyPath] | str = (),
@@ -118,6 +122,7 @@ class Swarm:
         request = request_of(self.api, _workload_fields(command, python, name, fields), self._reporter)
         return Workload(self.api, self.api.workloads.submit(request))
 
+    @checked
     def plan(self, file: AnyPath | Sequence[AnyPath] | Mapping[str, Any], /, **options: Any) -> Plan:
         """Read and check a deploy file, a Compose project or manifests; change nothing.
 
@@ -131,14 +136,15 @@ class Swarm:
         """
         from swarmlet.client.deploy.plan import plan  # noqa: PLC0415 - as above
 
-        if option := min(options.keys() - _OPTIONS, default=""):
-            near = near_miss(option, _OPTIONS)
-            hint = f"did you mean {near}?" if near else f"there are {', '.join(_OPTIONS)}"
-            raise usage_error(f"a deployment has no option {option}", hint)
+        options = {
+            name: value for name, value in options.items() if value is not None or name not in _OPTIONS
+        }
+        check("a deployment", options, _OPTIONS)
         paths = [file] if isinstance(file, str | os.PathLike) else file
         files = paths if isinstance(paths, Mapping) else [os.fspath(path) for path in paths]
         return plan(self.api, files, DeployOptions(**options), self._reporter)
 
+    @checked
     def apply(self, plan: Plan, *, wait: bool = True, timeout: float | None = None) -> DeploymentView:
         """Make the changes of a plan, and return them; with ``wait`` once every workload runs.
 
@@ -156,6 +162,7 @@ class Swarm:
             until_running(plan, view.items)
         return view
 
+    @checked
     def deploy(
         self,
         file: AnyPath | Sequence[AnyPath] | Mapping[str, Any],
@@ -168,6 +175,7 @@ class Swarm:
         """Make a :meth:`plan`, and :meth:`apply` it."""
         return self.apply(self.plan(file, **options), wait=wait, timeout=timeout)
 
+    @checked
     def events(self) -> Iterator[EventView]:
         """Return the events from this call on, without an end, also across restarts of the coordinator."""
         newest = self.api.cluster.events(limit=1).items

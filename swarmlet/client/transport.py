@@ -5,7 +5,6 @@ This module handles transport, errors and idempotency keys; callers know what a 
 
 from __future__ import annotations
 
-import _thread
 import contextlib
 import os
 import socket
@@ -16,6 +15,7 @@ from urllib.parse import quote, urlencode
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.client.endpoints import Here, Way
 from swarmlet.client.http1 import SWITCHING, Answer, BrokenAnswerError, Connection, Payload
 from swarmlet.errors import CATALOGUE, Code, SwarmletError, error, usage_error
@@ -45,8 +45,6 @@ _UNSETTLED = Code.LEADER_CHANGED
 #: The refusal while other coordinators fetch files, which takes as long as their lines need.
 _FETCHING = Code.FILES_ON_THEIR_WAY
 _HUNG_UP = "it hung up"
-_DECODERS: dict[Any, msgspec.json.Decoder[Any]] = {}
-_PREPARING = _thread.allocate_lock()  # threading takes a millisecond to import
 
 
 class Transport:
@@ -373,17 +371,9 @@ def _with_query(path: str, query: dict[str, str]) -> str:
     return f"{path}?{urlencode(query)}" if query else path
 
 
-def _decoder(kind: type[T]) -> msgspec.json.Decoder[T]:
-    # msgspec ends the interpreter if one thread uses a type while another one still prepares it.
-    with _PREPARING:
-        if kind not in _DECODERS:
-            _DECODERS[kind] = msgspec.json.Decoder(kind)
-        return _DECODERS[kind]
-
-
 def _decode(kind: type[T], body: bytes) -> T:
     try:
-        return _decoder(kind).decode(body)
+        return decoding.from_json(body, kind)
     except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
         raise error(
             Code.INTERNAL, detail=f"the coordinator's answer is not as expected ({failure})"
@@ -392,7 +382,7 @@ def _decode(kind: type[T], body: bytes) -> T:
 
 def _refusal(body: bytes) -> SwarmletError:
     try:
-        refusal = _decoder(ErrorView).decode(body).error
+        refusal = decoding.from_json(body, ErrorView).error
     except (msgspec.MsgspecError, UnicodeDecodeError):
         return error(Code.INTERNAL, detail="the coordinator refused without a reason")
     if refusal.code not in CATALOGUE:

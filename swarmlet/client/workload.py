@@ -12,6 +12,7 @@ from typing import Final
 
 from swarmlet.client import rollout, wait
 from swarmlet.client.api import Api
+from swarmlet.client.arguments import AnyPath, checked
 from swarmlet.client.log_reporter import LogReporter
 from swarmlet.client.polling import wait_until
 from swarmlet.client.streams import file_copy
@@ -24,6 +25,7 @@ from swarmlet.model.exec_frames import Part, read_exit
 from swarmlet.model.log_lines import PARTS, Line, LineKind
 from swarmlet.model.requests import ExecRequest, ScaleRequest
 from swarmlet.model.views import WorkloadView
+from swarmlet.system.portable import with_slashes
 
 _OUT: Final = frozenset({LineKind.OUT, LineKind.OUT_PART})
 _ERR: Final = frozenset({LineKind.ERR, LineKind.ERR_PART})
@@ -49,11 +51,13 @@ class Workload:
         """The name of the workload."""
         return self.view.name
 
+    @checked
     def refresh(self) -> WorkloadView:
         """Fetch :attr:`view` anew, and return it."""
         self.view = self._api.workloads.get(self.view.workload_id)
         return self.view
 
+    @checked
     def wait(self, timeout: float | None = None) -> int:
         """Wait for the end, and return the exit code: 0 only if every task has succeeded.
 
@@ -65,6 +69,7 @@ class Workload:
             raise failure
         return wait.exit_code_of(self.view)
 
+    @checked
     def output(self, timeout: float | None = None) -> str:
         """Wait for the end, and return the standard output of all tasks, in the order of their numbers.
 
@@ -84,6 +89,7 @@ class Workload:
             raise error(Code.OUTPUT_INCOMPLETE, workload=self.name, detail=remark.text.decode())
         return stdout
 
+    @checked
     def logs(self, *, follow: bool = True, tail: int | None = None) -> Iterator[str]:
         """Yield the lines of all replicas without their ends, also across restarts of the coordinator.
 
@@ -102,6 +108,7 @@ class Workload:
                 self._reporter.warn(f"{self.name}: {line.text.decode(errors='replace')}")
         yield from (text.decode(errors="replace") for text in begun.values())
 
+    @checked
     def exec(
         self,
         *command: str,
@@ -137,9 +144,8 @@ class Workload:
             done.check_returncode()
         return done
 
-    def upload(
-        self, source: str | os.PathLike[str], target: str = ".", *, replica: int | None = None
-    ) -> None:
+    @checked
+    def upload(self, source: AnyPath, target: AnyPath = ".", *, replica: int | None = None) -> None:
         """Copy a file or a folder into a replica, as ``stratoswarm cp`` does.
 
         Raises:
@@ -152,9 +158,8 @@ class Workload:
         file_copy.upload(sources, remote, left_out, several=False)
         remote.refuse_incomplete(left_out)
 
-    def download(
-        self, source: str, target: str | os.PathLike[str] = ".", *, replica: int | None = None
-    ) -> None:
+    @checked
+    def download(self, source: AnyPath, target: AnyPath = ".", *, replica: int | None = None) -> None:
         """Copy a file or a folder out of a replica; else as :meth:`upload`."""
         file_copy.refuse_target(os.fspath(target), 1)
         remote, remarks = self._remote(source, replica, into=False), Remarks([], [])
@@ -163,21 +168,24 @@ class Workload:
             self._reporter.warn(f"{link}, which was not copied along")
         remote.refuse_incomplete(remarks.left_out)
 
+    @checked
     def scale(self, replicas: int, *, wait: bool = True, timeout: float | None = None) -> None:
         """Change the number of replicas; with ``wait`` return once that many run."""
         self.view = self._api.workloads.scale(self.view.workload_id, ScaleRequest(replicas=replicas))
         if wait:
             self.view = rollout.until_settled(self._api, self.view, self._reporter, timeout)
 
+    @checked
     def stop(self, *, wait: bool = True, timeout: float | None = None) -> None:
         """Stop the workload; with ``wait`` return once it has ended. Its volumes stay."""
         self.view = self._api.workloads.stop(self.view.workload_id)
         if wait:
             self._wait_for(lambda _view: False, timeout)
 
-    def _remote(self, path: str, replica: int | None, *, into: bool) -> file_copy.Remote:
+    def _remote(self, path: AnyPath, replica: int | None, *, into: bool) -> file_copy.Remote:
         self._wait_for(lambda view: view.running > 0, None)
-        return file_copy.Remote(self._api, self.name, path, replica, into=into, ref=self.view.workload_id)
+        text = path if isinstance(path, str) else with_slashes(os.fspath(path))
+        return file_copy.Remote(self._api, self.name, text, replica, into=into, ref=self.view.workload_id)
 
     def _lines(self, **query: str) -> Iterator[Line]:
         self._wait_for(lambda view: bool(view.assignments), None)  # until then its output is refused

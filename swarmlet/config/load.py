@@ -18,7 +18,6 @@ from swarmlet.config.check import (
     tls_problems,
     warnings_without_effect,
 )
-from swarmlet.config.file_parser import read_table
 from swarmlet.config.node_settings import Setting
 from swarmlet.config.resolve import (
     Origin,
@@ -238,6 +237,8 @@ def read_file(program: Program[Settings], config_file: str | None) -> Source:
     path = os.path.expanduser(config_file or program.default_file)  # a shell leaves the ~ in --config=~/FILE
     try:
         with open(path, "rb") as file:
+            from swarmlet.config.file_parser import read_table  # noqa: PLC0415 - most have no such file
+
             table = read_table(file.read(MOST_BYTES + 1))
     except (FileNotFoundError, NotADirectoryError):
         similar = similar_file(path)

@@ -67,6 +67,8 @@ class Parser(NamedTuple):
 
     accepts: str
     read: Callable[[str], object]
+    #: All that it accepts, if that is a short list.
+    choices: tuple[str, ...] = ()
 
 
 def whole(low: int, high: int, noun: str) -> Parser:
@@ -144,7 +146,7 @@ def choice(names: tuple[str, ...], aliases: Mapping[str, str] | None = None) -> 
             raise NotAcceptedError(near_miss(text.lower(), names))
         return name
 
-    return Parser("one of " + ", ".join(names), read)
+    return Parser("one of " + ", ".join(names), read, names)
 
 
 def user() -> Parser:

@@ -26,7 +26,7 @@ Work that runs on the node goes on. A service moves only if its new copy may run
 _INTRODUCTION = """\
 # Settings, and what nodes do
 
-`make docs` writes this page from the tables in `swarmlet/config/` and `model/classification.py`: edit those.
+`make docs` writes this page from the tables in `swarmlet/config/` and `swarmlet/model/classification.py`: edit those.
 
 You can give every setting in three places. **A flag wins over the environment, the environment over the file, and the
 file over the default.** `swarmlet config show --origin` prints each setting, its value and where it came from. If values are wrong, the program

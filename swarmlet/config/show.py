@@ -74,12 +74,13 @@ def add_flags(parser: ArgumentParser, keys: Sequence[Setting], fields: Sequence[
     """Add the flags of these settings to ``parser``; their values stay text, and ``load`` checks them."""
     for key in keys:
         if key.field in fields and key.flag:
-            parser.add_argument(
+            option = parser.add_argument(
                 key.flag,
                 dest=key.field,
                 metavar=key.field.rpartition("_")[2].upper(),
                 help=f"{key.meaning} ({key.parser.accepts}; default: {default_text(key)})".replace("%", "%%"),
             )
+            vars(option)["completions"] = key.parser.choices
 
 
 def taken_flags(namespace: Namespace, keys: Sequence[Setting]) -> dict[str, str | None]:

@@ -17,6 +17,7 @@ from typing import Annotated, Any, Final, NamedTuple, Union, get_args, get_origi
 import msgspec
 from msgspec import Meta
 
+from swarmlet import decoding
 from swarmlet.errors import invalid_request
 from swarmlet.manifests.budget import MOST_FAULTS
 from swarmlet.model.spec import SET_BY_COORDINATOR
@@ -35,8 +36,8 @@ def read(kind: type[msgspec.Struct], raw: bytes) -> Any:
     """
     raw = raw or b"{}"
     try:
-        msgspec.json.decode(raw, type=limited(kind))
-        return msgspec.json.decode(raw, type=kind)
+        decoding.from_json(raw, limited(kind))
+        return decoding.from_json(raw, kind)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as fault:
         detail = _first_faults(kind, raw) or f"its body is not as expected: {fault}"
         raise invalid_request(detail, _HINT) from None
@@ -129,7 +130,7 @@ def _check(
 ) -> Iterator[InvalidField]:
     """Yield the faults of one value, or of the values in it; ``name`` and ``flag`` are those of its field."""
     try:
-        msgspec.convert(value, hint)
+        decoding.convert(value, hint)
     except msgspec.ValidationError:
         kind, rules = core_of(hint)
         flag = str(rules.get("flag", flag))

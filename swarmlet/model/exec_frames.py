@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.errors import SwarmletError, retold
 
 _HEAD = struct.Struct(">BxxxI")
@@ -82,7 +83,7 @@ def read_size(data: bytes) -> Size:
 
 def read_failure(data: bytes) -> SwarmletError:
     """Return the error in a part."""
-    failure = msgspec.json.decode(data, type=_Failure)
+    failure = decoding.from_json(data, _Failure)
     return retold(failure.code, failure.fields)
 
 

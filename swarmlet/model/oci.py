@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.model.names import is_digest
 
 #: Docker's own formats, which every engine since 17.06 reads, and Podman too.
@@ -81,7 +82,7 @@ def read_manifest(data: bytes) -> Manifest:
     Raises:
         ValueError: The file is no manifest.
     """
-    manifest = msgspec.json.decode(data, type=Manifest)
+    manifest = decoding.from_json(data, Manifest)
     if any(not is_digest(part.sha256) or part.size < 0 for part in manifest.parts()):
         raise ValueError("it names a part by something else than a SHA-256")
     if not (manifest.manifests or manifest.config):
@@ -95,7 +96,7 @@ def read_platform(config: bytes) -> Platform:
     Raises:
         ValueError: The file is no configuration.
     """
-    return msgspec.json.decode(config, type=Platform)
+    return decoding.from_json(config, Platform)
 
 
 #: Platforms that the processors of nodes run. Processors without a row are not judged.

@@ -31,6 +31,7 @@ SHELLS = {
         ("deploy --dr", ["--dry-run"]),
         ("ps --output j", ["json"]),
         ("ps -ao j", ["json"]),
+        ("up --log-level w", ["warn"]),
         ("ps --output=j", ["--output=json"]),
         ("ps --output = j", ["json"]),
         ("completion ", ["bash", "zsh", "fish"]),

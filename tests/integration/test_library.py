@@ -162,8 +162,31 @@ def test_a_service_is_entered_scaled_and_stopped(swarm: Swarm) -> None:
 def test_mistakes_are_errors_of_our_classes_with_a_next_step(swarm: Swarm) -> None:
     with pytest.raises(UsageError, match="did you mean replicas"):
         swarm.run(["true"], replicaz=2)
-    with pytest.raises(UsageError, match="did you mean prune"):
-        swarm.deploy("shop.yaml", prun=True)
+    job = swarm.run(["sleep", 600])
+    for mistake, step in (
+        (lambda: swarm.deploy("shop.yaml", prun=True), "did you mean prune?"),
+        (lambda: job.wait(timout=1), "did you mean timeout?"),
+        (lambda: job.logs(folow=False), "did you mean follow?"),
+        (lambda: Swarm(acess="x"), "did you mean access?"),
+        (lambda: job.wait("1s"), "give a number of seconds"),
+        (lambda: job.exec("cat", input=5), "give bytes or a text"),
+        (job.scale, "help(Workload.scale) lists its arguments"),
+        (lambda: swarm.apply("shop.yaml"), "give what Swarm.plan returns"),
+        (lambda: swarm.run(["echo", None]), "give a text, or a list of words"),
+        (lambda: swarm.plan("shop.yaml", prune="no"), "give True or False"),
+        (lambda: swarm.plan("shop.yaml", environment=["A=1"]), "give a dict of texts"),
+    ):
+        with pytest.raises(UsageError) as refused:
+            mistake()
+        assert refused.value.next == step
+    with pytest.raises(client.WorkError, match="SWL-511"):
+        job.wait(timeout=0)
+    job.stop()
+    plan = swarm.plan({"app": "shop", "workloads": {"db": {"command": "true", "env": {"PASSWORD": "x"}}}})
+    assert repr(plan) == "<Plan of shop>"
+    with pytest.raises(UsageError, match="is a secret") as refused:
+        Swarm("swarm_access_abcdef")
+    assert "abcdef" not in f"{refused.value} {refused.value.next}"
     with pytest.raises(NotFoundError) as missing:
         swarm.workload("nobody")
     assert f"next: {missing.value.next}" in "".join(traceback.format_exception(missing.value))
@@ -231,7 +254,8 @@ def test_logs_and_a_wait_go_on_when_the_coordinator_restarts(swarm: Swarm, world
 def test_the_public_names_are_those_of_the_manual() -> None:
     page = (ROOT / "docs/library.md").read_text()
     assert sorted(client.__all__) == [
-        "Code", "DeploymentView", "EventView", "NodeView", "NotFoundError", "Plan", "RefusedError", "Swarm",
-        "SwarmletError", "UnreachableError", "UsageError", "WorkError", "Workload", "WorkloadView",
+        "Code", "DeploymentView", "EventView", "LocalError", "NodeView", "NotFoundError", "Plan",
+        "RefusedError", "Swarm", "SwarmletError", "UnreachableError", "UsageError", "WorkError", "Workload",
+        "WorkloadView",
     ]  # fmt: skip
     assert [name for name in client.__all__ if getattr(client, name).__name__ not in page] == []

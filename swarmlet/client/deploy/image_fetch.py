@@ -6,10 +6,10 @@ import time
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet import decoding
 from swarmlet.client.api import Api
 from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.reporter import Reporter
@@ -108,7 +108,7 @@ def _lines(chunks: Iterable[bytes]) -> Iterator[FetchLine]:
     rest = b""
     for chunk in chunks:
         *lines, rest = (rest + chunk).split(b"\n")
-        yield from (msgspec.json.decode(line, type=FetchLine) for line in lines)
+        yield from (decoding.from_json(line, FetchLine) for line in lines)
 
 
 def _progress(image: Arriving) -> str:

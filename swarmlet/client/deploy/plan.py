@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -42,13 +42,17 @@ class Plan:
     """
 
     requests: tuple[DeployRequest, ...]
-    options: DeployOptions = field(repr=False)
-    api: Api = field(repr=False)
-    reporter: Reporter = field(repr=False)
-    bundle: Bundle = field(repr=False)
-    uploads: Uploads = field(repr=False)
-    store: ObjectStore | None = field(default=None, repr=False)
-    adoption: Adoption | None = field(default=None, repr=False)
+    options: DeployOptions
+    api: Api
+    reporter: Reporter
+    bundle: Bundle
+    uploads: Uploads
+    store: ObjectStore | None = None
+    adoption: Adoption | None = None
+
+    def __repr__(self) -> str:
+        """Name the applications alone, since the variables of workloads may be secret."""
+        return f"<Plan of {', '.join(request.app for request in self.requests)}>"
 
     def preview(self) -> DeploymentView:
         """Return what would change, and on which nodes; change nothing.

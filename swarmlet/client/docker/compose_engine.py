@@ -13,6 +13,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.manifests.compose.containers import PROJECT, Adopted, Container, Ran, image_that_ran
 from swarmlet.model.image_stores import is_containerd
@@ -140,7 +141,7 @@ class ComposeEngine:
 
     def _get(self, target: str, kind: type[_Answer]) -> _Answer:
         with self._answer("GET", target) as answer:
-            return msgspec.json.decode(answer.read(), type=kind)
+            return decoding.from_json(answer.read(), kind)
 
     @contextlib.contextmanager
     def _answer(

@@ -20,6 +20,7 @@ from typing import IO, Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.client.uploads import Brought
 from swarmlet.model import oci
 from swarmlet.model.tar_limits import BoundedTar
@@ -233,6 +234,6 @@ def _part(kind: str, brought: Brought) -> oci.Part:
 
 def _read(text: bytes, kind: type[_T]) -> _T:
     try:
-        return msgspec.json.decode(text, type=kind)
+        return decoding.from_json(text, kind)
     except (msgspec.DecodeError, UnicodeDecodeError) as fault:
         raise UnusableError(f"its archive has a list that cannot be read: {fault}") from fault

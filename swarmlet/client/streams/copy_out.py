@@ -50,25 +50,20 @@ def fetch(copy: Path, source: Source, remarks: Remarks) -> None:
     top = Path(os.path.realpath(copy))
     written: set[Path] = set()
     lost: tuple[str, ...] = ()
-    try:
-        with BoundedTar.open(fileobj=source, mode="r|") as archive:  # type: ignore[call-overload]
-            for member in _members(archive, source):
-                name = member.name
-                if name.startswith(lost):
-                    continue
-                try:
-                    _write(archive, member, top, written)
-                except OSError as failure:
-                    remarks.left_out.append(f"{copy / name}: {(failure.strerror or str(failure)).lower()}")
-                    if member.isdir():
-                        lost += (f"{name}/" if name else "",)
-                else:
-                    if member.issym() and not _is_inside(top / name, top):
-                        remarks.links.append(f"{copy / name} is a link to {member.linkname}")
-    except tarfile.ReadError as failure:
-        source.finish()  # which says why
-        remarks.left_out.append(f"{copy}: its archive is damaged ({failure})")
-    source.finish()
+    with _read_to_end(source, str(copy), remarks.left_out), _opened(source) as archive:
+        for member in _members(archive, source):
+            name = member.name
+            if name.startswith(lost):
+                continue
+            try:
+                _write(archive, member, top, written)
+            except OSError as failure:
+                remarks.left_out.append(f"{copy / name}: {(failure.strerror or str(failure)).lower()}")
+                if member.isdir():
+                    lost += (f"{name}/" if name else "",)
+            else:
+                if member.issym() and not _is_inside(top / name, top):
+                    remarks.links.append(f"{copy / name} is a link to {member.linkname}")
 
 
 def fetch_content(output: IO[bytes], source: Source, left_out: list[str]) -> None:
@@ -77,13 +72,27 @@ def fetch_content(output: IO[bytes], source: Source, left_out: list[str]) -> Non
     Raises:
         SwarmletError: As :func:`fetch`.
     """
+    with _read_to_end(source, source.path, left_out), _opened(source) as archive:
+        for member in _members(archive, source):
+            if member.isreg() and (content := archive.extractfile(member)):
+                shutil.copyfileobj(content, output)
+
+
+def _opened(source: Source) -> tarfile.TarFile:
+    archive: tarfile.TarFile = BoundedTar.open(fileobj=source, mode="r|")  # type: ignore[call-overload]
+    return archive
+
+
+@contextlib.contextmanager
+def _read_to_end(source: Source, name: str, left_out: list[str]) -> Iterator[None]:
+    """Finish a source after a block that reads it; note a damaged archive, unless the source says why."""
     try:
-        with BoundedTar.open(fileobj=source, mode="r|") as archive:  # type: ignore[call-overload]
-            for member in filter(tarfile.TarInfo.isreg, _members(archive, source)):
-                shutil.copyfileobj(archive.extractfile(member), output)
+        yield
     except tarfile.ReadError as failure:
-        left_out.append(f"{source.path}: its archive is damaged ({failure})")
-    source.finish()
+        source.finish()
+        left_out.append(f"{name}: its archive is damaged ({failure})")
+    else:
+        source.finish()
 
 
 def _members(archive: tarfile.TarFile, source: Source) -> Iterator[tarfile.TarInfo]:

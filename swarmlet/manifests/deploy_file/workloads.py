@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple, get_args, get_origin
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.config.parse import SIZES, in_units
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests import body, pasted_text, shell_words
@@ -76,6 +77,7 @@ _MEANT: Final[Mapping[str, str]] = {
     "path": "http",
     "scale": "replicas",
     "strategy": "order",
+    "timeout": "deadline",
     "tmpfs": "scratch",
     "type": "mode",
     "variables": "env",
@@ -182,7 +184,7 @@ def _workload(name: str, value: Value, app: str, faults: list[Fault]) -> SubmitR
     if not found and not {"image", "command"} & fields.keys():
         found.append(value.fault("it has neither image, command nor source"))
     valid = decoded if not found else _without_faulty(decoded, value, found)
-    request = msgspec.convert({"kind": "process", **valid, "name": name}, SubmitRequest)
+    request = decoding.convert({"kind": "process", **valid, "name": name}, SubmitRequest)
     # A workload with faulty fields gets only those contradictions that concern its other fields.
     reported = {value.path, *(fault.path for fault in found)} if found else set()
     found += [fault for fault in contradictions(request, value, app) if fault.path not in reported]

@@ -6,8 +6,7 @@ import re
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-import msgspec
-
+from swarmlet import decoding
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests import body
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, app_of, secret_name
@@ -112,7 +111,7 @@ class Draft:
             self._origin([str(name) for name in fault.path]).refuse(_OPTION.sub("", fault.text))
         if faults:
             return None
-        request = msgspec.convert(self.fields, SubmitRequest)
+        request = decoding.convert(self.fields, SubmitRequest)
         try:
             workload_spec(request, "0" * 16, app_of(self.pod.key.namespace))
         except SwarmletError as refusal:
