@@ -172,13 +172,12 @@ def push_adviser(reporter: Reporter) -> Callable[[WorkloadView], None]:
     asked: set[str] = set()
 
     def advise(item: WorkloadView) -> None:
-        image = item.spec.image
         waiting = (replica.reason for replica in item.assignments if replica.state not in TERMINAL)
-        if (
-            not image
-            or image in asked
-            or not any(reason.startswith(Code.IMAGE_NOT_FOUND) for reason in waiting)
-        ):
+        missing = [reason for reason in waiting if reason.startswith(Code.IMAGE_NOT_FOUND)]
+        of_steps = (step.image for step in item.spec.before or () if step.image)
+        named = (image for image in of_steps if any(image in reason for reason in missing))
+        image = next(named, item.spec.image)
+        if not missing or not image or image in asked:
             return
         from swarmlet.client.docker.local_engine import has_image  # noqa: PLC0415 - rarely needed
 

@@ -83,11 +83,15 @@ class Shop:
         self.world.start_coordinator()
         self._wait_for_nodes()
 
+    def stop_agents(self) -> None:
+        """Stop the agents that run."""
+        while self._agents:
+            assert self._agents.popitem()[1].stop() == 0
+
     def start_agents(self, token: str | None = None) -> None:
         """Start both agents, in place of those that run."""
+        self.stop_agents()
         for name in ("one", "two"):
-            if name in self._agents:
-                assert self._agents[name].stop() == 0
             self._agents[name] = self.world.device(name, token=token, SWARM_MAX_CPU_CORES="1")
 
     def deploy(self, app: str, text: str, *words: str) -> tuple[dict[str, Any], str]:
@@ -164,6 +168,12 @@ def test_files_of_the_release_deploy_at_each_step_of_an_update(tmp_path: Path) -
         assert set(shop.changes("left", LEFT_OUT)[0].values()) == {"unchanged"}
         world.stratoswarm_ok("stop", "--app", "left")
         shop.check_apart()
+
+        shop.stop_agents()
+        shop.update_coordinator()  # which has heard of no agent's features then
+        said = world.stratoswarm("deploy", str(tmp_path / "files/left/compose.yaml"), "--dry-run").stderr
+        assert "left is spread over nodes" in said
+        assert "a runs without shm_size, :ro of volumes" in said
 
         world.of_devices = TODAY
         shop.start_agents()
