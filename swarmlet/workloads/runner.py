@@ -10,7 +10,7 @@ import contextlib
 import logging
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -41,6 +41,9 @@ from swarmlet.workloads.limits import effective
 from swarmlet.workloads.replica_logs import ReplicaLogs
 from swarmlet.workloads.resources.secrets import LOST
 
+if TYPE_CHECKING:
+    from swarmlet.workloads.streams.open_connections import OpenConnections
+
 logger = logging.getLogger(__name__)
 
 #: This failure is no fault of the workload either: the workload begins once there is room.
@@ -66,6 +69,7 @@ class _Activity:
 
     __slots__ = (
         "check",
+        "connections",
         "is_ending",
         "kind",
         "last",
@@ -81,6 +85,8 @@ class _Activity:
         self.kind = assignment.spec.kind
         self.spec = assignment.spec
         self.check: asyncio.Task[None] | None = None
+        #: Exists from the first connection to a port on.
+        self.connections: OpenConnections | None = None
         #: How the last run ended.
         self.last: Exit | None = None
         self.task: asyncio.Task[None] | None = None
@@ -141,7 +147,7 @@ class Runner:
                 activity.is_ending = True
                 if activity.run is not None:
                     gentle = isinstance(action, ev.Terminate)
-                    self._spawn(activity.run.terminate() if gentle else activity.run.kill())
+                    self._spawn(_terminate(activity, activity.run) if gentle else activity.run.kill())
             case ev.SetTimer(timer=timer, attempt=attempt, delay=delay):
                 self._set_timer(key, activity, timer, attempt, delay)
             case ev.Clean():
@@ -205,16 +211,20 @@ class Runner:
             if key.assignment_id == target.assignment_id
         )
         activity = next((candidate for candidate in candidates if candidate.run is not None), None)
-        if activity is None or activity.run is None:
+        is_port = isinstance(target, PortTarget)
+        # The coordinator takes a connection that an ending replica refuses to the next one.
+        if activity is None or activity.run is None or (is_port and activity.is_ending):
             raise error(Code.WORKLOAD_NOT_FOUND, name=target.assignment_id, workload=target.assignment_id)
         if not isinstance(target, PortTarget | DatagramsTarget) and not self._allow_exec:
             raise error(Code.EXEC_NOT_ALLOWED, node=self._node.name, workload=activity.spec.name)
-        from swarmlet.workloads.streams import stream_router  # noqa: PLC0415 - most agents are never asked
+        from swarmlet.workloads.streams import open_connections, stream_router  # noqa: PLC0415 - most agents are never asked
 
-        async with stream_router.joined(
-            activity.run, target, activity.spec, lambda: activity.is_ending
-        ) as descriptors:
-            yield descriptors
+        activity.connections = activity.connections or open_connections.OpenConnections()
+        with activity.connections.counted() if is_port else contextlib.nullcontext():
+            async with stream_router.joined(
+                activity.run, target, activity.spec, lambda: activity.is_ending
+            ) as descriptors:
+                yield descriptors
 
     def _node_target(self, target: NodeTarget) -> AbstractAsyncContextManager[StreamDescriptors]:
         if isinstance(target, ImageTarget):
@@ -447,6 +457,15 @@ def _remarks(replica: Replica, last: Exit | None) -> Iterator[str]:
             yield remark
     if steps:
         yield beginning_of(steps[replica.step - 1].name if replica.step else "")
+
+
+async def _terminate(activity: _Activity, run: Run) -> None:
+    """Tell a run to end, after recent connections have had a small part of its grace."""
+    if activity.connections is not None:
+        await activity.connections.drain(activity.spec.stop_grace_s / 4)
+        if activity.run is not run:
+            return
+    await run.terminate()
 
 
 def _stop_health_check(activity: _Activity) -> None:
