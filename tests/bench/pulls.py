@@ -14,6 +14,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from swarmlet import _native
+from swarmlet.client.admin_socket import socket_of
+from swarmlet.client.api import Api
 from swarmlet.client.uploads import bring_open
 from swarmlet.link import messages as m
 from swarmlet.link.engine import WINDOW
@@ -93,8 +95,8 @@ def figures(plan: Plan) -> Iterator[Figure]:
         world = plan.world("pulls")
         stack.callback(world.end)
         world.start_coordinator()
-        admin = cluster.admin(world)
-        digests = [bring_open(admin, io.BytesIO(layer), "layer").digest for layer in layers]
+        api = Api(socket_of(str(world.cluster_dir.resolve())))
+        digests = [bring_open(api, io.BytesIO(layer), "layer").digest for layer in layers]
         crowd = _Fetching(f"127.0.0.1:{world.port}", cluster.token(world, uses=nodes), cluster.profile())
         stack.callback(crowd.close)
         crowd.join(crowd.make(nodes), at_once=nodes, deadline_s=60)

@@ -16,6 +16,7 @@ import yaml
 from swarmlet.cli import cluster, node
 from swarmlet.cli.output import recipes
 from swarmlet.cli.parser import parse
+from swarmlet.client.connection import ACCESS
 from swarmlet.config import cluster_settings, node_settings
 
 ROOT = Path(__file__).parents[2]
@@ -157,6 +158,7 @@ def test_a_named_setting_exists(file: str) -> None:
     known = {f"SWARM_{key.field.upper()}" for key in node_settings.SETTINGS} | {"SWARM_NAME"}
     known |= {f"STRATOSWARM_{key.field.upper()}" for key in cluster_settings.SETTINGS} | {"STRATOSWARM_NAME"}
     known |= {"SWARM_INDEX", "SWARM_COUNT", "SWARM_PORT"}  # what a workload is told
+    known |= {ACCESS}
     assert set(re.findall(r"\b(?:STRATO)?SWARM_[A-Z_]+", (DEPLOY / file).read_text())) <= known
 
 

@@ -174,6 +174,8 @@ def test_files_of_the_release_deploy_at_each_step_of_an_update(tmp_path: Path) -
         said = world.stratoswarm("deploy", str(tmp_path / "files/left/compose.yaml"), "--dry-run").stderr
         assert "left is spread over nodes" in said
         assert "a runs without shm_size, :ro of volumes" in said
+        (job := tmp_path / "files/left/job.yaml").write_text(f"name: once{JOB}".replace("IMAGE", image))
+        assert "too old to keep single files" in world.stratoswarm("deploy", str(job), "--dry-run").stderr
 
         world.of_devices = TODAY
         shop.start_agents()
@@ -205,4 +207,5 @@ def test_a_job_of_the_second_release_stays_done_with_either_coordinator(tmp_path
         changes, said = shop.changes("shop", JOB)
         assert (changes, "job writes to /a.txt is gone" in said) == ({"job": "unchanged"}, True)
         shop.update_coordinator()
-        assert shop.changes("shop", JOB)[0] == {"job": "unchanged"}
+        changes, said = shop.changes("shop", JOB)
+        assert (changes, "stays done" in said, "too old" in said) == ({"job": "unchanged"}, True, False)
