@@ -16,6 +16,7 @@ import zlib
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from swarmlet.client.streams import copy_in
@@ -32,7 +33,7 @@ from swarmlet.model import tar_limits
 from swarmlet.model.people import Granted
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.tar_limits import BoundedTar
-from swarmlet.model.workload_requests import MOST_WORKLOADS
+from swarmlet.model.workload_requests import MOST_WORKLOADS, SubmitRequest
 from swarmlet.workloads import archives
 from swarmlet.workloads.processes import wheels
 from tests.fakes.api import FakeApi
@@ -41,6 +42,7 @@ from tests.fakes.large_inputs import LARGE, config_map
 from tests.unit.coordinator.api.test_https_port import outside
 from tests.unit.coordinator.kube.writes.test_handlers import kube_api, of_container, workload
 
+_FIELDS = {field.name: field.type for field in msgspec.structs.fields(body.limited(SubmitRequest))}
 #: The beginning of each row of the page, with the limit in the code.
 ROWS = {
     "bytes of one file": document.MOST_BYTES,
@@ -51,6 +53,7 @@ ROWS = {
     "services or workloads": MOST_WORKLOADS,
     "values of one service": budget.MOST_OF_WORKLOAD,
     "entries of its": budget.MOST_ENTRIES,
+    "ports that it publishes": body.core_of(_FIELDS["ports"])[1]["max_length"],
     "values that such an entry": budget.VALUES_OF_ENTRY,
     "files that a Compose project": assembly.MOST_FILES,
     "`extends` or `include`": budget.MOST_DEPTH,
