@@ -11,17 +11,15 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.deployments.applications import pool_of
+from swarmlet.coordinator.control.deployments.absent_agents import with_first_agents_present
 from swarmlet.coordinator.control.deployments.compose_releases import (
     Kept,
     for_first_agents,
     kept_workloads,
     keys_left_out,
-    with_first_agents_present,
 )
 from swarmlet.coordinator.feasibility.facts import Usage, demand_of
 from swarmlet.coordinator.feasibility.filters import refuse
-from swarmlet.coordinator.feasibility.groups import Groups
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.colocation import best_place, current_seat, members_of
 from swarmlet.coordinator.scheduling.node_pool import NodePool
@@ -54,19 +52,19 @@ def fitted(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], placi
     kept = {
         name: one for name, one in kept_workloads(cluster, app, specs).items() if one.is_done or may_spread
     }
-    warnings, groups = [*_kept_warnings(app, specs, kept)], with_first_agents_present(cluster)
+    warnings, nodes = [*_kept_warnings(app, specs, kept)], _Nodes(cluster)
     others = [_without_waits(spec, kept) for spec in specs if spec.name not in kept]
     if not all(one.is_done for one in kept.values()):
-        others = _spread(cluster, groups, others)
-    elif may_spread and (reason := _why_not_together(cluster, groups, app, others)):
-        spread = _spread(cluster, groups, others)
-        if _all_fit(cluster, groups, app, spread):
+        others = nodes.spread(others)
+    elif may_spread and (reason := nodes.why_not_together(app, others)):
+        spread = nodes.spread(others)
+        if nodes.all_fit(app, spread):
             others = spread
             warnings.append(
                 f"{app} is spread over nodes, where its services {_APART}. No node can run all of it:"
                 f" {reason}.  x-together: false  at the top of the file says that this is meant"
             )
-    others = [spec if spec.together else _for_agents(cluster, groups, spec) for spec in others]
+    others = [spec if spec.together else nodes.for_agents(spec) for spec in others]
     by_name = {spec.name: spec for spec in (*others, *(one.spec for one in kept.values()))}
     warnings += _agent_warnings([spec for spec in specs if spec.name not in kept], by_name)
     warnings += _replica_warnings(cluster, others)
@@ -91,38 +89,69 @@ def _without_waits(spec: WorkloadSpec, kept: Mapping[str, Kept]) -> WorkloadSpec
     return replace(spec, together=replace(spec.together, after=after))
 
 
-def _spread(cluster: ClusterState, groups: Groups, specs: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
-    return [_for_agents(cluster, groups, replace(spec, together=UNSET)) for spec in specs]
+class _Nodes:
+    """Tries placements on the nodes of a cluster, with its absent agents of ``83b5fb21``."""
 
+    def __init__(self, cluster: ClusterState) -> None:
+        self._cluster = cluster
+        self._groups = with_first_agents_present(cluster.groups)
 
-# ---- what fits
+    def spread(self, specs: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
+        """Return workloads that run on any nodes."""
+        return [self.for_agents(replace(spec, together=UNSET)) for spec in specs]
 
+    def _pool(self) -> NodePool:
+        return NodePool(self._groups, self._cluster.nodes, self._cluster.loads, (), self._cluster.conditions)
 
-def _pool(cluster: ClusterState, groups: Groups) -> NodePool:
-    return pool_of(cluster).restricted_to(groups)
+    def why_not_together(self, app: str, specs: Sequence[WorkloadSpec]) -> str:
+        """Return why no node takes all services that ask for one; empty if one does, or has them already."""
+        together = [(spec, spec.replicas) for spec in specs if spec.together]
+        if not together:
+            return ""
+        seat = current_seat(self._cluster, app, list(members_of(self._cluster, app)))
+        member = seat and seat.node and self._groups.find(seat.node.node_uid)
+        if member and TOGETHER in member[1].facts.features:
+            return ""
+        best = best_place(self._cluster, self._pool(), together)
+        return "" if best.pick else best.reason
 
+    def _takers(self, spec: WorkloadSpec) -> set[str]:
+        """Return the nodes that could run a workload if they were empty; with volumes only their nodes."""
+        demand, takers = demand_of(spec), set[str]()
+        for node in _homes(self._cluster, spec) or self._cluster.nodes.values():
+            member = self._groups.find(node.node_uid)
+            if member is not None and refuse(demand, node, member[1].facts, Usage()) is None:
+                takers.add(node.node_uid)
+        return takers
 
-def _why_not_together(cluster: ClusterState, groups: Groups, app: str, specs: Sequence[WorkloadSpec]) -> str:
-    """Return why no node takes all services that ask for one; empty if one does, or has them already."""
-    together = [(spec, spec.replicas) for spec in specs if spec.together]
-    if not together:
-        return ""
-    seat = current_seat(cluster, app, list(members_of(cluster, app)))
-    member = seat and seat.node and groups.find(seat.node.node_uid)
-    if member and TOGETHER in member[1].facts.features:
-        return ""
-    best = best_place(cluster, _pool(cluster, groups), together)
-    return "" if best.pick else best.reason
+    def for_agents(self, spec: WorkloadSpec) -> WorkloadSpec:
+        """Return a workload without what old agents lack, if it needs their nodes."""
+        plain = for_first_agents(spec)
+        if plain == spec:
+            return spec
+        takers = self._takers(spec)
+        needs_all = spec.mode is Mode.DAEMON or bool(_homes(self._cluster, spec))
+        if not self._takers(plain) - takers:
+            return spec
+        return plain if needs_all or not takers or not self.all_fit(spec.app, [spec]) else spec
 
-
-def _takers(cluster: ClusterState, groups: Groups, spec: WorkloadSpec) -> set[str]:
-    """Return the nodes that could run a workload if they ran nothing else; with volumes only their nodes."""
-    demand, takers = demand_of(spec), set[str]()
-    for node in _homes(cluster, spec) or cluster.nodes.values():
-        member = groups.find(node.node_uid)
-        if member is not None and refuse(demand, node, member[1].facts, Usage()) is None:
-            takers.add(node.node_uid)
-    return takers
+    def all_fit(self, app: str, specs: Sequence[WorkloadSpec]) -> bool:
+        """Return whether each replica that does not run yet finds a node."""
+        running = {
+            row.spec.name: sum(map(is_live, self._cluster.latest(row.workload_id).values()))
+            for row in oldest_first(self._cluster, app)
+        }
+        pool = self._pool()
+        for spec in (spec for spec in specs if spec.mode is not Mode.DAEMON):
+            if not self._takers(spec):
+                return False
+            # Tasks take turns.
+            wanted = 1 if spec.mode is Mode.BATCH else spec.replicas
+            candidates = Candidates(demand_of(spec), pool, {})
+            if not all(candidates.place_best(table=0) for _ in range(wanted - running.get(spec.name, 0))):
+                return False
+            candidates.settle()
+        return True
 
 
 def _homes(cluster: ClusterState, spec: WorkloadSpec) -> list[NodeRecord]:
@@ -132,37 +161,6 @@ def _homes(cluster: ClusterState, spec: WorkloadSpec) -> list[NodeRecord]:
     )
     homes = (home_of(cluster, row, replica) for replica in range(spec.replicas if is_known else 0))
     return [home for home in homes if home is not None]
-
-
-def _for_agents(cluster: ClusterState, groups: Groups, spec: WorkloadSpec) -> WorkloadSpec:
-    """Return a workload without what old agents lack, if it needs their nodes."""
-    plain = for_first_agents(spec)
-    if plain == spec:
-        return spec
-    takers = _takers(cluster, groups, spec)
-    needs_all = spec.mode is Mode.DAEMON or bool(_homes(cluster, spec))
-    if not _takers(cluster, groups, plain) - takers:
-        return spec
-    return plain if needs_all or not takers or not _all_fit(cluster, groups, spec.app, [spec]) else spec
-
-
-def _all_fit(cluster: ClusterState, groups: Groups, app: str, specs: Sequence[WorkloadSpec]) -> bool:
-    """Return whether each replica that does not run yet finds a node."""
-    running = {
-        row.spec.name: sum(map(is_live, cluster.latest(row.workload_id).values()))
-        for row in oldest_first(cluster, app)
-    }
-    pool = _pool(cluster, groups)
-    for spec in (spec for spec in specs if spec.mode is not Mode.DAEMON):
-        if not _takers(cluster, groups, spec):
-            return False
-        # Tasks take turns.
-        wanted = 1 if spec.mode is Mode.BATCH else spec.replicas
-        candidates = Candidates(demand_of(spec), pool, {})
-        if not all(candidates.place_best(table=0) for _ in range(wanted - running.get(spec.name, 0))):
-            return False
-        candidates.settle()
-    return True
 
 
 # ---- warnings

@@ -13,12 +13,10 @@ from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
 from swarmlet.coordinator.control.deployments.differences import differences
-from swarmlet.coordinator.feasibility.groups import Groups
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, oldest_first
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.file_volumes import with_plain_files
-from swarmlet.model.membership import NodeState
 from swarmlet.model.spec import ContainerOptions, Network
 from swarmlet.model.workload import RestartPolicy, WorkloadSpec, ends_by_itself
 
@@ -36,32 +34,6 @@ _LEFT_OUT: Final = {
 }
 _PLAIN: Final = asdict(ContainerOptions())
 _GOES_ON: Final = frozenset({Change.UNCHANGED, Change.ADJUST, Change.SCALE})
-#: The version that agents of ``83b5fb21`` report, and their features that a Compose file may need.
-_FIRST_VERSION: Final = "0.1.0"
-_FIRST_FEATURES: Final = (
-    "containers", "devices", "files", "gpus", "health", "images", "isolation", "lines", "ports", "schedules",
-    "secrets", "shares", "tasks", "volumes",
-)  # fmt: skip
-
-
-def with_first_agents_present(cluster: ClusterState) -> Groups:
-    """Return the groups of nodes as they are once the absent agents of ``83b5fb21`` have returned.
-
-    What a workload does without is decided once, and all nodes are absent just after a coordinator's update.
-    """
-    kinds = list(cluster.groups.kinds())
-    absent = {
-        facts for facts, _ in kinds if facts.version == _FIRST_VERSION and facts.state is not NodeState.READY
-    }
-    if not absent:
-        return cluster.groups
-    groups = Groups()
-    for facts, kind in kinds:
-        returned = facts._replace(state=NodeState.READY, features=facts.features or _FIRST_FEATURES)
-        for group in kind:
-            for node_ref in group.node_refs:
-                groups.put(node_ref, returned if facts in absent else facts, group.usage)
-    return groups
 
 
 def for_first_agents(spec: WorkloadSpec) -> WorkloadSpec:

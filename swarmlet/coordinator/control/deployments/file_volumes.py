@@ -3,27 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final
 
+from swarmlet.coordinator.control.deployments.absent_agents import with_features
 from swarmlet.coordinator.control.deployments.differences import Difference
-from swarmlet.coordinator.feasibility.facts import NodeFacts
 from swarmlet.coordinator.feasibility.filters import excluded
 from swarmlet.coordinator.scheduling.colocation import current_seat, members_of, total_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.errors import usage_error
 from swarmlet.model.deployment_view import Change
-from swarmlet.model.features import FEATURES, FILE_VOLUMES
+from swarmlet.model.features import FILE_VOLUMES
 from swarmlet.model.file_volumes import why_not_kept, with_plain_files, written_files
-from swarmlet.model.membership import NodeState
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
 from swarmlet.model.volumes import key_of
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
-
-#: The releases whose agents keep no single files.
-_WITHOUT: Final = frozenset({"0.1.0", "0.2.0"})
 
 
 def for_agents(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
@@ -44,17 +39,9 @@ def _is_too_old(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) 
     seat = current_seat(cluster, app, list(members_of(cluster, app))) if specs[0].together else None
     nodes = cluster.nodes.values() if seat is None or seat.node is None else [seat.node]
     members = ((node, cluster.groups.find(node.node_uid)) for node in nodes)
-    known = ((node, _with_features(member[1].facts)) for node, member in members if member is not None)
+    known = ((node, with_features(member[1].facts)) for node, member in members if member is not None)
     able = [FILE_VOLUMES in facts.features for node, facts in known if excluded(demand, node, facts) is None]
     return bool(able) and not any(able)
-
-
-def _with_features(facts: NodeFacts) -> NodeFacts:
-    """Return the facts of a node; one that is absent since the start has the features of its version."""
-    if facts.features or facts.state is NodeState.READY:
-        return facts
-    lacks = FILE_VOLUMES if facts.version in _WITHOUT else ""
-    return facts._replace(features=tuple(feature.name for feature in FEATURES if feature.name != lacks))
 
 
 def warnings(
