@@ -10,7 +10,7 @@ import contextlib
 import logging
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -40,9 +40,7 @@ from swarmlet.workloads.lifecycle.restarts import restarts_after
 from swarmlet.workloads.limits import effective
 from swarmlet.workloads.replica_logs import ReplicaLogs
 from swarmlet.workloads.resources.secrets import LOST
-
-if TYPE_CHECKING:
-    from swarmlet.workloads.streams.open_connections import OpenConnections
+from swarmlet.workloads.streams.open_connections import OpenConnections
 
 logger = logging.getLogger(__name__)
 
@@ -85,8 +83,7 @@ class _Activity:
         self.kind = assignment.spec.kind
         self.spec = assignment.spec
         self.check: asyncio.Task[None] | None = None
-        #: Exists from the first connection to a port on.
-        self.connections: OpenConnections | None = None
+        self.connections = OpenConnections()
         #: How the last run ended.
         self.last: Exit | None = None
         self.task: asyncio.Task[None] | None = None
@@ -217,9 +214,8 @@ class Runner:
             raise error(Code.WORKLOAD_NOT_FOUND, name=target.assignment_id, workload=target.assignment_id)
         if not isinstance(target, PortTarget | DatagramsTarget) and not self._allow_exec:
             raise error(Code.EXEC_NOT_ALLOWED, node=self._node.name, workload=activity.spec.name)
-        from swarmlet.workloads.streams import open_connections, stream_router  # noqa: PLC0415 - most agents are never asked
+        from swarmlet.workloads.streams import stream_router  # noqa: PLC0415 - most agents are never asked
 
-        activity.connections = activity.connections or open_connections.OpenConnections()
         with activity.connections.counted() if is_port else contextlib.nullcontext():
             async with stream_router.joined(
                 activity.run, target, activity.spec, lambda: activity.is_ending
@@ -461,11 +457,9 @@ def _remarks(replica: Replica, last: Exit | None) -> Iterator[str]:
 
 async def _terminate(activity: _Activity, run: Run) -> None:
     """Tell a run to end, after recent connections have had a small part of its grace."""
-    if activity.connections is not None:
-        await activity.connections.drain(activity.spec.stop_grace_s / 4)
-        if activity.run is not run:
-            return
-    await run.terminate()
+    await activity.connections.drain(activity.spec.stop_grace_s / 4)
+    if activity.run is run:
+        await run.terminate()
 
 
 def _stop_health_check(activity: _Activity) -> None:
