@@ -16,6 +16,7 @@ from typing import NamedTuple
 import msgspec
 
 from swarmlet.hardware.parse_cpu import ARCHITECTURES
+from swarmlet.model.engine_http import END_OF_HEAD, request_head, status_of
 from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_in, api_text, usual_sockets
 
 #: Seconds for an answer at the agent's start, and where nothing waits: systemd may have to start the engine.
@@ -23,7 +24,6 @@ TIMEOUT_S, PATIENCE_S = 1.0, 10.0
 _MAX_ANSWER = 262144
 #: The owner that files of unmapped users seem to have in a user namespace (user_namespaces(7)).
 _UNKNOWN = 65534
-_REQUEST = "GET {} HTTP/1.0\r\nHost: engine\r\nUser-Agent: swarmlet\r\n\r\n"
 _SERVER = re.compile(rb"\nServer: (Libpod|Docker)/([\w.+~-]+)", re.IGNORECASE)
 _API = re.compile(rb"\nApi-Version: (\d+\.\d+)\r", re.IGNORECASE)
 
@@ -186,7 +186,7 @@ def request(path: str, target: str, timeout_s: float) -> bytes:
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(timeout_s)
         connection.connect(path)
-        connection.sendall(_REQUEST.format(target).encode("ascii"))
+        connection.sendall(request_head("GET", target, {"User-Agent": "swarmlet"}))
         pieces = []
         size = 0
         while size < _MAX_ANSWER:
@@ -203,9 +203,8 @@ def request(path: str, target: str, timeout_s: float) -> bytes:
 
 
 def _decoded(answer: bytes) -> _Version | None:
-    head, _, body = answer.partition(b"\r\n\r\n")
-    status = head.split(b"\r\n", 1)[0].split(b" ")
-    if len(status) < 2 or not status[0].startswith(b"HTTP/1.") or status[1] != b"200":
+    head, _, body = answer.partition(END_OF_HEAD)
+    if status_of(head) != 200:
         return None
     try:
         return msgspec.json.decode(body, type=_Version)

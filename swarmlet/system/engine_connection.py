@@ -4,9 +4,6 @@ from __future__ import annotations
 
 import http.client
 import socket
-from typing import Any
-
-import msgspec
 
 
 class EngineConnection(http.client.HTTPConnection):
@@ -21,12 +18,3 @@ class EngineConnection(http.client.HTTPConnection):
         self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         self.sock.settimeout(self.timeout)
         self.sock.connect(self._path)
-
-
-def message_of(body: bytes) -> str:
-    """Return the message in the body of an engine's refusal."""
-    try:
-        answer = msgspec.json.decode(body, type=dict[str, Any])
-    except (msgspec.DecodeError, UnicodeDecodeError):
-        answer = {}
-    return str(answer.get("message") or body[:200].decode(errors="replace")).strip() or "it does not say why"

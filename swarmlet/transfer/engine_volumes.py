@@ -17,7 +17,8 @@ from urllib.parse import quote
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.system.engine_connection import EngineConnection, message_of
+from swarmlet.model.engine_http import message_of
+from swarmlet.system.engine_connection import EngineConnection
 from swarmlet.transfer.copier_image import copier_image
 from swarmlet.transfer.copier_main import End, Raised, Read, Write, receive, received_items, send_items
 from swarmlet.transfer.messages import CHUNK, packed

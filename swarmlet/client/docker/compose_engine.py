@@ -16,10 +16,11 @@ import msgspec
 from swarmlet import decoding
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.manifests.compose.containers import PROJECT, Adopted, Container, Ran, image_that_ran
+from swarmlet.model.engine_http import message_of
 from swarmlet.model.image_stores import is_containerd
 from swarmlet.model.names import to_node_name
 from swarmlet.model.paths import from_root
-from swarmlet.system.engine_connection import EngineConnection, message_of
+from swarmlet.system.engine_connection import EngineConnection
 
 if TYPE_CHECKING:
     from swarmlet.transfer.engine_volumes import Copier, Mount

@@ -13,11 +13,12 @@ from swarmlet.client.docker.image_export import Archive, UnusableError, join
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Brought, bring_open
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.engine_http import message_of
 from swarmlet.model.oci import Part
 from swarmlet.model.requests import ImageRequest
 from swarmlet.model.sizes import amount
 from swarmlet.model.uploads import ImageView
-from swarmlet.system.engine_connection import EngineConnection, message_of
+from swarmlet.system.engine_connection import EngineConnection
 
 #: Seconds between two parts of an image; an engine with a slow disk collects a layer before it sends it.
 _PATIENCE_S = 600.0

@@ -1,9 +1,8 @@
 """Reads long answers of the container engine (events, output) on the event loop, without threads.
 
 The control calls go through the ``docker`` package, which blocks; a thread for every running container would
-be too much for a small board. This module sends a request over the engine's unix socket as HTTP/1.0 (RFC
-1945), so that the answer is plain bytes until the engine closes the connection. It does not interpret the
-bytes.
+be too much for a small board. This module sends a request over the engine's unix socket, and hands on the
+plain bytes of the answer.
 """
 
 from __future__ import annotations
@@ -11,11 +10,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable, Mapping
-from typing import Any, NamedTuple
-
-import msgspec
+from typing import NamedTuple
 
 from swarmlet.errors import Code, error
+from swarmlet.model.engine_http import END_OF_HEAD, message_of, request_head, status_of
 from swarmlet.workloads.logs.output import STDERR, STDOUT
 
 #: The longest head and the longest line of an answer, in bytes.
@@ -24,6 +22,7 @@ LIMIT = 256 * 1024
 HEAD_S = 15.0
 #: Most bytes of output to read at once, whatever length a frame claims.
 _PART = 32 * 1024
+_UPGRADE = {"Connection": "Upgrade", "Upgrade": "tcp"}
 
 
 async def check_listening(path: str) -> None:
@@ -96,24 +95,8 @@ async def open_stream(  # noqa: PLR0913 - the parts of a request, by name
         raise EngineStreamError(str(failure)) from failure
     try:
         async with asyncio.timeout(max(head_s, HEAD_S)):
-            all_headers = {
-                "Host": "engine",
-                **(
-                    {"Content-Length": str(feed.size if feed else len(body))}
-                    if method in {"POST", "PUT"}
-                    else {}
-                ),
-                **({"Content-Type": "application/json"} if body else {}),
-                **({"Content-Type": "application/x-tar"} if feed else {}),
-                **(headers or {}),
-            }
-            lines = "".join(f"{name}: {value}\r\n" for name, value in all_headers.items())
-            writer.write(f"{method} {target} HTTP/1.0\r\n{lines}\r\n".encode("ascii") + body)
-            await writer.drain()
-            if feed is not None:
-                async for piece in feed.pieces():
-                    writer.write(piece)
-                    await writer.drain()
+            head = request_head(method, target, {**_body_headers(method, body, feed), **(headers or {})})
+            await _send(writer, head + body, feed)
             await _read_head(reader)
         yield reader
     except (OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError) as failure:
@@ -134,12 +117,8 @@ async def open_both_ways(
     try:
         async with asyncio.timeout(HEAD_S):
             reader, writer = await asyncio.open_unix_connection(path, limit=LIMIT)
-            head = (
-                f"POST {target} HTTP/1.1\r\nHost: engine\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n"
-                f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n"
-            )
-            writer.write(head.encode("ascii") + body)
-            await writer.drain()
+            head = request_head("POST", target, _UPGRADE | _body_headers("POST", body))
+            await _send(writer, head + body)
             await _read_head(reader)
     except (OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, EngineStreamError) as failure:
         if writer is not None:
@@ -150,24 +129,30 @@ async def open_both_ways(
     return reader, writer
 
 
+def _body_headers(method: str, body: bytes, feed: Feed | None = None) -> dict[str, str]:
+    headers = {}
+    if method in {"POST", "PUT"}:
+        headers["Content-Length"] = str(feed.size if feed else len(body))
+    if feed or body:
+        headers["Content-Type"] = "application/x-tar" if feed else "application/json"
+    return headers
+
+
+async def _send(writer: asyncio.StreamWriter, request: bytes, feed: Feed | None = None) -> None:
+    writer.write(request)
+    await writer.drain()
+    if feed is not None:
+        async for piece in feed.pieces():
+            writer.write(piece)
+            await writer.drain()
+
+
 async def _read_head(reader: asyncio.StreamReader) -> None:
-    head = await reader.readuntil(b"\r\n\r\n")
-    status = head.split(b"\r\n", 1)[0].split(b" ")
-    if len(status) < 2 or not status[1].isdigit():
+    status = status_of(await reader.readuntil(END_OF_HEAD))
+    if status is None:
         raise EngineStreamError("it does not speak as an engine does")
-    if not status[1].startswith((b"2", b"101")):  # 101 is for an upgraded connection
-        message = _message(await reader.read(4096))
-        raise EngineStreamError(f"{status[1].decode()} {message}", int(status[1]))
-
-
-def _message(body: bytes) -> str:
-    """Return the message of an engine's refusal, which is the ``message`` of an object."""
-    try:
-        decoded: Any = msgspec.json.decode(body)
-    except (msgspec.DecodeError, UnicodeDecodeError):
-        decoded = None
-    message = decoded.get("message") if isinstance(decoded, dict) else None
-    return str(message or body[:500].decode("utf-8", "replace")).strip()
+    if status // 100 != 2 and status != 101:  # 101 is for an upgraded connection
+        raise EngineStreamError(f"{status} {message_of(await reader.read(4096))}", status)
 
 
 async def read_output(reader: asyncio.StreamReader) -> AsyncIterator[tuple[int, bytes]]:
