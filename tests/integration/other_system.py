@@ -59,6 +59,8 @@ def without_proc(event: str, arguments: tuple) -> None:
 def take_away(system: str) -> None:
     for name in ("asyncio", "aiohttp.web", "subprocess", "tarfile", "tempfile", "uuid", "webbrowser"):
         importlib.import_module(name)  # they have their own ways for each system
+    sys.modules["tempfile"]._O_TMPFILE_WORKS = False
+    sys.modules["subprocess"].Popen.kill = lambda process: process.send_signal(9)
     missing = [
         "swarmlet._native",
         "psutil",

@@ -15,10 +15,10 @@ from msgspec.structs import replace
 
 from swarmlet.client.api import Api
 from swarmlet.client.docker.image_upload import upload
-from swarmlet.client.docker.local_engine import started_socket
+from swarmlet.client.docker.local_engine import address_of, arch_of, is_present, started_socket
 from swarmlet.client.reporter import Reporter
 from swarmlet.errors import Code, error
-from swarmlet.hardware.engine import find_engine
+from swarmlet.hardware.engine import architecture_of
 from swarmlet.manifests.compose.build import Build
 from swarmlet.model.constraints import architecture
 from swarmlet.model.digest import sha256_hex
@@ -29,8 +29,6 @@ from swarmlet.model.requests import DeployRequest
 from swarmlet.model.uploads import ImageView
 from swarmlet.system import portable
 
-#: Seconds for an engine to name its processor.
-_ANSWER_S: Final = 10.0
 #: Lines of a failed build that are shown.
 _LINES: Final = 20
 #: What a kernel says to a program for another processor.
@@ -53,7 +51,7 @@ class Builder(NamedTuple):
 
     def run(self, *words: str) -> subprocess.CompletedProcess[str]:
         """Run the program, and return its output as one text."""
-        address = f"unix://{self.socket}"
+        address = address_of(self.socket)
         remote = ["--remote", "--url", address] if self.program.endswith("podman") else []
         return subprocess.run(
             [self.program, *remote, *words],
@@ -61,7 +59,7 @@ class Builder(NamedTuple):
             env={**os.environ, "DOCKER_HOST": address, "BUILDX_NO_DEFAULT_ATTESTATIONS": "1"},
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
-            text=True,
+            encoding="utf-8",
             errors="replace",
             check=False,
         )
@@ -72,7 +70,8 @@ class Builder(NamedTuple):
 
     def own_platform(self) -> str:
         """Return the platform that the engine builds for by itself, which may not be the kernel's."""
-        own = find_engine(self.socket, _ANSWER_S).architecture or architecture(platform.machine())
+        machine = platform.machine()
+        own = architecture_of(arch_of(self.socket), machine) or architecture(machine)
         return PLATFORMS.get(own, "linux/amd64")
 
     def platform_of(self, image: str) -> str:
@@ -91,11 +90,9 @@ class Builder(NamedTuple):
 
 def find_builder() -> Builder | None:
     """Return what builds images on this machine, if an engine runs here."""
-    if not portable.HAS_UNIX_SOCKETS:
-        return None
     path = started_socket()
-    program = shutil.which("podman" if "podman" in path else "docker")
-    return Builder(program, path) if program and os.access(path, os.F_OK) else None
+    program = shutil.which("podman" if "podman" in path and portable.HAS_UNIX_SOCKETS else "docker")
+    return Builder(program, path) if program and is_present(path) else None
 
 
 def with_images(

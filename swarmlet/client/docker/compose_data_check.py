@@ -20,7 +20,7 @@ _PATIENCE_S = 2.0
 
 def warn(api: Api, request: DeployRequest, reporter: Reporter) -> None:
     """Warn if an application does not run yet, and Compose has newer data of it than the cluster."""
-    if not portable.HAS_UNIX_SOCKETS:  # Windows, whose engine listens on a named pipe
+    if not portable.HAS_UNIX_SOCKETS:  # Windows, where no data can be adopted
         return
     with contextlib.suppress(SwarmletError):
         if notice := _notice(api, request, ComposeEngine(engine_socket(), _PATIENCE_S)):

@@ -10,6 +10,7 @@ from urllib.parse import quote
 
 from swarmlet.client.api import Api
 from swarmlet.client.docker.image_export import Archive, UnusableError, join
+from swarmlet.client.docker.local_engine import connection_to
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Brought, bring_open
 from swarmlet.errors import Code, SwarmletError, error
@@ -18,7 +19,6 @@ from swarmlet.model.oci import Part
 from swarmlet.model.requests import ImageRequest
 from swarmlet.model.sizes import amount
 from swarmlet.model.uploads import ImageView
-from swarmlet.system.engine_connection import EngineConnection
 
 #: Seconds between two parts of an image; an engine with a slow disk collects a layer before it sends it.
 _PATIENCE_S = 600.0
@@ -65,7 +65,7 @@ class _Engine:
     def __init__(self, path: str, image: str) -> None:
         self.path = path
         self._image = image
-        self._connection = EngineConnection(path, _PATIENCE_S)
+        self._connection = connection_to(path, _PATIENCE_S)
 
     def export(self) -> http.client.HTTPResponse:
         """Return the response with the image's archive.

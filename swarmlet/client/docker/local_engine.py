@@ -13,6 +13,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from swarmlet.client.docker.relay import RelayedConnection
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model.engines import usual_sockets
 from swarmlet.system import portable
@@ -20,6 +21,12 @@ from swarmlet.system.engine_connection import EngineConnection
 
 _START_PODMAN = ("systemctl", "--user", "start", "podman.socket")
 _START_S = 30.0
+#: Seconds and bytes for a short answer of an engine.
+_ANSWER_S, _MOST_ANSWER = 10.0, 256 * 1024
+#: The folder of named pipes on Windows, where a pipe stands for the socket.
+_PIPES = "//./pipe/"
+#: The socket of Docker Desktop on macOS, which links the usual one to it only if an administrator allows it.
+_OF_DESKTOP = "~/.docker/run/docker.sock"
 
 
 def engine_socket(chosen: str | None = None) -> str:
@@ -28,17 +35,18 @@ def engine_socket(chosen: str | None = None) -> str:
     Raises:
         SwarmletError: ``SWL-400`` when that engine has no socket on this machine.
     """
-    if not portable.HAS_UNIX_SOCKETS:
-        detail = f"images are read through an engine's socket, and Python on {portable.NAME} reaches none"
-        raise usage_error(detail, "run this command in WSL, or push the image to a registry")
     origin, address = ("--engine", chosen) if chosen else _engine_of_docker()
     if not address:
         return _first_socket()
     scheme, _, path = address.rpartition("://")
+    if not portable.HAS_UNIX_SOCKETS and scheme in {"", "npipe"}:
+        return path.replace("\\", "/")
     if scheme not in {"", "unix"}:
         detail = (
             f"{origin} names an engine behind {scheme}://, and images are read only through a socket here"
         )
+        if not portable.HAS_UNIX_SOCKETS:
+            raise usage_error(detail, f"set DOCKER_HOST to {address_of(_first_socket())}")
         raise usage_error(detail, "put  DOCKER_HOST=unix:///var/run/docker.sock  before the command")
     return path
 
@@ -56,7 +64,11 @@ def started_socket(chosen: str | None = None) -> str:
 
 def _first_socket() -> str:
     """Return the first usual socket that this user may use, else the first that they see, else Docker's."""
+    if not portable.HAS_UNIX_SOCKETS:
+        return f"{_PIPES}docker_engine"
     paths = usual_sockets(os.getuid())
+    if not portable.IS_LINUX:
+        paths += (os.path.expanduser(_OF_DESKTOP),)  # noqa: PTH111 - never fails
     found = (path for right in (os.W_OK, os.F_OK) for path in paths if os.access(path, right))
     return next(found, paths[0])
 
@@ -78,19 +90,57 @@ def _engine_of_docker() -> tuple[str, str]:
 def _text_at(file: Path, *names: str) -> str:
     """Return the text below these names in a JSON file; nothing if it cannot be read."""
     try:
-        value = msgspec.json.decode(file.read_bytes())
+        return _text_in(file.read_bytes(), *names)
+    except OSError:
+        return ""
+
+
+def _text_in(document: bytes, *names: str) -> str:
+    try:
+        value = msgspec.json.decode(document)
         for name in names:
             value = value[name]
-    except (OSError, ValueError, LookupError, TypeError, msgspec.DecodeError):
+    except (ValueError, LookupError, TypeError, msgspec.DecodeError):
         return ""
     return value if isinstance(value, str) else ""
+
+
+def address_of(path: str) -> str:
+    """Return a socket or a named pipe in the form of ``DOCKER_HOST``."""
+    return f"npipe://{path}" if path.startswith(_PIPES) else f"unix://{path}"
+
+
+def connection_to(path: str, timeout_s: float) -> http.client.HTTPConnection:
+    """Return a connection to the engine behind a socket or a named pipe; its first request opens it."""
+    if portable.HAS_UNIX_SOCKETS:
+        return EngineConnection(path, timeout_s)
+    return RelayedConnection(address_of(path), timeout_s)
+
+
+def is_present(path: str) -> bool:
+    """Return whether an engine has this socket, or answers on this named pipe."""
+    return os.access(path, os.F_OK) if portable.HAS_UNIX_SOCKETS else _get(path, "/_ping") is not None
+
+
+def arch_of(path: str) -> str:
+    """Return an engine's name for its processor, such as ``amd64``; nothing when it does not answer."""
+    return _text_in(_get(path, "/version") or b"", "Arch")
 
 
 def has_image(name: str) -> bool:
     """Return whether the engine of this machine has an image; false when no engine answers."""
     try:
-        with contextlib.closing(EngineConnection(engine_socket(), 2.0)) as connection:
-            connection.request("GET", f"/images/{quote(name, safe='/:@')}/json")
-            return connection.getresponse().status == http.client.OK
-    except (OSError, http.client.HTTPException, SwarmletError):
+        return _get(engine_socket(), f"/images/{quote(name, safe='/:@')}/json", 2.0) is not None
+    except SwarmletError:
         return False
+
+
+def _get(path: str, target: str, timeout_s: float = _ANSWER_S) -> bytes | None:
+    """Return the body of an engine's answer; ``None`` when it refuses or does not answer."""
+    try:
+        with contextlib.closing(connection_to(path, timeout_s)) as connection:
+            connection.request("GET", target)
+            with connection.getresponse() as answer:
+                return answer.read(_MOST_ANSWER) if answer.status == http.client.OK else None
+    except (OSError, http.client.HTTPException):
+        return None

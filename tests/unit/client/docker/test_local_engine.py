@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from swarmlet.client.docker import local_engine
-from swarmlet.client.docker.local_engine import engine_socket, started_socket
+from swarmlet.client.docker.local_engine import address_of, engine_socket, started_socket
 from swarmlet.errors import UsageError
+from swarmlet.system import portable
 
 
 def test_the_engine_is_the_one_that_docker_would_use(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -45,3 +46,31 @@ def test_a_user_gets_their_own_podman_when_roots_is_closed(tmp_path, monkeypatch
     monkeypatch.setattr(local_engine.os, "getuid", lambda: 1000)
     assert (engine_socket(), started_socket(closed), own.exists()) == (closed, closed, False)
     assert (started_socket(), own.read_text()) == (str(own), "--user start podman.socket\n")
+
+
+@pytest.fixture
+def other_system(tmp_path, monkeypatch):
+    for name in ("DOCKER_HOST", "DOCKER_CONTEXT", "DOCKER_CONFIG"):
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr(portable, "IS_LINUX", False)
+
+
+@pytest.mark.usefixtures("other_system")
+def test_on_windows_the_engine_is_behind_a_named_pipe(monkeypatch):
+    monkeypatch.setattr(portable, "HAS_UNIX_SOCKETS", False)
+    assert address_of(started_socket()) == "npipe:////./pipe/docker_engine"
+    assert address_of(engine_socket(r"\\.\pipe\other")) == "npipe:////./pipe/other"
+    monkeypatch.setenv("DOCKER_HOST", "npipe:////./pipe/dockerDesktopLinuxEngine")
+    assert address_of(engine_socket()) == "npipe:////./pipe/dockerDesktopLinuxEngine"
+    with pytest.raises(UsageError, match="behind ssh://"):
+        engine_socket("ssh://far")
+
+
+@pytest.mark.usefixtures("other_system")
+def test_on_macos_docker_desktop_is_found_in_the_home_folder(tmp_path, monkeypatch):
+    monkeypatch.setattr(local_engine, "usual_sockets", lambda _uid: (str(tmp_path / "absent"),))
+    desktop = tmp_path / ".docker/run/docker.sock"
+    desktop.parent.mkdir(parents=True)
+    desktop.touch()
+    assert engine_socket() == str(desktop)
