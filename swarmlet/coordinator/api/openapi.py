@@ -11,6 +11,7 @@ from typing import Any, Final, Union, get_args, get_origin
 import msgspec
 
 from swarmlet import __version__
+from swarmlet.coordinator.api.descriptions import describe
 from swarmlet.coordinator.api.live import Live
 from swarmlet.coordinator.api.routes import BEFORE, MAX_KEY, ROUTES, SAFE, Route
 from swarmlet.coordinator.control import paging
@@ -128,6 +129,7 @@ def document() -> Object:
     routes = (*ROUTES, *BEFORE)
     answers = [ErrorView, *(kind for route in routes for kind in _answer_types(route))]
     schemas, components = msgspec.json.schema_components(answers, ref_template=_SCHEMAS + "{name}")
+    describe(components, answers)
     by_answer = dict(zip(answers, schemas, strict=True))
     bodies = [route.body for route in routes if route.body is not None and route.body is not bytes]
     by_body, inputs = _request_schemas(bodies, components)
@@ -226,18 +228,25 @@ def _request_schemas(bodies: list[Any], answers: Object) -> tuple[dict[type, Obj
     template = _SCHEMAS + "{name}"
     schemas, parts = msgspec.json.schema_components([limited(body) for body in bodies], ref_template=template)
     _, plain = msgspec.json.schema_components(bodies, ref_template=template)
+    describe(plain, bodies)
     for name, part in parts.items():
-        # The types with limits have neither the defaults nor the description of the real ones.
-        part.update({key: plain[name][key] for key in plain[name].keys() & {"description"}})
+        # The types with limits have neither the defaults nor the descriptions of the real ones.
+        part.update(_description(plain[name]))
         for field, schema in part.get("properties", {}).items():
+            real = plain[name]["properties"][field]
+            schema.update(_description(real))
             schema.pop("default", None)
-            if isinstance(default := plain[name]["properties"][field].get("default"), bool | int | float):
+            if isinstance(default := real.get("default"), bool | int | float):
                 schema["default"] = default
     names = {
         name: f"{name}Input" if name in answers and "enum" not in parts[name] else name for name in parts
     }
     renamed = {names[name]: _portable(part, names) for name, part in parts.items()}
     return {body: _portable(schema, names) for body, schema in zip(bodies, schemas, strict=True)}, renamed
+
+
+def _description(schema: Object) -> Object:
+    return {key: schema[key] for key in schema.keys() & {"description"}}
 
 
 def _portable(value: Any, names: dict[str, str]) -> Any:

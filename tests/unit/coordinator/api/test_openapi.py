@@ -7,9 +7,11 @@ import re
 import typing
 from typing import Any
 
+import msgspec
 import pytest
 from jsonschema import Draft202012Validator
 
+from swarmlet.coordinator.api.descriptions import describe
 from swarmlet.coordinator.api.openapi import ERRORS, QUERIES, document
 from swarmlet.coordinator.api.routes import BEFORE, ROUTES
 from swarmlet.coordinator.control.listing import Listing
@@ -53,6 +55,21 @@ def test_every_reference_leads_somewhere_and_every_error_has_its_status() -> Non
     for section in components.values():
         assert all(re.fullmatch(r"[\w.-]+", name) for name in section)
     assert {status_of(error(code)) for code in CATALOGUE} <= ERRORS.keys()
+
+
+def test_fields_of_requests_and_answers_have_the_texts_of_their_attributes() -> None:
+    schemas = described()["components"]["schemas"]
+    for name in ("SubmitRequest", "WorkloadSpec"):  # both inherit the field, whose text has two lines
+        text = schemas[name]["properties"]["user"]["description"]
+        assert re.fullmatch(r"The user of a container, as `UID` .* Nodes whose .* root\.", text)
+    assert not re.search(r"Attributes:|``|:class:", repr(schemas))
+
+
+def test_a_type_without_a_docstring_keeps_its_schema() -> None:
+    types = [msgspec.defstruct("Packed", [("name", str)])]
+    _, schemas = msgspec.json.schema_components(types)
+    describe(schemas, types)
+    assert schemas == msgspec.json.schema_components(types)[1]
 
 
 def test_a_row_names_the_type_that_its_handler_returns() -> None:
