@@ -14,6 +14,7 @@ from typing import Final
 
 from swarmlet.cli.parser import Parser, _subparsers, _takes_next, _walk, add_common
 from swarmlet.cli.render import Renderer
+from swarmlet.config.show import SettingFlag
 from swarmlet.errors import Exit
 
 #: The script of each shell, with PROGRAM for the program's name. Without candidates it completes files.
@@ -108,4 +109,4 @@ def _offered(command: argparse.ArgumentParser, previous: str, typed: str) -> dic
 
 def _values(option: argparse.Action) -> Iterable[object]:
     """Return the values of an option that has a fixed list; the parser does not check those of settings."""
-    return option.choices or tuple(getattr(option, "completions", ()))
+    return option.setting.parser.choices if isinstance(option, SettingFlag) else option.choices or ()

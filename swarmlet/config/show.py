@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
+from argparse import Action, ArgumentParser, Namespace
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import Any, NamedTuple
 
 from swarmlet.config.node_settings import Setting
 from swarmlet.config.resolve import Resolution
-
-if TYPE_CHECKING:
-    from argparse import ArgumentParser, Namespace
 
 
 class Row(NamedTuple):
@@ -70,17 +68,32 @@ def default_text(key: Setting) -> str:
     return key.default_shown or key.default or "none"
 
 
+class SettingFlag(Action):
+    """The option of a setting. It has no ``choices``, since ``load`` reports all wrong values together."""
+
+    def __init__(self, setting: Setting, **options: Any) -> None:
+        super().__init__(**options)
+        self.setting = setting
+
+    def __call__(
+        self, _parser: ArgumentParser, namespace: Namespace, values: object, _flag: str | None = None
+    ) -> None:
+        """Store the value as it was typed."""
+        setattr(namespace, self.dest, values)
+
+
 def add_flags(parser: ArgumentParser, keys: Sequence[Setting], fields: Sequence[str]) -> None:
     """Add the flags of these settings to ``parser``; their values stay text, and ``load`` checks them."""
     for key in keys:
         if key.field in fields and key.flag:
-            option = parser.add_argument(
+            parser.add_argument(
                 key.flag,
+                action=SettingFlag,
+                setting=key,
                 dest=key.field,
                 metavar=key.field.rpartition("_")[2].upper(),
                 help=f"{key.meaning} ({key.parser.accepts}; default: {default_text(key)})".replace("%", "%%"),
             )
-            vars(option)["completions"] = key.parser.choices
 
 
 def taken_flags(namespace: Namespace, keys: Sequence[Setting]) -> dict[str, str | None]:
