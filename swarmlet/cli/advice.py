@@ -11,32 +11,11 @@ import argparse
 import os
 import re
 import shlex
+from collections.abc import Callable
 from typing import Final
 
-#: Commands that hold others; the words of a command end with one that holds none.
-_GROUPS: Final = frozenset(
-    {"cluster", "nodes", "update", "token", "identity", "config", "image", "secret", "users", "volume"}
-)
-#: The commands of each program that accept a directory and a configuration.
-_COMMANDS: Final = {
-    "stratoswarm": frozenset(
-        {
-            "up", "down", "run", "ps", "logs", "stop", "inspect", "events", "audit", "rebalance", "cluster",
-            "nodes", "scale", "restart", "update", "migrate", "why", "deploy", "trigger",
-            "image", "secret", "ui", "users", "volume",
-        }
-    ),
-    "swarmlet": frozenset(
-        {
-            "join", "discover-and-join", "run", "leave", "status", "health", "doctor", "profile-hardware",
-            "identity", "config",
-        }
-    ),
-}  # fmt: skip
-#: Commands for the machine on which they are typed, which have no ``--context``.
-_HERE: Final = frozenset(
-    {"up", "down", "cluster init", "cluster start", "cluster backup", "cluster restore", "cluster recover"}
-)
+from swarmlet.cli.parser import Parser, _subparsers
+
 #: Words behind a command that is for another machine.
 _ELSEWHERE: Final = ("  on its ", "  on another ", "  there")
 _SAID = r"(?<![\w/-]){program}((?: [a-z][a-z-]*){{1,3}})"
@@ -50,20 +29,21 @@ def place_of(args: argparse.Namespace) -> str:
     return "".join(f" {flag} {shlex.quote(os.path.abspath(path))}" for flag, path in typed.items() if path)  # noqa: PTH100
 
 
-def placed(text: str, place: str, program: str = "stratoswarm") -> str:
-    """Return ``text`` with ``place`` in every command of ``program`` in it, unless it has one already."""
+def placed(text: str, place: str, program: str, build: Callable[[], Parser]) -> str:
+    """Return ``text`` with ``place`` in every command of ``program`` that takes it, unless it has one.
+
+    ``build`` makes the program's parser when a text needs it, so that an agent does not keep one in memory.
+    """
     if not place or " --data-dir " in text or " --context " in text:
         return text
-    return re.sub(_SAID.format(program=program), lambda found: _with_place(found, place, program), text)
+    return re.sub(_SAID.format(program=program), lambda found: _with_place(found, place, build()), text)
 
 
-def _with_place(found: re.Match[str], place: str, program: str) -> str:
+def _with_place(found: re.Match[str], place: str, command: Parser) -> str:
     words = found[1].split()
-    if words[0] not in _COMMANDS[program] or found.string.startswith(_ELSEWHERE, found.end()):
+    while words and (inner := _subparsers(command).get(words[0])):
+        command, words = inner, words[1:]
+    is_taken = command.takes_context if place.startswith(" --context ") else command.takes_directory
+    if not is_taken or found.string.startswith(_ELSEWHERE, found.end()):
         return found[0]
-    end = 1
-    while end < len(words) and words[end - 1] in _GROUPS:
-        end += 1
-    if place.startswith(" --context ") and " ".join(words[:end]) in _HERE:
-        return found[0]
-    return " ".join([program, *words[:end]]) + place + "".join(f" {word}" for word in words[end:])
+    return " ".join([command.prog + place, *words])

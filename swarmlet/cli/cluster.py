@@ -38,7 +38,7 @@ def _run(words: list[str]) -> int:
     parser = build()
     args, rest = parse(parser, words)
     args.rest = rest
-    render = renderer(args, "stratoswarm")
+    render = renderer(args, "stratoswarm", build)
     try:
         if getattr(args, "local", False):
             return int(args.run(args, render))
@@ -342,6 +342,7 @@ def _admin(
 ) -> None:
     """Add a command for the coordinator; the function ``add`` gets ``meant`` and adds the options."""
     parser = commands.add_parser(name, help=text, description=text)
+    parser.takes_directory = parser.takes_context = True
     parser.later = partial(_fill, parser, add, _ADMIN_SETTINGS, asks=True, **meant)
 
 
@@ -354,6 +355,7 @@ def _local(
 ) -> None:
     """Add a command that works in this process, without a request to a coordinator."""
     parser = commands.add_parser(name, help=text, description=text)
+    parser.takes_directory = only is None or "data_dir" in only
     parser.later = partial(_fill, parser, add, only)
 
 

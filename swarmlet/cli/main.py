@@ -9,8 +9,10 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Sequence
+from functools import partial
 
-from swarmlet.cli.advice import place_of
+from swarmlet.cli.advice import place_of, placed
+from swarmlet.cli.parser import Parser
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.config.load import foreign_variable
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
@@ -18,10 +20,11 @@ from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 _FULL = frozenset({errno.ENOSPC, errno.EDQUOT})
 
 
-def renderer(args: argparse.Namespace, program: str) -> Renderer:
+def renderer(args: argparse.Namespace, program: str, build: Callable[[], Parser]) -> Renderer:
     """Return the renderer for these arguments, which adds their options for a place to advised commands."""
     color = not getattr(args, "no_color", False) and takes_color()
-    return Renderer(color=color, quiet=getattr(args, "quiet", False), place=place_of(args), program=program)
+    with_place = partial(placed, place=place_of(args), program=program, build=build)
+    return Renderer(color=color, quiet=getattr(args, "quiet", False), placed=with_place)
 
 
 def takes_color() -> bool:

@@ -31,7 +31,7 @@ def _run(words: list[str]) -> int:
     args, rest = parse(build(), words)
     if rest:
         raise usage_error(f"this command takes nothing after  -- : {rest[0]}", "swarmlet --help")
-    render = renderer(args, "swarmlet")
+    render = renderer(args, "swarmlet", build)
     try:
         return int(args.run(args, render))
     except SwarmletError as failure:
@@ -83,7 +83,13 @@ def build() -> Parser:
         commands, "profile-hardware", "device_info.add_profile", "print this device's hardware and its class"
     )
     token = add_group(commands, "token", "read join tokens")
-    _command(token, "inspect", "device_info.add_token_inspect", "print what a join token allows")
+    _command(
+        token,
+        "inspect",
+        "device_info.add_token_inspect",
+        "print what a join token allows",
+        takes_directory=False,
+    )
     identity = add_group(commands, "identity", "show this device's identity")
     _command(
         identity, "show", "device_info.add_identity_show", "print this device's certificate, never its key"
@@ -94,9 +100,17 @@ def build() -> Parser:
     return parser
 
 
-def _command(commands: argparse._SubParsersAction[Parser], name: str, add: str, text: str) -> None:
+def _command(
+    commands: argparse._SubParsersAction[Parser],
+    name: str,
+    add: str,
+    text: str,
+    *,
+    takes_directory: bool = True,
+) -> None:
     """Add a command; ``add`` names the function that adds its options."""
     parser = commands.add_parser(name, help=text, description=text)
+    parser.takes_directory = takes_directory
     parser.later = lambda: loaded(f"swarmlet.cli.device.{add}")(parser)
 
 

@@ -35,6 +35,9 @@ class Parser(argparse.ArgumentParser):
 
     #: A command may follow behind ``--``; its first word, an image, may stand before.
     takes_command = False
+    #: Whether it has ``--data-dir`` with ``--config``, and ``--context``; known before its module is loaded.
+    takes_directory = False
+    takes_context = False
     #: Commands or options of other tools, with their equivalents here (``foreign_commands.py``).
     equivalents: Mapping[str, str] = MappingProxyType({})
 
@@ -230,7 +233,7 @@ def _takes_next(word: str, known: Mapping[str, argparse.Action]) -> bool | None:
     return False
 
 
-def _subparsers(parser: argparse.ArgumentParser) -> dict[str, argparse.ArgumentParser]:
+def _subparsers(parser: argparse.ArgumentParser) -> dict[str, Parser]:
     for action in parser._actions:  # noqa: SLF001 - argparse has no public way to list them
         if isinstance(action, argparse._SubParsersAction):  # noqa: SLF001
             return dict(action.choices)

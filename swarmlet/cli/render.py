@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
-from swarmlet.cli.advice import placed
 from swarmlet.config.parse import without_tokens
 from swarmlet.errors import NOTHING, Exit, SwarmletError, error
 from swarmlet.model.text import one_line, plain, plain_json, printable
@@ -52,13 +51,12 @@ class Renderer:
     """Prints the output of a command."""
 
     def __init__(
-        self, *, color: bool = True, quiet: bool = False, place: str = "", program: str = "stratoswarm"
+        self, *, color: bool = True, quiet: bool = False, placed: Callable[[str], str] = str
     ) -> None:
-        """Write as asked; add the options ``place`` to advised commands of ``program`` (``advice.py``)."""
+        """Write as asked; ``placed`` adds the options for the same place to commands (``advice.py``)."""
         self._color = color
         self._quiet = quiet
-        self._place = place
-        self._program = program
+        self.placed = placed
         self._held: list[OutputLine] | None = None
         self._filters: dict[bool, ColoursOnly] = {}
 
@@ -75,10 +73,6 @@ class Renderer:
         """Write lines that were held back."""
         for line in lines:
             self._line(line)
-
-    def placed(self, text: str) -> str:
-        """Return a text whose commands have the options for the same place."""
-        return placed(text, self._place, self._program)
 
     def _line(self, line: OutputLine) -> None:
         if self._held is not None:

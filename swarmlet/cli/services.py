@@ -10,7 +10,7 @@ import sys
 from typing import TYPE_CHECKING, Any, Final
 
 from swarmlet.boot.service import AGENT, CLUSTER, KEPT, at_boot
-from swarmlet.cli.advice import place_of, placed
+from swarmlet.cli.advice import place_of
 from swarmlet.cli.settings import node_to_show
 from swarmlet.config import service_settings
 from swarmlet.config.check import default_data_dir
@@ -93,7 +93,7 @@ def last_line(program: Program[Any], args: argparse.Namespace, *options: str) ->
     ]
     command = f"{at_boot(program.name)} {shlex.join([*options, *settings])}".rstrip()
     if installation.is_one_file() and not _is_on_path(program.name):
-        words = placed(command, place_of(args), program.name).removeprefix(program.name)
+        words = command.removeprefix(program.name).replace(" --at-boot", f"{place_of(args)} --at-boot", 1)
         command = shlex.join(installation.installed_command(program.name)) + words
     thing = "agent" if program.name == AGENT else "cluster"
     return f"this {thing} ends with the machine or your login; to start it at every boot:  {command}"

@@ -60,7 +60,8 @@ def test_what_cannot_be_copied_is_refused_by_name(world: World) -> None:
     assert "queue is neither a file nor a folder, but a pipe" in refused(str(here / "queue"), "web:")
     assert f"there is no folder {here}/none here" in refused("web:words", str(here / "none" / "words"))
     assert not (here / "none").exists()
-    assert "stratoswarm exec web -- ls -la . " in refused("web:nothere", str(here))
+    hint = f"stratoswarm exec --data-dir {world.cluster_dir} web -- ls -la . "
+    assert hint in refused("web:nothere", str(here))
     assert "/dev/null is neither a file nor a folder, but a device" in refused("web:words", "/dev/null")
     os.mknod(here / "plug", stat.S_IFSOCK)
     (here / "caf\udce9").write_text("2")

@@ -116,8 +116,8 @@ def test_bytes_go_both_ways_and_each_half_ends_by_itself(cluster: World) -> None
         (("quiet", "--replica", "7"), 2, "replica"),
         (("quiet", "80000"), 2, "80000"),
         (("quiet", "http"), 2, "http"),
-        (("quiet", "7000:1"), 3, "stratoswarm port-forward quiet 7000:2"),
-        (("box",), 2, "stratoswarm port-forward box PORT"),
+        (("quiet", "7000:1"), 3, "stratoswarm port-forward {place} quiet 7000:2"),
+        (("box",), 2, "stratoswarm port-forward {place} box PORT"),
     ],
 )
 def test_what_cannot_be_reached_is_said_at_once(
@@ -128,7 +128,7 @@ def test_what_cannot_be_reached_is_said_at_once(
     cluster.stratoswarm_ok("run", "--detach", "--name", "box", "example.invalid/box")
     done = cluster.stratoswarm("port-forward", *words)
     assert (done.returncode, done.stdout) == (code, "")
-    assert says in done.stderr
+    assert says.format(place=f"--data-dir {cluster.cluster_dir}") in done.stderr
 
 
 def test_a_program_of_this_very_machine_is_no_stranger_on_its_port(cluster: World) -> None:
@@ -137,7 +137,8 @@ def test_a_program_of_this_very_machine_is_no_stranger_on_its_port(cluster: Worl
     cluster.stratoswarm_ok("run", "--name", "web", "--port", str(port), *server)
     listening(cluster, "web", 1)
     refused = cluster.stratoswarm("port-forward", "web", str(port))
-    assert (refused.returncode, f"stratoswarm port-forward web :{port}" in refused.stderr) == (1, True)
+    hint = f"stratoswarm port-forward --data-dir {cluster.cluster_dir} web :{port}"
+    assert (refused.returncode, hint in refused.stderr) == (1, True)
     assert f"port {port} is that of web itself" in refused.stderr
     with forwarded(cluster, "web") as other:
         assert other != port

@@ -6,13 +6,17 @@ import argparse
 
 import pytest
 
-from swarmlet.cli import node
-from swarmlet.cli.advice import _COMMANDS, _HERE, place_of, placed
+from swarmlet.cli import advice, node
+from swarmlet.cli.advice import place_of
 from swarmlet.cli.cluster import build
-from swarmlet.cli.parser import parse
-from swarmlet.errors import SwarmletError
+from swarmlet.cli.parser import Parser, _options, _subparsers, parse
 
 HERE = " --data-dir /srv/c"
+BUILDERS = {"stratoswarm": build, "swarmlet": node.build}
+
+
+def placed(text: str, place: str, program: str = "stratoswarm") -> str:
+    return advice.placed(text, place, program, BUILDERS[program])
 
 
 @pytest.mark.parametrize(
@@ -47,17 +51,24 @@ def test_what_was_typed_stands_behind_the_command_and_before_its_arguments(text:
         ("on the coordinator run  stratoswarm nodes ls", "on the coordinator run  stratoswarm nodes ls"),
         ("no swarmlet agent runs there", "no swarmlet agent runs there"),
         ("stratoswarm/swarmlet run", "stratoswarm/swarmlet run"),
-        ("swarmlet test-connection --cluster pi:1", "swarmlet test-connection --cluster pi:1"),
+        ("swarmlet token inspect TOKEN", "swarmlet token inspect TOKEN"),
     ],
 )
 def test_a_device_is_told_of_its_own_directory_and_not_the_clusters(text: str, told: str) -> None:
     assert placed(text, HERE, "swarmlet") == told
 
 
-@pytest.mark.parametrize("command", sorted(_COMMANDS["swarmlet"] - {"identity", "config"}))
-def test_each_command_that_is_told_the_place_takes_it(command: str) -> None:
-    args, _ = parse(node.build(), (command, "--data-dir", "/srv/my pi", "--config", "/etc/c.toml"))
-    assert place_of(args) == " --data-dir '/srv/my pi' --config /etc/c.toml"
+def commands(parser: Parser) -> list[Parser]:
+    return [command for inner in _subparsers(parser).values() for command in commands(inner)] or [parser]
+
+
+@pytest.mark.parametrize("program", BUILDERS)
+@pytest.mark.parametrize("place", [" --data-dir /srv/c --config /etc/c.toml", " --context lab"])
+def test_exactly_the_commands_that_take_a_place_are_told_it(program: str, place: str) -> None:
+    for command in commands(BUILDERS[program]()):
+        command.fill()
+        added = place if {*place.split()[::2]} <= {*_options([command])} else ""
+        assert placed(f"{command.prog} web", place, program) == f"{command.prog}{added} web"
 
 
 def test_what_is_told_is_what_the_parser_takes() -> None:
@@ -75,6 +86,3 @@ def test_a_command_for_this_machine_alone_is_told_without_the_context() -> None:
     assert (
         placed("stratoswarm cluster status", " --context lab") == "stratoswarm cluster status --context lab"
     )
-    for words in sorted(_HERE):
-        with pytest.raises(SwarmletError, match="--context"):
-            parse(build(), (*words.split(), "--context", "lab"))
