@@ -30,6 +30,7 @@ nav:
       - Ports: docs/ports.md
       - Security: SECURITY.md
   - Guides:
+      - Add devices: docs/joining.md
       - Compose: docs/compose.md
       - Kubernetes: docs/kubectl.md
       - Programs and scripts: docs/scripts.md

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import re
 import shlex
-from pathlib import Path
 
 import pytest
 
 from swarmlet.cli import cluster, node
 from swarmlet.cli.parser import parse
 from tests import readme
+from tests.readme import README, ROOT
 
-ROOT = Path(__file__).parents[2]
-README = (ROOT / "README.md").read_text()
 LINES = [line.removeprefix("sudo ").removeprefix("dist/programs/") for line in readme.commands()]
 BUILDERS = {"stratoswarm": cluster.build, "swarmlet": node.build}
 

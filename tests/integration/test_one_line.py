@@ -24,6 +24,7 @@ from tests.fakes.releases import Signer
 from tests.fakes.strangers import dial, tls_client
 from tests.fakes.waiting import eventually
 from tests.integration.harness import World, free_port
+from tests.readme import example, shows
 
 pytestmark = pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
 
@@ -322,7 +323,8 @@ def test_a_coordinator_without_whole_agents_prints_no_line(world: World) -> None
     assert world.coordinator.output.count("altered") == 1
 
     Signer().agent(world.directory / "agents", b"right", "0.2.0")
-    assert "--pinnedpubkey sha256//" in world.stratoswarm("cluster", "create-join-token").stderr
+    line, _ = example("(curl")
+    assert shows(world.stratoswarm("cluster", "create-join-token").stderr, line)
 
 
 def test_a_hundred_devices_behind_one_address_download_at_once(cluster: World, tmp_path: Path) -> None:

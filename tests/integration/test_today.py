@@ -242,13 +242,14 @@ def adopts(cluster: Cluster, _device: Machine, line: str) -> None:
         cluster.type(PAGE)
 
 
-def replaces(cluster: Cluster, device: Machine, line: str) -> None:
-    by_line_with_docker(cluster, device)
+def renames(cluster: Cluster, _device: Machine, line: str) -> None:
     cluster.type(line)
-    cluster.site.type(device, "sudo swarmlet leave")
+    cluster.type(f"stratoswarm nodes rename {line.rsplit(maxsplit=1)[-1]} {DEVICE}")
 
 
 def discovers(cluster: Cluster, device: Machine, line: str) -> None:
+    by_line_with_docker(cluster, device)  # brings the agent
+    cluster.site.type(device, "sudo swarmlet leave")
     assert "192.0.2.10" in cluster.site.type(device, line).text
 
 
@@ -274,7 +275,7 @@ def approves(cluster: Cluster, device: Machine, line: str) -> None:
 SPECIAL = {
     r" -f\b": follows,
     r"--adopt": adopts,
-    r"--replace": replaces,
+    r"nodes rename": renames,
     r"^swarmlet discover$": discovers,
     r"--token-file FILE": joins_by_file,
     r"^swarmlet discover-and-join$": asks,

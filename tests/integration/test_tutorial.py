@@ -14,6 +14,7 @@ import pytest
 from swarmlet.workloads.containers.identity import LABEL_NODE
 from tests.fakes.images import no_containers_left, shell_image
 from tests.integration.harness import BIN, World, eventually, free_port
+from tests.readme import example, shows
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
 
@@ -24,13 +25,6 @@ QUICK = "services: {web: {deploy: {update_config: {monitor: 0s}}}}"
 LASTING = re.compile(r"stratoswarm up|swarmlet join")
 #: Commands that only look, and are repeated until the cluster is there.
 LOOKING = re.compile(r"curl |stratoswarm (ps|nodes ls)")
-
-
-def shows(output: str, shown: str) -> bool:
-    """Return whether the output has the shown lines in their order; ``...`` stands for any text."""
-    lines, wanted = ((" ".join(line.split()) for line in text.splitlines()) for text in (output, shown))
-    patterns = (".*".join(re.escape(part.strip()) for part in line.split("...")) for line in wanted)
-    return all(any(re.fullmatch(pattern, line) for line in lines) for pattern in patterns)
 
 
 def settings(world: World, machine: str) -> dict[str, str]:
@@ -67,11 +61,11 @@ def typed(world: World, machine: str, command: str, shown: str) -> str:
     done = run()
     print(f"{machine}$ {command}\n{done.stderr}{done.stdout}")
     assert (done.returncode, shows(done.stderr + done.stdout, shown)) == (0, True)
-    return done.stdout
+    return done.stderr + done.stdout
 
 
 def test_the_tutorial_works_as_it_is_written(world: World, engine: docker.APIClient) -> None:
-    world.port, token = free_port(), ""
+    world.port, token, first_output = free_port(), "", {}
     with shell_image() as image, contextlib.ExitStack() as cleanup:
         page = PAGE.replace("busybox:1.37", image).replace("8000", str(free_port())).replace("$ sudo ", "$ ")
         (compose,) = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
@@ -81,14 +75,19 @@ def test_the_tutorial_works_as_it_is_written(world: World, engine: docker.APICli
         session = "".join(re.findall(r"```console\n(.*?)```", page, re.DOTALL))
         for machine, command, shown in re.findall(r"(\w+)\$ (.*)\n((?:(?!\w+\$ ).*\n)*)", session):
             output = typed(world, machine, command.replace("TOKEN", token), shown)
-            if output.startswith("swarm_join_"):
-                token = output.strip()
+            first_output.setdefault(command, output)
+            if minted := re.search(r"(?m)^swarm_join_\S+", output):
+                token = minted[0]
             if machine != "desk":
                 label = f"{LABEL_NODE}={world.wait_state(machine, 'ready')['node_uid']}"
                 cleanup.callback(remove_networks, engine, label)
                 cleanup.enter_context(no_containers_left(label))
         assert (world.directory / "folder/diary.tar").exists()
         assert world.view("volume", "ls")["items"] == []
+    _, shown = example("(curl")  # the line ends in a join
+    assert shows(first_output["swarmlet join --token TOKEN"], shown)
+    command, shown = example("stratoswarm deploy")
+    assert shows(first_output[command].replace(" and compose.override.yaml", ""), shown)
 
 
 def remove_networks(engine: docker.APIClient, label: str) -> None:
