@@ -9,6 +9,7 @@ from typing import Generic, NamedTuple, TypeVar
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.config import cluster_settings, node_settings, service_settings
 from swarmlet.config.check import (
     Environment,
@@ -140,7 +141,7 @@ def load(
         lines = "".join(f"\n  {problem}" for problem in resolution.problems)
         raise error(Code.CONFIG, count=str(len(resolution.problems)), problems=lines, look=program.look)
     return Loaded(
-        msgspec.convert(resolution.values, program.settings), resolution.origins, resolution.warnings
+        decoding.convert(resolution.values, program.settings), resolution.origins, resolution.warnings
     )
 
 

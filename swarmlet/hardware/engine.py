@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.hardware.parse_cpu import ARCHITECTURES
 from swarmlet.model.engine_http import END_OF_HEAD, request_head, status_of
 from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_in, api_text, usual_sockets
@@ -207,7 +208,7 @@ def _decoded(answer: bytes) -> _Version | None:
     if status_of(head) != 200:
         return None
     try:
-        return msgspec.json.decode(body, type=_Version)
+        return decoding.from_json(body, _Version)
     except (msgspec.DecodeError, UnicodeDecodeError):
         return None
 

@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import coordinator_paths
 from swarmlet.model.restores import Copied
@@ -23,7 +24,7 @@ FILE: Final = f"{coordinator_paths.IDENTITY}/copied"
 def read_copied(data_dir: str | Path) -> Copied | None:
     """Return the note of the node in ``data_dir``, if it has a readable one."""
     try:
-        return msgspec.json.decode(Path(data_dir, FILE).read_bytes(), type=Copied)
+        return decoding.from_json(Path(data_dir, FILE).read_bytes(), Copied)
     except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
         return None
 

@@ -22,6 +22,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.config.text_decoding import DASHES
 
 TOKEN: Final = "swarm_api_"  # noqa: S105 - the prefix of each token
@@ -114,7 +115,7 @@ def read_invitation(text: str, prefix: str = INVITATION) -> Invitation | None:
     if not content or digest_of(content)[:_CHECKSUM] != checksum:
         return None
     try:
-        return msgspec.msgpack.decode(content, type=Invitation)
+        return decoding.from_msgpack(content, Invitation)
     except (msgspec.MsgspecError, UnicodeDecodeError):
         return None
 

@@ -23,6 +23,7 @@ from pathlib import Path
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import coordinator_paths, releases
 from swarmlet.model.releases import SIGNATURE_SUFFIX, Release
@@ -56,7 +57,7 @@ class ProgramStore:
     def load(self) -> State:
         """Return the state; an empty one when there is none, or it is damaged."""
         try:
-            return msgspec.json.decode((self.directory / _STATE).read_bytes(), type=State)
+            return decoding.from_json((self.directory / _STATE).read_bytes(), State)
         except FileNotFoundError:
             return State()
         except (OSError, ValueError) as fault:

@@ -10,15 +10,16 @@ CROWD = """
 import sys, threading, msgspec
 from swarmlet import decoding
 
+ways = (decoding.convert, dict), (decoding.from_json, msgspec.json.encode), (decoding.from_msgpack, msgspec.msgpack.encode)
 sys.setswitchinterval(1e-6)
 for _ in range(20):
     inner = [msgspec.defstruct(f"Inner{number}", [("value", int)]) for number in range(20)]
     outer = msgspec.defstruct("Outer", [(kind.__name__, kind) for kind in inner])
     plain, together, read = {kind.__name__: {"value": 1} for kind in inner}, threading.Barrier(8), []
-    def first_use(as_json):
+    def first_use(way):
         together.wait()
-        read.append(decoding.from_json(msgspec.json.encode(plain), outer) if as_json else decoding.convert(plain, outer))
-    threads = [threading.Thread(target=first_use, args=[number % 2]) for number in range(8)]
+        read.append(way[0](way[1](plain), outer))
+    threads = [threading.Thread(target=first_use, args=[ways[number % 3]]) for number in range(8)]
     [thread.start() for thread in threads], [thread.join() for thread in threads]
     assert [value.Inner19.value for value in read] == [1] * 8
 """  # noqa: E501

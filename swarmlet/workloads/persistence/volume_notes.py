@@ -14,6 +14,7 @@ from typing import Final
 
 import msgspec
 
+from swarmlet import decoding
 from swarmlet.model.volumes import Key
 from swarmlet.system import private_files
 
@@ -101,7 +102,7 @@ def _listed(directory: Path) -> Iterator[tuple[Key, str]]:
 
 def _read(path: Path) -> About | None:
     try:
-        return msgspec.json.decode(path.read_bytes(), type=About)
+        return decoding.from_json(path.read_bytes(), About)
     except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
         return None
 
