@@ -174,10 +174,8 @@ def push_adviser(reporter: Reporter) -> Callable[[WorkloadView], None]:
     def advise(item: WorkloadView) -> None:
         waiting = (replica.reason for replica in item.assignments if replica.state not in TERMINAL)
         missing = [reason for reason in waiting if reason.startswith(Code.IMAGE_NOT_FOUND)]
-        of_steps = (step.image for step in item.spec.before or () if step.image)
-        named = (image for image in of_steps if any(image in reason for reason in missing))
-        image = next(named, item.spec.image)
-        if not missing or not image or image in asked:
+        image = _missing_image(item, missing) if missing else None
+        if not image or image in asked:
             return
         from swarmlet.client.docker.local_engine import has_image  # noqa: PLC0415 - rarely needed
 
@@ -188,6 +186,16 @@ def push_adviser(reporter: Reporter) -> Callable[[WorkloadView], None]:
             )
 
     return advise
+
+
+def _missing_image(item: WorkloadView, reasons: Sequence[str]) -> str | None:
+    """Return the image of the step that one of the reasons names, or else the workload's own."""
+    from swarmlet.model.oci import short_name  # noqa: PLC0415 - rarely needed
+
+    entry = CATALOGUE[Code.IMAGE_NOT_FOUND]
+    named = {short_name(_values_in(reason, entry).get("image", "")) for reason in reasons}
+    of_steps = (step.image for step in item.spec.before or () if step.image)
+    return next((image for image in of_steps if short_name(image) in named), item.spec.image)
 
 
 def warn_of_volumes(item: WorkloadView, reporter: Reporter) -> None:
@@ -228,11 +236,16 @@ def not_started(item: WorkloadView) -> SwarmletError | None:
 
 def _next_of(entry: CatalogueEntry, replica: AssignmentView) -> str:
     """Return the advice for the error in a replica's reason, with the values that the reason names."""
-    pattern = re.sub(r"\\{(\w+)\\}", r"(?P<\1>.+?)", re.escape(entry.what))
-    found = re.match(rf"SWL-\d+: {pattern}(; |\Z)", replica.reason)
-    values = {**(found.groupdict() if found else {}), "node": replica.node}
+    values = {**_values_in(replica.reason, entry), "node": replica.node}
     needed = set(re.findall(r"\{(\w+)\}", entry.next))
     return entry.next.format(**values) if needed <= set(values) else f"on {replica.node} run  swarmlet doctor"
+
+
+def _values_in(reason: str, entry: CatalogueEntry) -> dict[str, str]:
+    """Return the fields of the error that a replica's reason tells of; none if it is worded otherwise."""
+    pattern = re.sub(r"\\{(\w+)\\}", r"(?P<\1>.+?)", re.escape(entry.what))
+    found = re.match(rf"SWL-\d+: {pattern}(; |\Z)", reason)
+    return found.groupdict() if found else {}
 
 
 def late(seconds: float | None, item: WorkloadView) -> SwarmletError:

@@ -8,14 +8,15 @@ import pytest
 
 from swarmlet.client.docker import local_engine
 from swarmlet.client.wait import push_adviser
+from swarmlet.errors import Code, error
 from swarmlet.model.workload import AssignmentState
 
 
-@pytest.mark.parametrize("missing", ["web:1", "setup:1"])
+@pytest.mark.parametrize("missing", ["mydb:1", "db:1", "db:10"])
 def test_the_advice_to_push_names_the_image_that_is_missing(monkeypatch, missing: str) -> None:
     monkeypatch.setattr(local_engine, "has_image", lambda _name: True)
-    reason = f"SWL-502: the image docker.io/library/{missing} is not on the node and cannot be pulled"
-    spec = Part(image="web:1", before=[Part(image=None), Part(image="setup:1")])
+    reason = str(error(Code.IMAGE_NOT_FOUND, image=f"docker.io/library/{missing}", detail="denied"))
+    spec = Part(image="mydb:1", before=[Part(image=None), Part(image="db:1"), Part(image="db:10")])
     item = Part(name="web", spec=spec, assignments=[Part(state=AssignmentState.PREPARING, reason=reason)])
     said: list[str] = []
     push_adviser(Part(say=said.append))(item)
