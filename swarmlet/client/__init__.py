@@ -1,6 +1,7 @@
 """Uses a cluster from Python (``docs/library.md``); the command line is built on it.
 
-The names in ``__all__`` are public, and later versions keep them. All modules below are private.
+The names in ``__all__`` here and in ``requests.py`` are public, and later versions keep them. All other
+modules are private.
 """
 
 from __future__ import annotations

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import inspect
 import re
+from collections.abc import Iterator
 from functools import cached_property
 from pathlib import Path
+from typing import get_args, get_type_hints
 
+from swarmlet.client import requests
 from swarmlet.client.api import Api
 from swarmlet.coordinator.api.routes import BEFORE, ROUTES
 from tests.fakes.api import FakeApi
@@ -32,13 +35,31 @@ class Recording(FakeApi):
     join = stream
 
 
-def test_each_route_has_a_method_which_sends_only_its_parameters() -> None:
-    api, sent = Recording(), []
+def methods() -> Iterator:
     for group in (name for name, value in vars(Api).items() if isinstance(value, cached_property)):
-        for name, method in inspect.getmembers(getattr(api, group), inspect.ismethod):
-            if not name.startswith("_"):
-                names = inspect.signature(method).parameters.keys() - {"query"}
-                sent.append(method(**dict.fromkeys(names, "x")))
+        members = inspect.getmembers(getattr(Recording(), group), inspect.ismethod)
+        yield from (method for name, method in members if not name.startswith("_"))
+
+
+def types_in(hint: object) -> set[type]:
+    if isinstance(hint, type) and hint.__module__.startswith("swarmlet."):
+        return {hint}.union(*map(types_in, get_type_hints(hint).values()))
+    return set().union(*map(types_in, get_args(hint)))
+
+
+def test_the_public_requests_are_all_that_the_methods_take() -> None:
+    public = {name: getattr(requests, name) for name in requests.__all__}
+    hints = (get_type_hints(method, localns=public) | {"return": None} for method in methods())
+    assert {kind for taken in hints for hint in taken.values() for kind in types_in(hint)} == {
+        *public.values()
+    }
+
+
+def test_each_route_has_a_method_which_sends_only_its_parameters() -> None:
+    sent = [
+        method(**dict.fromkeys(inspect.signature(method).parameters.keys() - {"query"}, "x"))
+        for method in methods()
+    ]
     routes = {(route.method, re.sub(r"\{\w+\}", "x", route.path)): route for route in (*ROUTES, *BEFORE)}
     assert {(method, path) for method, path, _ in sent} == routes.keys() - {("GET", "/v1/stream")}
     assert [path for method, path, query in sent if query.keys() - routes[method, path].query] == []
