@@ -8,6 +8,7 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, ParamSpec, TypeVar
 
+from swarmlet.client.python_wording import python_errors
 from swarmlet.config.parse import near_miss
 from swarmlet.errors import usage_error
 
@@ -34,6 +35,10 @@ def _is_environment(value: Any) -> bool:
     return isinstance(value, Mapping) and all(map(_of(str), (*value, *value.values())))
 
 
+def _is_words(words: tuple[Any, ...]) -> bool:
+    return bool(words) and all(map(_of(str), words))
+
+
 def _is_plan(value: Any) -> bool:
     from swarmlet.client.deploy.plan import Plan  # noqa: PLC0415 - loads the readers of files
 
@@ -57,10 +62,15 @@ _RULES: Final[dict[str, _Rule]] = {
     "plan": (_is_plan, "what Swarm.plan returns"),
     "timeout": (_of(int, float), "a number of seconds"),
     "without": (_one_or_list_of(_of(str), _of(str)), "a list of keys"),
+    "words": (_is_words, 'each word of a command as a text of its own, as in exec("ls", "-l")'),
 }
+#: The keywords that ``**options`` stands for. The loader checks those of ``**fields``.
+_OPTIONS: Final = (
+    "prune", "without", "namespace", "together", "spread", "pull", "every", "timezone", "environment",
+)  # fmt: skip
 
 
-def check(method: str, arguments: Mapping[str, Any], known: Sequence[str]) -> None:
+def _check(method: str, arguments: Mapping[str, Any], known: Sequence[str]) -> None:
     """Refuse an argument that is not ``known``, or has a wrong type; no value is shown, as it may be secret.
 
     Raises:
@@ -72,28 +82,34 @@ def check(method: str, arguments: Mapping[str, Any], known: Sequence[str]) -> No
             raise usage_error(f"{method} has no argument {name}", hint)
         is_right, expected = _RULES[name]
         if not is_right(value):
-            raise usage_error(
-                f"{method} cannot take this {type(value).__name__} as {name}", f"give {expected}"
-            )
+            wrong = "these words" if name == "words" else f"this {type(value).__name__} as {name}"
+            raise usage_error(f"{method} cannot take {wrong}", f"give {expected}")
 
 
 def checked(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, _Result]:
-    """Make a method :func:`check` its arguments first, but for those of ``*`` and ``**`` parameters."""
+    """Make a method check its arguments first, and word its errors for programs.
+
+    A keyword of a ``**`` parameter that is ``None`` counts as not given.
+    """
     signature, title = inspect.signature(method), method.__qualname__.removesuffix(".__init__")
     _self, *parameters = signature.parameters.values()
-    own = {one.name: one for one in parameters if one.kind not in {one.VAR_POSITIONAL, one.VAR_KEYWORD}}
-    takes_more = any(one.kind is one.VAR_KEYWORD for one in parameters)
+    own = {one.name: one for one in parameters if one.kind is not one.VAR_KEYWORD}
+    known = (*own, *(_OPTIONS if "options" in signature.parameters else ()))
 
     @functools.wraps(method)
     def call(*args: _Parameters.args, **kwargs: _Parameters.kwargs) -> _Result:
-        if not takes_more:
-            check(title, dict.fromkeys(sorted(kwargs.keys() - own.keys())), tuple(own))
+        if "fields" not in signature.parameters:
+            _check(title, dict.fromkeys(sorted(kwargs.keys() - known)), known)
+        set_keywords = {name: value for name, value in kwargs.items() if name in own or value is not None}
         try:
-            bound = signature.bind(*args, **kwargs).arguments
+            bound = signature.bind(*args, **set_keywords)
         except TypeError as failure:
             raise usage_error(f"{title}: {failure}", f"help({title}) lists its arguments") from None
-        given = {name: bound[name] for name in own if name in bound and bound[name] is not own[name].default}
-        check(title, given, tuple(own))
-        return method(*args, **kwargs)
+        bound.apply_defaults()
+        values = bound.arguments
+        _check(title, {name: values[name] for name in own if values[name] is not own[name].default}, known)
+        _check(title, values.get("options", {}), _OPTIONS)
+        with python_errors():
+            return method(*bound.args, **bound.kwargs)
 
     return call

@@ -10,19 +10,15 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self
 
-import msgspec
-
-from swarmlet.client.arguments import AnyPath, check, checked
+from swarmlet.client.arguments import AnyPath, checked
 from swarmlet.client.connection import connect, connect_with_access, default_context
 from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.log_reporter import LogReporter
 from swarmlet.client.transport import riding
 from swarmlet.client.workload import Workload
-from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.errors import usage_error
 from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.views import EventView, NodeView
-from swarmlet.tokens.access import Invitation
 
 if TYPE_CHECKING:
     from swarmlet.client.deploy.plan import Plan
@@ -31,16 +27,8 @@ if TYPE_CHECKING:
 _LIFE: Final = frozenset({"mode", "restart", "schedule", "replicas"})
 #: Only output that the coordinator keeps is whole, however fast a task writes.
 _KEPT: Final = {"keep": "10m"}
-#: The options of ``stratoswarm deploy`` that a plan takes.
-_OPTIONS: Final = (
-    "prune", "without", "namespace", "together", "spread", "pull", "every", "timezone", "environment",
-)  # fmt: skip
 _EVENTS_AT_ONCE: Final = 1000
 _EVENTS_PAUSE_S: Final = 0.5
-
-# Code that the library shares with the agent reads these types without ``decoding.py``, which says why
-# they are prepared before any thread needs them.
-msgspec.json.Decoder(tuple[ClusterConfig, Invitation])
 
 
 class Swarm:
@@ -136,10 +124,6 @@ class Swarm:
         """
         from swarmlet.client.deploy.plan import plan  # noqa: PLC0415 - as above
 
-        options = {
-            name: value for name, value in options.items() if value is not None or name not in _OPTIONS
-        }
-        check("a deployment", options, _OPTIONS)
         paths = [file] if isinstance(file, str | os.PathLike) else file
         files = paths if isinstance(paths, Mapping) else [os.fspath(path) for path in paths]
         return plan(self.api, files, DeployOptions(**options), self._reporter)
@@ -196,7 +180,6 @@ def _workload_fields(
     command: Sequence[AnyPath] | str, python: AnyPath | None, name: str | None, fields: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return the fields that a deploy file would have for the arguments of :meth:`Swarm.run`."""
-    fields = {field: value for field, value in fields.items() if value is not None}
     given: dict[str, Any] = {} if _LIFE & fields.keys() else {"mode": "batch", "logs": _KEPT}
     if python is not None:
         if isinstance(command, str):

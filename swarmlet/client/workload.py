@@ -15,12 +15,13 @@ from swarmlet.client.api import Api
 from swarmlet.client.arguments import AnyPath, checked
 from swarmlet.client.log_reporter import LogReporter
 from swarmlet.client.polling import wait_until
+from swarmlet.client.python_wording import python_errors
 from swarmlet.client.streams import file_copy
 from swarmlet.client.streams.copy_out import Remarks
 from swarmlet.client.streams.exec_stream import PartSender, received
 from swarmlet.client.streams.log_stream import follow_lines
 from swarmlet.client.transport import query_of
-from swarmlet.errors import Code, error, usage_error
+from swarmlet.errors import Code, error
 from swarmlet.model.exec_frames import Part, read_exit
 from swarmlet.model.log_lines import PARTS, Line, LineKind
 from swarmlet.model.requests import ExecRequest, ScaleRequest
@@ -29,6 +30,8 @@ from swarmlet.system.portable import with_slashes
 
 _OUT: Final = frozenset({LineKind.OUT, LineKind.OUT_PART})
 _ERR: Final = frozenset({LineKind.ERR, LineKind.ERR_PART})
+#: Follows the output that the coordinator keeps, if it does: a node's buffer does not wait for a slow reader.
+_WHOLE: Final = {"follow": "true", "since": "0"}
 
 
 class Workload:
@@ -77,7 +80,7 @@ class Workload:
             subprocess.CalledProcessError: It failed; that has its ``stdout`` and ``stderr``.
             SwarmletError: ``SWL-584``: a part of the output is gone; as :meth:`wait`.
         """
-        code, lines = self.wait(timeout), list(self._lines(follow="true", since="0"))
+        code, lines = self.wait(timeout), list(self._lines(**_WHOLE))
         lines.sort(key=lambda line: line.replica)
         stdout, stderr = (
             b"".join(map(_bytes_of, (line for line in lines if line.kind in kinds))).decode(errors="replace")
@@ -98,7 +101,8 @@ class Workload:
             tail: How many of the earlier lines of each replica come first; by default all.
         """
         begun: defaultdict[tuple[int, bool], bytes] = defaultdict(bytes)
-        for line in self._lines(**query_of(follow=follow, tail=tail)):
+        query = _WHOLE if follow and tail is None else query_of(follow=follow, tail=tail)
+        for line in self._lines(**query):
             stream = (line.replica, line.kind in _OUT)
             if line.kind in PARTS:
                 begun[stream] += line.text
@@ -111,7 +115,7 @@ class Workload:
     @checked
     def exec(
         self,
-        *command: str,
+        *words: str,
         input: bytes | str = b"",  # noqa: A002 - as subprocess.run
         replica: int | None = None,
         check: bool = False,
@@ -123,11 +127,9 @@ class Workload:
             subprocess.CalledProcessError: It failed, and ``check`` is set.
             subprocess.TimeoutExpired: It has not ended after ``timeout``.
         """
-        if not command or not all(isinstance(word, str) for word in command):
-            raise usage_error("exec takes a command, each word as an argument", 'exec("ls", "-l")')
         until = None if timeout is None else time.monotonic() + timeout
         self._wait_for(lambda view: view.running > 0, timeout)
-        request = ExecRequest(command=command, replica=replica)
+        request = ExecRequest(command=words, replica=replica)
         connection, buffered = self._api.workloads.exec(self.view.workload_id, request)
         streams: defaultdict[Part, bytearray] = defaultdict(bytearray)
         with connection:
@@ -137,9 +139,9 @@ class Workload:
                     streams[kind] += data
             except TimeoutError:
                 stdout, stderr = bytes(streams[Part.OUTPUT]), bytes(streams[Part.ERRORS])
-                raise subprocess.TimeoutExpired(command, timeout or 0, stdout, stderr) from None
+                raise subprocess.TimeoutExpired(words, timeout or 0, stdout, stderr) from None
         code, stdout, stderr = (bytes(streams[kind]) for kind in (Part.EXIT, Part.OUTPUT, Part.ERRORS))
-        done = subprocess.CompletedProcess(command, read_exit(code), stdout, stderr)
+        done = subprocess.CompletedProcess(words, read_exit(code), stdout, stderr)
         if check:
             done.check_returncode()
         return done
@@ -188,11 +190,12 @@ class Workload:
         return file_copy.Remote(self._api, self.name, text, replica, into=into, ref=self.view.workload_id)
 
     def _lines(self, **query: str) -> Iterator[Line]:
-        self._wait_for(lambda view: bool(view.assignments), None)  # until then its output is refused
-        if self.view.assignments:
-            read = partial(self._api.workloads.lines, self.view.workload_id)
-            for lines in follow_lines(read, query, self._reporter.say):
-                yield from lines
+        with python_errors():  # a generator runs after its method has returned
+            self._wait_for(lambda view: bool(view.assignments), None)  # until then its output is refused
+            if self.view.assignments:
+                read = partial(self._api.workloads.lines, self.view.workload_id)
+                for lines in follow_lines(read, query, self._reporter.say):
+                    yield from lines
 
     def _wait_for(self, is_ready: Callable[[WorkloadView], bool], timeout: float | None) -> None:
         """Wait until the workload is ready or has ended; raise ``SWL-500`` if no node will ever fit."""

@@ -138,6 +138,15 @@ def test_a_failure_has_its_exit_code_and_both_streams(swarm: Swarm) -> None:
     assert unfit.value.code == Code.NO_NODE_FITS
 
 
+def test_a_slow_reader_gets_every_line_of_a_fast_task(swarm: Swarm) -> None:
+    job = swarm.run(["sh", "-c", "echo 0; until [ -e go ]; do sleep 0.1; done; seq -f %01000g 8000"])
+    lines = job.logs()
+    assert next(lines) == "0"
+    job.exec("touch", "go")
+    job.wait()
+    assert [*map(int, lines)] == [*range(1, 8001)]
+
+
 def test_a_service_is_entered_scaled_and_stopped(swarm: Swarm) -> None:
     swarm.deploy({"workloads": {"idle": {"command": ["sleep", "600"], "update": {"healthy_for": "1s"}}}})
     idle, threads = swarm.workload("idle"), threading.active_count()
@@ -170,6 +179,15 @@ def test_mistakes_are_errors_of_our_classes_with_a_next_step(swarm: Swarm) -> No
         (lambda: Swarm(acess="x"), "did you mean access?"),
         (lambda: job.wait("1s"), "give a number of seconds"),
         (lambda: job.exec("cat", input=5), "give bytes or a text"),
+        (job.exec, 'give each word of a command as a text of its own, as in exec("ls", "-l")'),
+        (
+            lambda: job.exec(["ls"]),
+            'give each word of a command as a text of its own, as in exec("ls", "-l")',
+        ),
+        (lambda: swarm.deploy("shop.yaml", timout=None), "did you mean timeout?"),
+        (lambda: swarm.plan("shop.yaml", without=None), "deploy(FILE)"),
+        (lambda: swarm.plan("shop.yaml", timezone="UTC"), 'deploy(FILE, pull=True, every="night")'),
+        (lambda: next(job.logs(tail=-1)), "tail=0"),
         (job.scale, "help(Workload.scale) lists its arguments"),
         (lambda: swarm.apply("shop.yaml"), "give what Swarm.plan returns"),
         (lambda: swarm.run(["echo", None]), "give a text, or a list of words"),

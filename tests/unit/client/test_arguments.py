@@ -6,12 +6,12 @@ import inspect
 
 import pytest
 
-from swarmlet.client import Swarm, Workload, arguments, swarm
+from swarmlet.client import Swarm, Workload, arguments
 
 
 @pytest.mark.parametrize("kind", [Swarm, Workload])
 def test_every_public_method_is_checked_and_every_parameter_has_a_rule(kind: type) -> None:
-    names = set(swarm._OPTIONS)
+    names = set(arguments._OPTIONS)
     for name, method in vars(kind).items():
         if inspect.isfunction(method) and not name.startswith("_"):
             _self, *parameters = inspect.signature(method).parameters.values()
