@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import enum
+import re
+from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
 from swarmlet.client import wait
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.rollout import Obstacle, Phase, UpdateView
-from swarmlet.model.spec import Mode
+from swarmlet.model.spec import Condition, Mode
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadState, WorkloadView
 from swarmlet.model.workload import TERMINAL, AssignmentState, ends_by_itself
 
@@ -17,6 +19,13 @@ from swarmlet.model.workload import TERMINAL, AssignmentState, ends_by_itself
 _MOST_RESTARTS = 3
 #: Seconds for which an update has to wait before the command ends: longer where the cluster tries again.
 _PATIENCE_S = {Obstacle.NO_FIT: 2.0, Obstacle.AWAY: 5.0, Obstacle.TROUBLE: 20.0}
+#: Finds the name in the reason of a replica that waits for another workload of its application.
+_AWAITED = r"waits (?:for|until) ([^\s,]+)"
+#: Seconds for which it has to wait for one that failed: the cluster may be taking the deployment back.
+_BLOCKED_S = 3.0
+#: How many times ``healthy_for`` a new version is watched beyond its update if it does not listen yet, and
+#: if it has restarted.
+_SILENT, _RESTARTED = 2, 6
 
 
 class End(enum.Enum):
@@ -64,6 +73,49 @@ def change_status(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
     if item.spec.mode is Mode.CRON and item.state in {WorkloadState.SCHEDULED, WorkloadState.RUNNING}:
         return ChangeStatus(f"is {item.state}{_because(item.reason)}", End.THROUGH)
     return _tasks(item) if ends_by_itself(item.spec) else _replicas(expected, item)
+
+
+class Neighbours(NamedTuple):
+    """The names of a deployment's tasks whose success others wait for, and of its workloads that failed."""
+
+    awaited: set[str]
+    failed: set[str]
+
+
+def awaited_tasks(items: Iterable[WorkloadView]) -> set[str]:
+    """Return the names of the tasks whose success some workloads wait for."""
+    conditions = (item.spec.together.after for item in items if item.spec.together)
+    return {name for after in conditions for name in after if after[name] is Condition.SUCCEEDED}
+
+
+def in_application(status: ChangeStatus, item: WorkloadView, neighbours: Neighbours) -> ChangeStatus:
+    """Return a status by the order of the application: an awaited task counts at its end, for others too."""
+    blocker = re.match(_AWAITED, item.reason)
+    if status.end is None and blocker and blocker[1] in neighbours.failed:
+        return ChangeStatus(item.reason, End.FAILED, _BLOCKED_S)
+    is_awaited = item.spec.together and not neighbours.awaited.isdisjoint(item.spec.together.names)
+    if not is_awaited or not ends_by_itself(item.spec):
+        return status
+    if item.state in {WorkloadState.STOPPING, WorkloadState.STOPPED} and status.end is End.FAILED:
+        return status._replace(said="was stopped, by somebody or because the deployment failed before it")
+    return status._replace(end=None) if item.state is WorkloadState.RUNNING else status
+
+
+def with_doubts(status: ChangeStatus, item: WorkloadView, refuses_all: Callable[[], bool]) -> ChangeStatus:
+    """Return the status of an update that is through, with more time for a version that may soon die."""
+    live, steady_s = _live(item), item.spec.update.healthy_for_s
+    if (
+        not item.spec.together
+        or item.spec.schedule
+        or not item.update
+        or item.update.phase is not Phase.SETTLED
+    ):
+        return status
+    if any(replica.restarts for replica in live):
+        return status._replace(said=f"{status.said}, after a restart", well_s=_RESTARTED * steady_s)
+    if not any(replica.healthy for replica in live) and refuses_all():
+        return status._replace(well_s=_SILENT * steady_s)
+    return status
 
 
 def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> SwarmletError | None:

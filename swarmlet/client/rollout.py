@@ -9,7 +9,17 @@ from typing import NamedTuple
 
 from swarmlet.client import wait
 from swarmlet.client.api import Api
-from swarmlet.client.progress import ChangeStatus, End, change_status, failure
+from swarmlet.client.deploy.ports import refuses_all
+from swarmlet.client.progress import (
+    ChangeStatus,
+    End,
+    Neighbours,
+    awaited_tasks,
+    change_status,
+    failure,
+    in_application,
+    with_doubts,
+)
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.transport import riding
 from swarmlet.errors import SwarmletError
@@ -50,34 +60,47 @@ def until_settled(
     settled = item.update is None or item.update.phase is Phase.SETTLED
     change = Change.SCALE if settled else Change.UPDATE
     expected = ChangeView(name=item.name, change=change, workload_id=item.workload_id, version=item.version)
-    (outcome,) = follow(api, [expected], reporter, limit_s)
+    (outcome,) = follow(api, [expected], reporter, limit_s, is_deployed=False)
     if outcome.failure is not None:
         raise outcome.failure
     return outcome.item
 
 
 def follow(
-    api: Api, changes: Iterable[ChangeView], reporter: Reporter, limit_s: float | None = None
+    api: Api,
+    changes: Iterable[ChangeView],
+    reporter: Reporter,
+    limit_s: float | None = None,
+    *,
+    is_deployed: bool = True,
 ) -> Iterator[Ended]:
     """Check all workloads in turn, print their progress, and yield each when it succeeded or failed.
+
+    A version that ``is_deployed`` is watched for longer if it may soon die: the cluster would take it back.
 
     Raises:
         SwarmletError: ``SWL-511`` after ``limit_s``, or the coordinator's refusal.
     """
     began = time.monotonic()
-    pending = [_Followed(change) for change in changes]
+    pending = [_Followed(api, change, is_deployed=is_deployed) for change in changes]
+    neighbours = Neighbours(awaited=set(), failed=set())
     advise = wait.push_adviser(reporter)
     while pending:
-        for followed in list(pending):
-            item = riding(partial(api.workloads.get, followed.told.workload_id), reporter.say)()
-            status, now = followed.poll(item, time.monotonic(), reporter), time.monotonic()
+        items = {
+            one: riding(partial(api.workloads.get, one.told.workload_id), reporter.say)() for one in pending
+        }
+        neighbours.awaited.update(awaited_tasks(items.values()))
+        for followed, item in items.items():
+            status, now = followed.poll(item, time.monotonic(), reporter, neighbours), time.monotonic()
             advise(item)
             if limit_s is None and item.update is not None and item.update.obstacle is Obstacle.IMAGE:
                 began = now  # an image may take as long as the line needs
             # The room that an update waits for may come from the others.
             if status is not None and (status.end is not End.WAITS or all(other.waits for other in pending)):
                 pending.remove(followed)
-                wait.warn_of_volumes(item, reporter)
+                if status.end is not End.THROUGH and item.spec.together and not item.running:
+                    neighbours.failed.update(item.spec.together.names)
+                wait.warn_of_replicas(item, reporter)
                 yield Ended(followed.told, item, status.said, failure(followed.told, item, status))
                 if pending and status.end is End.HOMELESS and LOST in item.reason:
                     # Those that need it would wait for as long as a person takes to decide.
@@ -95,16 +118,22 @@ def _longest_s(item: WorkloadView) -> float:
 class _Followed:
     """A workload whose change is followed."""
 
-    def __init__(self, told: ChangeView) -> None:
+    def __init__(self, api: Api, told: ChangeView, *, is_deployed: bool) -> None:
+        self._api = api
+        self._may_go_back = is_deployed and told.change is Change.UPDATE
         self.told = told
         #: Whether its update could not go on at the last check.
         self.waits = False
         self._printed: str | None = None
         self._well_since: float | None = None
 
-    def poll(self, item: WorkloadView, moment_s: float, reporter: Reporter) -> ChangeStatus | None:
+    def poll(
+        self, item: WorkloadView, moment_s: float, reporter: Reporter, neighbours: Neighbours
+    ) -> ChangeStatus | None:
         """Return the status once the change has ended; until then print new progress."""
-        status = change_status(self.told, item)
+        status = in_application(change_status(self.told, item), item, neighbours)
+        if status.end is End.THROUGH and self._may_go_back:
+            status = with_doubts(status, item, partial(refuses_all, self._api, item))
         if status.end is None or self.waits != (status.end is End.WAITS):
             self._well_since = None
         self.waits = status.end is End.WAITS
@@ -114,7 +143,7 @@ class _Followed:
             fewer = self._printed is None and self.told.change is Change.SCALE
             if fewer or moment_s - self._well_since >= status.well_s:
                 return status
-            if item.update is None or item.update.obstacle is None:
+            if status.end is End.THROUGH and (item.update is None or item.update.obstacle is None):
                 status = status._replace(said=f"{status.said}; watched for {status.well_s:g} s")
         if status.said != self._printed:
             reporter.say(f"{item.name} {status.said}")

@@ -14,6 +14,7 @@ from swarmlet.client.reporter import Reporter
 from swarmlet.client.shells import in_a_shell
 from swarmlet.errors import CATALOGUE, CatalogueEntry, Code, SwarmletError, WorkError, error
 from swarmlet.model.rollout import Phase
+from swarmlet.model.spec import CHECK_FAILED
 from swarmlet.model.views import FINISHED, AssignmentView, WaitsFor, WorkloadState, WorkloadView
 from swarmlet.model.volume_paths import DATA_ELSEWHERE, FILE_KEPT
 from swarmlet.model.workload import TERMINAL
@@ -47,7 +48,7 @@ def until_placed(api: Api, item: WorkloadView, reporter: Reporter) -> WorkloadVi
     if item.state is not WorkloadState.PENDING:
         when = f"; {item.reason}" if item.state is WorkloadState.SCHEDULED and item.reason else ""
         reporter.say(_placement(item) + when)
-        warn_of_volumes(item, reporter)
+        warn_of_replicas(item, reporter)
     elif item.waits_for is WaitsFor.ROOM:
         reporter.say(_waiting(item))
     else:
@@ -198,10 +199,14 @@ def _missing_image(item: WorkloadView, reasons: Sequence[str]) -> str | None:
     return next((image for image in of_steps if short_name(image) in named), item.spec.image)
 
 
-def warn_of_volumes(item: WorkloadView, reporter: Reporter) -> None:
-    """Warn if the volume of a workload is not where its image keeps data, or a file stays as it was."""
+def warn_of_replicas(item: WorkloadView, reporter: Reporter) -> None:
+    """Warn of what nodes say of running replicas: a misplaced volume, a kept file, a failing check."""
     for reason in {replica.reason for replica in item.assignments}:
-        if DATA_ELSEWHERE in reason or FILE_KEPT in reason:
+        if (
+            DATA_ELSEWHERE in reason
+            or FILE_KEPT in reason
+            or (item.running and reason.startswith(CHECK_FAILED))
+        ):
             reporter.warn(f"{item.name}: {reason}")
 
 

@@ -78,6 +78,9 @@ SETTLES: Final = "settles"
 #: Runs the containers of an application in a network of their own.
 TOGETHER: Final = "together"
 
+#: Keeps the order of an application at every start and stop (``Assignment.order``).
+ORDER: Final = "order"
+
 #: Stores volumes, and reports them.
 VOLUMES: Final = "volumes"
 
@@ -221,6 +224,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature("numbered", "host names with the number of a replica", _numbers_hosts),
     Feature("never-root", "way to keep a container from beginning as root", _refuses_root),
     Feature(TOGETHER, "networks for applications", lambda spec: spec.together is not UNSET),
+    Feature(ORDER, "order of stops and of later starts", _none),
     Feature("sidecars", "sidecars, or shared volumes for each replica", _pairs_replicas),
     Feature(
         "network-rights",

@@ -76,6 +76,9 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         why: That obstacle in words.
         proven_ms: Copies placed until then were healthy when the update began to wait, and cannot fail it.
         through: Whether all replicas had the version once, but for those on nodes that were down.
+        deployed_ms: The time of the deployment with which the newest version goes back if a part of it fails;
+            0 for a version that stands alone.
+        image_check: Whether new copies have to pass the health check of their image.
     """
 
     revision: int = 0
@@ -103,6 +106,8 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     why: str = ""
     proven_ms: int = 0
     through: bool = False
+    deployed_ms: int = 0
+    image_check: bool = False
 
     @property
     def active(self) -> bool:

@@ -478,14 +478,31 @@ class Condition(enum.StrEnum):
     SUCCEEDED = "succeeded"
 
 
+#: The beginning of the reason of a running replica whose health check has not passed yet, or fails.
+CHECK_PENDING: Final = "health check "
+#: The same once the check has used up its retries.
+CHECK_FAILED: Final = "health check failed"
+
+
+class ImageHealth(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """The times of an image's own health check, as in :class:`HealthCheck`; 0 leaves one to the image."""
+
+    every_s: Annotated[float, limits(ge=0, le=DAY_S)] = 0.0
+    timeout_s: Annotated[float, limits(ge=0, le=DAY_S)] = 0.0
+    retries: Annotated[int, limits(ge=0, le=1_000_000)] = 0
+    start_s: Annotated[float, limits(ge=0, le=DAY_S)] = 0.0
+
+
 class Together(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The place of a container in its application, whose containers run on one node in one network.
 
     Attributes:
         names: The host names under which the other containers of the application find it.
-        after: What it waits for before its first start, by the names of the others.
+        after: What it waits for before it starts, by the names of the others.
         network_of: The name of the container whose network it has, instead of an address of its own.
         sidecar_of: The workload beside each of whose replicas it has one, in the network of that replica.
+        restart_with: The names of others whose updates and restarts restart it too.
+        image_health: Whether the health check of its image counts, if it has no ``health``.
     """
 
     names: Annotated[
@@ -494,6 +511,26 @@ class Together(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     after: Annotated[dict[str, Condition], limits(max_length=64)] = msgspec.field(default_factory=dict)
     network_of: Annotated[str | None, limits(pattern=HOSTNAME, takes="the name of another workload")] = None
     sidecar_of: Annotated[str | None, limits(pattern=HOSTNAME, takes="the name of another workload")] = None
+    restart_with: Annotated[tuple[Annotated[str, limits(max_length=253)], ...], limits(max_length=64)] = ()
+    image_health: ImageHealth | None = None
+
+    def for_node(self) -> "Together":
+        """Return it without the fields that came after ``32b09f17``; they are not sent in specifications."""
+        return msgspec.structs.replace(self, restart_with=(), image_health=None)
+
+
+class StartOrder(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """The coordinator's additions to ``together`` for one assignment; they may change while it runs.
+
+    Attributes:
+        met: The names in ``after`` for which it need not wait.
+        inherited: The services that its tasks wait for: a node forgets a task after its end.
+        image_health: As in :class:`Together`.
+    """
+
+    met: tuple[str, ...] = ()
+    inherited: dict[str, Condition] = {}
+    image_health: ImageHealth | None = None
 
 
 class LogsPolicy(msgspec.Struct, frozen=True, gc=False):

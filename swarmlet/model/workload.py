@@ -5,6 +5,7 @@ workload on one node; its epoch is a fencing token that grows with every new ass
 """
 
 import enum
+from collections.abc import Iterable
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -34,6 +35,7 @@ from swarmlet.model.spec import (
     Pushed,
     Schedule,
     Secret,
+    StartOrder,
     Step,
     Text,
     Together,
@@ -295,6 +297,7 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
         pulled=UNSET,
         mode=spec.mode if _depends_on_mode(spec) else None,
         app="" if spec.together is UNSET else spec.app,
+        together=spec.together and spec.together.for_node(),
         priority=0,
         parallel=None,
         update=UpdatePolicy(),
@@ -392,6 +395,13 @@ def ends_by_itself(spec: WorkloadSpec) -> bool:
     return spec.mode is Mode.BATCH or (spec.mode is None and spec.restart is not RestartPolicy.ALWAYS)
 
 
+def longest_stop_s(specs: Iterable[WorkloadSpec]) -> float:
+    """Return the most seconds that workloads take to stop: those that depend on others go first."""
+    unique = {spec.name: spec for spec in specs}.values()
+    in_turn = sum(spec.stop_grace_s for spec in unique if spec.together and spec.together.after)
+    return in_turn + max((spec.stop_grace_s for spec in unique), default=0.0)
+
+
 class ClosedEnv(msgspec.Struct, frozen=True, gc=False):
     """The environment as a coordinator stores it: the names, and the ``values`` in the same order, sealed."""
 
@@ -421,7 +431,8 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     """One replica on one node, as desired. ``epoch`` fences every older assignment of the same replica.
 
     ``published`` has the ports of a container that the coordinator leads to. They are no part of ``spec``, as
-    their change restarts nothing. Nor is ``kept``, which says that the coordinator reads all of its output.
+    their change restarts nothing. Nor are ``order``, and ``kept``, which says that the coordinator reads all
+    of its output.
     """
 
     assignment_id: str
@@ -432,6 +443,7 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     stop: bool = False
     published: tuple[Port, ...] | UnsetType = UNSET
     kept: bool | UnsetType = UNSET
+    order: StartOrder | UnsetType = UNSET
 
 
 class Observation(msgspec.Struct, frozen=True, gc=False):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from asyncio import Future
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
@@ -13,6 +14,7 @@ from swarmlet.model.exec_frames import Size
 from swarmlet.model.folders import ListedFolder
 from swarmlet.model.gpus import Card
 from swarmlet.model.node_conditions import NODE_FAULTS
+from swarmlet.model.spec import HealthCheck
 from swarmlet.model.workload import Assignment, Resources
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.limits import Limits
@@ -151,6 +153,16 @@ class Run(Protocol):
     @property
     def paused_until(self) -> float:
         """The end of its last pause, by the event loop's clock; infinite during a pause."""
+        ...
+
+    @property
+    def image_check(self) -> HealthCheck | None:
+        """The health check of its image, if that counts."""
+        ...
+
+    @property
+    def ended(self) -> Future[Exit]:
+        """Its end, which :meth:`wait` returns once the output is read."""
         ...
 
     async def pause(self) -> None:

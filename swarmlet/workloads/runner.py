@@ -28,7 +28,7 @@ from swarmlet.link.stream_targets import (
 )
 from swarmlet.model.cron import run_name
 from swarmlet.model.log_lines import beginning_of
-from swarmlet.model.spec import File, HealthCheck
+from swarmlet.model.spec import CHECK_PENDING, File, HealthCheck
 from swarmlet.model.steps import spec_of_step, steps_of
 from swarmlet.model.workload import Assignment, RestartPolicy, WorkloadSpec, ends_by_itself
 from swarmlet.workloads.driver_protocol import PASSING, WAITING, Job, NotYetError, Run, Settings
@@ -284,7 +284,7 @@ class Runner:
             self._failed(key, attempt, failure)
             return
         activity.run, activity.is_ending = run, False
-        self._feed(key, ev.Started(attempt, run.note))
+        self._feed(key, ev.Started(attempt, _first_note(run)))
         self._ask(key, activity, job.assignment.spec.health, attempt)
         await self._until_exit(replica, activity, run, attempt)
 
@@ -302,7 +302,12 @@ class Runner:
         if assignment.spec.keeps_volumes:
             await run.resume()  # the earlier agent may have ended during a backup
         activity.run = run
-        self._feed(key, ev.Adopted(attempt, run.note))
+        if run.ended.done():  # after a boot: others must not see it run, not even for a moment
+            outcome = await run.wait()
+            self._feed(key, ev.Adopted(attempt, run.note))
+            self._exited(key, activity, outcome, attempt)
+            return
+        self._feed(key, ev.Adopted(attempt, run.note if replica.healthy_ms else _first_note(run)))
         self._ask(key, activity, job.assignment.spec.health, attempt, well=replica.healthy_ms is not None)
         await self._until_exit(replica, activity, run, attempt)
 
@@ -318,12 +323,15 @@ class Runner:
         finally:
             for watch in watches:
                 watch.cancel()
+        self._exited(replica.key, activity, outcome, attempt)
+
+    def _exited(self, key: Key, activity: _Activity, outcome: Exit, attempt: int) -> None:
         if (reason := activity.out_of_memory) and not outcome.success:
             outcome = outcome._replace(out_of_memory=True, detail=f"killed: out of memory: {reason}")
         activity.out_of_memory = activity.remark = ""
         _stop_health_check(activity)
         activity.run, activity.last = None, outcome
-        self._feed(replica.key, ev.Exited(attempt, outcome))
+        self._feed(key, ev.Exited(attempt, outcome))
 
     async def _watch_devices(self, replica: Replica, activity: _Activity, attempt: int) -> None:
         """End a run that cannot reach its device any more; one that no other run follows gets a remark."""
@@ -373,7 +381,7 @@ class Runner:
         self, key: Key, activity: _Activity, check: HealthCheck | None, attempt: int, *, well: bool = False
     ) -> None:
         """Run the health check of a replica until the replica ends or is asked to end."""
-        if check is None or activity.run is None:
+        if activity.run is None or (check := check or activity.run.image_check) is None:
             return
         from swarmlet.workloads.health.checker import watch  # noqa: PLC0415 - only for replicas with a health check
 
@@ -431,6 +439,12 @@ class Runner:
         if activity is not None:
             self._cancel(activity)
         self._logs.end(assignment.assignment_id)
+
+
+def _first_note(run: Run) -> str:
+    """Return the reason of a run that has just begun; by it others learn that its image has a check."""
+    pending = f"{CHECK_PENDING}of its image has not passed yet" if run.image_check else ""
+    return "; ".join(filter(None, (pending, run.note)))
 
 
 def _way_to_device(spec: WorkloadSpec) -> str:

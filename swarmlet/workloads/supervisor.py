@@ -21,14 +21,14 @@ from swarmlet.link.messages import Desired
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import ContentTarget, WorkTarget
 from swarmlet.model.log_lines import Range
-from swarmlet.model.workload import Assignment, Kind, Observation, own_ports
+from swarmlet.model.workload import Assignment, Kind, Observation, longest_stop_s, own_ports
 from swarmlet.system.capabilities import lack_of
 from swarmlet.workloads.driver_protocol import Driver, Settings, is_safe_name
 from swarmlet.workloads.drivers import Drivers
 from swarmlet.workloads.lifecycle import events as ev
-from swarmlet.workloads.lifecycle import order
 from swarmlet.workloads.lifecycle import reconcile as rc
 from swarmlet.workloads.lifecycle.machine import IllegalTransitionError, new_replica, recover, step
+from swarmlet.workloads.lifecycle.order import Order
 from swarmlet.workloads.lifecycle.replica import OCCUPYING, Key, Now, Phase, Replica
 from swarmlet.workloads.lifecycle.replica_index import Held
 from swarmlet.workloads.persistence.committer import Committer
@@ -271,11 +271,11 @@ class Supervisor:
 
     async def stop_all(self, reason: str) -> None:
         """End every replica, containers too, and empty the journal: this node was removed or leaves."""
-        graces = [replica.assignment.spec.stop_grace_s for replica in self._replicas.values()]
+        grace_s = longest_stop_s(replica.assignment.spec for replica in self._replicas.values())
         for key in list(self._replicas):
             self._feed(key, ev.Dropped(reason))
         try:
-            async with asyncio.timeout(max(graces, default=0.0) + STOP_EXTRA_S):
+            async with asyncio.timeout(grace_s + STOP_EXTRA_S):
                 await self._news.until(lambda: all(replica.ended for replica in self._replicas.values()))
                 await self._committer.flush()  # the removals, which waited for the disk, begin now
                 await self._news.until(lambda: not self._runner.removing)
@@ -434,7 +434,7 @@ class Supervisor:
     # ---- which replicas may begin
 
     def _admit_soon(self) -> None:
-        """Check which replicas may begin, after this turn of the event loop."""
+        """Check which replicas may begin or get their signal, after this turn of the event loop."""
         self._news.notify()
         if not self._admit_due and not self._closing:
             self._admit_due = True
@@ -442,6 +442,10 @@ class Supervisor:
 
     def _admit(self) -> None:
         self._admit_due = False
+        order = Order(self._replicas.values())
+        for key in sorted(self._replicas.outlasting):
+            if order.may_stop(self._replicas[key]):
+                self._feed(key, ev.StopDue())
         if not self._replicas.waiting:
             return
         confirmed = self._lease and self._snapshot_since_lapse
@@ -450,7 +454,7 @@ class Supervisor:
         held = {key: item for key, item in self._replicas.items() if not item.ended or key in removing}
         for key in list(self._replicas.waiting):
             limits = self._settings.limits
-            reason = order.waits_for(held[key], self._replicas.values())
+            reason = order.why_waiting(held[key])
             gate = rc.gate(held[key], held, limits, confirmed=confirmed, removing=removing)
             self._feed(key, ev.Hold(reason) if reason and isinstance(gate, ev.Begin) else gate)
             held[key] = self._replicas.get(key, held[key])

@@ -12,7 +12,7 @@ from swarmlet.coordinator.nodes.dispatcher import Dispatch, wanted
 from swarmlet.coordinator.nodes.node_states import NodeStates
 from swarmlet.coordinator.nodes.session import Certificate, Phase, advance, objection
 from swarmlet.coordinator.scheduling.planner import Plan, plan
-from swarmlet.coordinator.scheduling.replica_steps import PlanContext
+from swarmlet.coordinator.scheduling.replica_steps import ImageKey, ImageNews, PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.apply.dispatch import apply
@@ -89,6 +89,7 @@ class Brain:
         self.leases: dict[str, Lease] = {}
         self._planning = False
         self._suspended = False
+        self.images: dict[ImageKey, ImageNews] = {}
         self._began = self.clock.now
         self.up = True
         transitions, expected = self.registry.restart(
@@ -105,14 +106,15 @@ class Brain:
         for voice in self.voices.values():
             voice.wire.open = False
 
-    def admit(self, uid: str, name: str) -> None:
+    def admit(self, uid: str, name: str, engine: str | None = None) -> None:
         number = len(self.cluster.nodes) + 1
         self.apply(
             AdmitNode(
                 at_ms=self.clock.ms, actor="sim", jti="aa", csr_key=uid, node_uid=uid, name=name,
                 asked_name=name,
-                chain=(b"c",), serial=f"{number:032x}", not_after_ms=2**50, profile=profile(name),
-                capabilities=(), clamped=(), version="0", seen="x",
+                chain=(b"c",), serial=f"{number:032x}", not_after_ms=2**50,
+                profile=profile(name, engine=engine), capabilities=("docker",) if engine else (),
+                clamped=(), version="0", seen="x",
             )
         )  # fmt: skip
 
@@ -182,13 +184,24 @@ class Brain:
         reason = None if suspension is None else suspension.reason
         now = self.clock.now
         gone, present = self.registry.gone_s(now), self.registry.present
-        context = PlanContext(self.clock.ms, gone, present, now - self._began, LEASE_S, reason)
+        context = PlanContext(
+            self.clock.ms, gone, present, now - self._began, LEASE_S, reason, images=self.images
+        )
         decided = plan(self.cluster, dirty, context, changed_nodes)
         if decided.wake_s is not None:
             self.clock.at(self.clock.now + decided.wake_s, lambda: self._look_again(life, decided.later))
-        if not decided.empty:
+        for key in sorted(set(decided.fetch) - self.images.keys()):
+            self.images[key] = ImageNews()
+            self.clock.after(0.01, 5, lambda key=key: self._fetched(life, key))
+        if not decided.empty or decided.reverts:
             self._planning = True  # one plan at a time, as in the loop
             self.clock.after(0.0005, 0.02, lambda: self._apply_plan(life, decided, decided.decided))
+
+    def _fetched(self, life: int, key: ImageKey) -> None:
+        is_missing = "missing" in self.cluster.version(key.workload_id, key.version).spec.image
+        if life == self._life:
+            self.images[key] = ImageNews(is_over=True, failure="no such image" if is_missing else "")
+        self._look_again(life, frozenset({key.workload_id}))
 
     def _look_again(self, life: int, dirty: frozenset[str]) -> None:
         if self.up and life == self._life:
@@ -204,7 +217,8 @@ class Brain:
             pending=decided.pending, steer=decided.steer,
         )  # fmt: skip
         try:
-            self.apply(command)
+            for one in (command, *decided.reverts):
+                self.apply(one)
         except SwarmletError:
             # Something came between: decide anew.
             self.cluster.mark_dirty(dirty)
@@ -225,6 +239,7 @@ class Brain:
         if self._objects(voice):
             return
         voice.phase = advance(voice.phase, hello)
+        self.cluster.put_features(uid, hello.features)
         voice.dispatch.greeted(hello.generation, hello.features)
         taken = self._report(uid, hello.observed)
         older = self.voices.get(uid)

@@ -28,6 +28,11 @@ if TYPE_CHECKING:
     from swarmlet.client.docker.adoption import Adoption
     from swarmlet.manifests.bundle import Bundle
 
+_OLD_ORDER = (
+    "this coordinator keeps  depends_on  only at a first start, and without the health checks of images:"
+    "  stratoswarm cluster update"
+)
+
 #: Follows the changes of an adopted project, and returns whether they ended well.
 Follow = Callable[[Iterable[ChangeView]], Exit]
 
@@ -172,7 +177,7 @@ def _prepared(plan: Plan, request: DeployRequest) -> DeployRequest:
 
 
 def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> DeployRequest:
-    """Return a request without ``compose`` and single files if the coordinator is of ``32b09f17``."""
+    """Return a request without the fields that a coordinator of ``32b09f17`` lacks, if it is one."""
     if request.compose:
         try:
             api.deployments.apply(DeployRequest(workloads=(), dry_run=True, compose=request.compose))
@@ -186,7 +191,10 @@ def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> De
                 item.spec.own_name: item.spec.files for item in stored[::-1] if item.spec.app == request.app
             }
             plain = (with_plain_files(item, files.get(item.name or "", ())) for item in request.workloads)
-            return replace(request, compose=UNSET, workloads=tuple(plain))
+            if any(item.together and item.together.after for item in request.workloads):
+                reporter.warn(_OLD_ORDER)
+            known = (replace(item, together=item.together and item.together.for_node()) for item in plain)
+            return replace(request, compose=UNSET, workloads=tuple(known))
     return request
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import select
 import socket
 import time
 from collections.abc import Iterable, Sequence
@@ -109,16 +108,26 @@ class _Target(NamedTuple):
     port: int | None
 
 
-def check_listening(api: Api, items: Iterable[WorkloadView], reporter: Reporter) -> None:
-    """Warn of published TCP ports behind which nothing accepts connections within a few seconds."""
+def _targets(items: Iterable[WorkloadView]) -> list[_Target]:
     targets = (
         _Target(item.workload_id, item.name, port.port if item.spec.kind.has_own_network else None)
         for item in items
         for port in item.spec.ports
         if item.running and port.publish and not port.is_udp
     )
+    return list(dict.fromkeys(targets))
+
+
+def refuses_all(api: Api, item: WorkloadView) -> bool:
+    """Return whether a workload has published TCP ports, and listens on none of them."""
+    targets = _targets([item])
+    return bool(targets) and [*_closed(api, targets).values()].count(_REFUSED) == len(targets)
+
+
+def check_listening(api: Api, items: Iterable[WorkloadView], reporter: Reporter) -> None:
+    """Warn of published TCP ports behind which nothing accepts connections within a few seconds."""
     until = time.monotonic() + _LISTEN_S
-    closed = _closed(api, list(dict.fromkeys(targets)))
+    closed = _closed(api, _targets(items))
     while closed and time.monotonic() < until:
         time.sleep(_PAUSE_S)
         closed = _closed(api, list(closed))
@@ -152,8 +161,7 @@ def _closed(api: Api, targets: Sequence[_Target]) -> dict[_Target, str]:
         if silent:
             # A rootless engine accepts every connection, and closes it when nothing listens.
             time.sleep(_PAUSE_S)
-            readable = select.select(silent, (), (), 0)[0]
-            closed |= {silent[connection]: _REFUSED for connection in readable if _has_ended(connection)}
+            closed |= {silent[connection]: _REFUSED for connection in silent if _has_ended(connection)}
     return closed
 
 

@@ -17,18 +17,21 @@ run a forgotten one again if it were listed as wanted.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from functools import cache, partial
 from itertools import islice
 from types import MappingProxyType
 from typing import NamedTuple, TypeVar
 
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from swarmlet.coordinator.feasibility.filters import MOST_REPLICAS
 from swarmlet.coordinator.host.time_zones import scheduled
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
-from swarmlet.model.assignment_size import PART_BYTES, size_of
-from swarmlet.model.features import FORWARDS, PARTS, in_first_words, lacking
+from swarmlet.model.assignment_size import PART_BYTES, fits, size_of
+from swarmlet.model.features import FORWARDS, ORDER, PARTS, in_first_words, lacking
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.workload import TERMINAL, Assignment, AssignmentState, published_targets, with_digests
 
@@ -78,18 +81,20 @@ def wanted(cluster: ClusterState, node_uid: str, now_ms: int, before: Wanted | N
     live = sorted(cluster.live_on(node_uid), key=lambda record: record.assignment_id)
     records = [*live, *kept[:KEPT_MOST]]
     made_of, reused = ({}, {}) if before is None else (before.made_of, before.assignments)
+    application = cache(partial(Dependencies, cluster))
     assignments = {
         record.assignment_id: reused[record.assignment_id]
         if made_of.get(record.assignment_id) is record
-        else _assignment(cluster, record, now_ms)
+        else _with_order(cluster, _assignment(cluster, record, now_ms), record, application)
         for record in records
     }
     stops = {record.assignment_id: None for record in live if assignments[record.assignment_id].stop}
-    # The times of a cron workload are computed again each time.
+    # The times of a cron workload are computed again each time, and so is what a new replica waits for.
     unchanged = {
         record.assignment_id: record
         for record in records
         if assignments[record.assignment_id].spec.schedule is None
+        and not (assignments[record.assignment_id].order and record.state is AssignmentState.ASSIGNED)
     }
     return Wanted(cluster.generations.get(node_uid, 0), assignments, stops.keys(), unchanged)
 
@@ -120,6 +125,23 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
         published=published or UNSET,
         kept=cluster.version(record.workload_id, record.version).spec.logs is not None or UNSET,
     )
+
+
+def _with_order(
+    cluster: ClusterState,
+    assignment: Assignment,
+    record: AssignmentRecord,
+    application: Callable[[str], Dependencies],
+) -> Assignment:
+    """Return an assignment with its ``order``, if it is to run in an application and its agent knows that."""
+    if not assignment.spec.together or assignment.stop or ORDER not in cluster.features[record.node_uid]:
+        return assignment
+    spec = cluster.version(record.workload_id, record.version).spec
+    if not spec.together or not (spec.together.after or spec.together.image_health):
+        return assignment
+    row = replace(cluster.workloads[record.workload_id], spec=spec, version=record.version)
+    ordered = replace(assignment, order=application(spec.app).start_order(row))
+    return ordered if fits(ordered) else assignment
 
 
 def _since(cluster: ClusterState, record: AssignmentRecord) -> int:

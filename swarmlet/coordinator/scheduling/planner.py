@@ -28,6 +28,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from functools import cache, partial
 from itertools import islice
 from typing import NamedTuple
 
@@ -59,13 +60,16 @@ from swarmlet.coordinator.scheduling.replica_steps import (
 )
 from swarmlet.coordinator.scheduling.shared_volumes import Shared, SharedVolumes
 from swarmlet.coordinator.scheduling.successors import Successors, may_fall_back
+from swarmlet.coordinator.scheduling.updates import application_order
+from swarmlet.coordinator.scheduling.updates.application_revert import revert_of
 from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.scheduling.updates.update_window import advance
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.lost_volumes import loss_of, misses_volume, why_lost
 from swarmlet.coordinator.state.replicas import Replicas, is_finishing, is_live, may_seek_command
-from swarmlet.coordinator.store.work_commands import Place, Steer
+from swarmlet.coordinator.store.work_commands import Deploy, Place, Steer
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import numbers_of
 from swarmlet.model.spec import Mode
@@ -74,6 +78,8 @@ from swarmlet.model.workload import OnPartition, own_ports
 
 #: Most replicas of one decision whose whole score table is kept.
 _TABLES = 16
+#: Seconds until the workloads of an application are planned again after its deployment was taken back.
+_AFTER_REVERT_S = 0.05
 
 
 class Plan(NamedTuple):
@@ -93,6 +99,7 @@ class Plan(NamedTuple):
         unfinished: Whether more waiting workloads may fit the changed nodes, so that these are planned again.
         fetch: Images that nodes should fetch before old copies are stopped.
         sought: Assignments without their command for which this plan looked for other nodes, by workload.
+        reverts: Commands that take back failed deployments; the plan has nothing else for their applications.
     """
 
     place: tuple[Place, ...] = ()
@@ -108,10 +115,11 @@ class Plan(NamedTuple):
     steer: tuple[Steer, ...] = ()
     fetch: tuple[ImageKey, ...] = ()
     sought: dict[str, frozenset[str]] = {}  # noqa: RUF012 - as above
+    reverts: tuple[Deploy, ...] = ()
 
     @property
     def empty(self) -> bool:
-        """Return whether there is nothing to apply."""
+        """Return whether there is nothing to apply beside ``reverts``."""
         return not (self.place or self.stop or self.lose or self.pending or self.steer)
 
 
@@ -132,7 +140,9 @@ def plan(
         judgements: Rough limit on the judgements in this plan; ``None`` is no limit.
     """
     planner = _Planner(cluster, context, changed_nodes)
-    turns = Turns(cluster, sidecars.with_pods(cluster, dirty), planner.pool)
+    turns = Turns(
+        cluster, sidecars.with_pods(cluster, application_order.with_dependents(cluster, dirty)), planner.pool
+    )
     decided: set[str] = set()
     while judgements is None or not decided or planner.judged < judgements:
         workload_id = turns.next()
@@ -179,6 +189,8 @@ class _Planner:
         self._applications = Applications(cluster, self.pool)
         self._shared = SharedVolumes(cluster)
         self._successors = Successors(cluster, self.pool, self._applications, context)
+        self._dependencies = cache(partial(Dependencies, cluster))
+        self._reverts: dict[str, Deploy | None] = {}
         #: Number of replicas and groups of nodes judged so far.
         self.judged = 0
 
@@ -195,6 +207,7 @@ class _Planner:
             steer=tuple(self._steer),
             fetch=tuple(self._successors.fetch),
             sought=self._sought,
+            reverts=tuple(filter(None, self._reverts.values())),
         )
 
     def decide(self, workload: WorkloadRecord, *, anew: bool) -> None:
@@ -203,6 +216,9 @@ class _Planner:
         self.judged += 1
         if replicas.seeking:
             self._sought[workload.workload_id] = frozenset(replicas.seeking)
+        if self._goes_back(workload):
+            self._wake_after(_AFTER_REVERT_S, workload.workload_id)
+            return
         if workload.stopping:
             for record in replicas.latest.values():
                 self._stop_or_lose(record)
@@ -224,6 +240,21 @@ class _Planner:
             self._place_elsewhere(workload)
         if anew or len(self._place) > placed:
             self._set_reason(workload, reason)
+
+    def _goes_back(self, workload: WorkloadRecord) -> bool:
+        """Return whether this plan takes back a deployment of a workload's application."""
+        app = workload.spec.app
+        if not (workload.spec.together or workload.rollout.deployed_ms):
+            return False
+        if app not in self._reverts:
+            observe = self._successors.observed
+            self._reverts[app] = revert_of(self._dependencies(app), observe, self._context.now_ms)
+        return self._reverts[app] is not None
+
+    def _is_withheld(self, workload: WorkloadRecord) -> bool:
+        return application_order.may_be_withheld(self._cluster, workload) and bool(
+            application_order.why_withheld(self._dependencies(workload.spec.app), workload)
+        )
 
     def _place_elsewhere(self, workload: WorkloadRecord) -> None:
         """Place the replicas whose nodes lack their command on other nodes, as far as some are left."""
@@ -273,6 +304,7 @@ class _Planner:
                 self._apply_step(step, record, singleton=singleton)
             if step is Step.HOLD and self._context.suspended is not None:
                 waiting.append(self._context.suspended)
+        homeless = {} if self._is_withheld(workload) else homeless
         limit = _room_for_tasks(workload, replicas)
         if limit is not None and limit < len(homeless):
             waiting.append(f"{workload.spec.parallel} tasks run at a time; {len(homeless) - limit} follow")

@@ -223,7 +223,7 @@ class SchedulerLoop:
 
     async def _write(self, decided: Plan) -> bool:
         self._remember(decided.placements)
-        if decided.empty:
+        if decided.empty and not decided.reverts:
             return True
         # Of very many replicas the first start while the rest is written.
         is_alone = not (decided.stop or decided.lose or decided.steer)
@@ -238,7 +238,11 @@ class SchedulerLoop:
             steer=decided.steer,
         )
         try:
-            await self._state_writer.apply(command)
+            if not decided.empty:
+                await self._state_writer.apply(command)
+            for revert in decided.reverts:
+                await self._state_writer.apply(revert)
+                logger.warning("a deployment has failed", extra={"app": revert.app})
             if rest := decided.place[first:]:
                 await self._state_writer.apply(
                     PlanAssignments(at_ms=self._clock.wall_ms(), actor=ACTOR, place=rest)

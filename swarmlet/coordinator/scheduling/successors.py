@@ -19,9 +19,11 @@ from swarmlet.coordinator.scheduling.daemons import unwanted
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.replica_steps import ImageKey, PlanContext
 from swarmlet.coordinator.scheduling.sidecars import follows_update, latest_sidecars
+from swarmlet.coordinator.scheduling.updates.application_order import is_untouched
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now, Successor
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.lost_volumes import loss_of, loss_on, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, Replicas, is_live, is_well
 from swarmlet.model.features import FETCHES
@@ -217,13 +219,31 @@ class _Room:
         return ImageKey(self._workload.workload_id, self._workload.version, node_uid)
 
     def _with_image(self, node_uid: str) -> Successor:
-        """Return a successor on a node, which waits for its image; older agents cannot fetch that ahead."""
-        workload, name = self._workload, self._cluster.nodes[node_uid].name
+        """Return a successor on a node, which waits for all new images of its application.
+
+        Older agents cannot fetch them ahead.
+        """
+        workload = self._workload
         can_tell = workload.spec.kind.needs_engine and FETCHES in self._cluster.features.get(node_uid, ())
         if not can_tell or workload.rollout.phase is Phase.REVERTING:
             return Successor(node_uid)
-        self._successors.fetch.append(self._key(node_uid))
-        news = self._successors.context.images.get(self._key(node_uid))
+        own = self._image_of(workload, node_uid)
+        members = members_of(self._cluster, workload.spec.app) if workload.spec.together else ()
+        others = [
+            self._image_of(row, node_uid)
+            for row in members
+            if is_untouched(self._cluster, row) and row.rollout.obstacle is not Obstacle.NO_FIT
+        ]
+        missing = next((other for other in others if other.reason), None)
+        if own.reason or missing is None:
+            return own
+        return Successor(node_uid, missing.obstacle or Obstacle.TROUBLE, missing.reason)
+
+    def _image_of(self, workload: WorkloadRecord, node_uid: str) -> Successor:
+        """Ask a node for the image of a workload; return a successor with a reason until it is there."""
+        key = ImageKey(workload.workload_id, workload.version, node_uid)
+        self._successors.fetch.append(key)
+        news, name = self._successors.context.images.get(key), self._cluster.nodes[node_uid].name
         if news is None or not news.is_over:
             return Successor(node_uid, Obstacle.IMAGE, f"{name} fetches the image {workload.spec.image}")
         if news.may_pass:
@@ -259,7 +279,7 @@ def _served_ms(cluster: ClusterState, spec: WorkloadSpec) -> int | None:
 
 def _needed(cluster: ClusterState, app: str, names: Iterable[str]) -> Iterator[AssignmentRecord]:
     """Yield the replicas of the workloads of an application that have these names, unless they are done."""
-    for member in members_of(cluster, app):
+    for member in Dependencies(cluster, app).members:
         if member.spec.together and not set(names).isdisjoint(member.spec.together.names):
             records = map(cluster.latest(member.workload_id).get, member.numbers)
             yield from (

@@ -341,9 +341,11 @@ class ClusterState:
         return workload is not None and workload.rollout.next == record.version
 
     def _may_hold_up_update(self, record: AssignmentRecord) -> bool:
-        """Return whether a replica is a sidecar, for which an update of its main workload may wait."""
-        workload = self.workloads.get(record.workload_id) if self.rolling else None
-        return workload is not None and bool(workload.spec.sidecar_of)
+        """Return whether other workloads may wait for a replica, or go back if it fails."""
+        workload = self.workloads.get(record.workload_id)
+        if workload is None or not workload.spec.together:
+            return False
+        return bool(self.rolling) or record.restarts > 0 or not is_live(record)
 
     def _is_on_draining_node(self, record: AssignmentRecord) -> bool:
         node = self.nodes.get(record.node_uid)

@@ -8,10 +8,13 @@ application must not find them. The audit log keeps all requests with their user
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cache, partial
 from itertools import islice
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.workload_status import workload_status
 from swarmlet.model.records import AssignmentRecord
@@ -36,7 +39,7 @@ class Spent(NamedTuple):
 
 def spent(cluster: ClusterState, now_ms: int) -> Spent:
     """Return the data to delete now, at most :data:`AT_ONCE` of each kind."""
-    owners = _owners_of_volumes(cluster)
+    owners = _owners_of_volumes(cluster) | _awaited(cluster)
     finished = sorted((entry for entry in _finished(cluster) if entry[1] not in owners), reverse=True)
     expired = {
         workload_id
@@ -64,6 +67,14 @@ def _owners_of_volumes(cluster: ClusterState) -> set[str]:
         if newest is not None and newest.spec.app:
             owners.add(newest.workload_id)
     return owners
+
+
+def _awaited(cluster: ClusterState) -> set[str]:
+    """Return the workloads on which others depend that have not ended: their results still count."""
+    rows = (row for row in cluster.workloads.values() if row.spec.together and row.spec.together.after)
+    application = cache(partial(Dependencies, cluster))
+    running = (row for row in rows if not is_over(cluster, row))
+    return {item.row.workload_id for row in running for item in application(row.spec.app).through_tasks(row)}
 
 
 def _finished(cluster: ClusterState) -> Iterator[tuple[int, str]]:

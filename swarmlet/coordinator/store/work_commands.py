@@ -33,7 +33,8 @@ class Asked(msgspec.Struct, frozen=True, omit_defaults=True):
     """One workload of a deployment: a new one, or the next version of an existing one.
 
     A version with ``opens_ms`` waits until then for the ``reason``. A version with ``at_once`` ignores its
-    window, and does not affect another version that waits.
+    window, and does not affect another version that waits. A ``joint`` version goes back with the rest of its
+    deployment; ``image_check`` is that of ``Rollout``.
     """
 
     workload_id: str
@@ -42,6 +43,8 @@ class Asked(msgspec.Struct, frozen=True, omit_defaults=True):
     opens_ms: int = 0
     reason: str = ""
     at_once: bool = False
+    joint: bool = False
+    image_check: bool = False
 
 
 class Steer(msgspec.Struct, frozen=True):

@@ -29,6 +29,7 @@ from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import AnyTarget, Installed, ReceiveTarget
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.rollout import Moved
+from swarmlet.model.workload import longest_stop_s
 
 #: Seconds between two looks at the cluster.
 _LOOK_S: Final = 0.05
@@ -118,7 +119,7 @@ class Steps:
 
         if not live():
             return
-        grace_s = max(self.cluster.version(record.workload_id).spec.stop_grace_s for record in live())
+        grace_s = longest_stop_s(self.cluster.version(record.workload_id).spec for record in live())
         stop = tuple(record.assignment_id for record in live())
         await self.state_writer.apply(PlanAssignments(at_ms=self.clock.wall_ms(), actor=ACTOR, stop=stop))
 

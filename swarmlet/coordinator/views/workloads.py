@@ -10,9 +10,11 @@ from msgspec.structs import replace
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.scheduling.daemons import NO_NODE, why_left_out
 from swarmlet.coordinator.scheduling.pending_reasons import Prospect, remedy
+from swarmlet.coordinator.scheduling.updates.application_order import may_be_withheld, why_withheld
 from swarmlet.coordinator.sealing.copied_values import masked
 from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.lost_volumes import loss_on, why_lost
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import is_in_place, is_live
@@ -48,6 +50,9 @@ def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadS
         status = status._replace(state=WorkloadState.STARTING, reason="", exit_code=None)
     if status.state is WorkloadState.STARTING and not status.reason and cluster.is_disk_full():
         return status._replace(reason=f"the coordinator's disk is full: {NO_ROOM}")
+    if status.state is WorkloadState.STARTING and may_be_withheld(cluster, workload):
+        withheld = why_withheld(Dependencies(cluster, workload.spec.app), workload)
+        status = status._replace(reason=withheld or status.reason)
     if workload.spec.on_partition is OnPartition.STOP:
         for record in cluster.latest(workload.workload_id).values():
             node = cluster.nodes.get(record.node_uid)
@@ -217,7 +222,7 @@ def _assignment_view(cluster: ClusterState, record: AssignmentRecord) -> Assignm
         stop=record.stop,
         node_state=None if node is None else node.state,
         version=record.version,
-        healthy=None if spec.health is None else record.healthy_ms is not None,
+        healthy=record.healthy_ms is not None or (None if spec.health is None else False),
         runs=record.runs,
     )
 

@@ -55,12 +55,24 @@ def connected(
         if service.network_of is not None:
             _share_network(name, service, service.network_of, known, faults)
     faults += _unreachable(services)
+    _follow_links(services, workloads)
     return {
-        name: workload
-        if text_of(parts_of(workload).get("mode")) == "daemon"
-        else _placed(workload, (name, *names[name]), services[name])
+        name: workload if _is_daemon(workload) else _placed(workload, (name, *names[name]), services[name])
         for name, workload in workloads.items()
     }
+
+
+def _follow_links(services: Mapping[str, Service], workloads: Mapping[str, Value]) -> None:
+    """Let services start after those of their ``links``, unless they would wait for ever."""
+    for name, service in services.items():
+        for other, place in service.links.items():
+            is_there = other in workloads and not _is_daemon(workloads[other])
+            if is_there and other not in (name, *service.after) and name not in _needed_by(other, services):
+                service.after[other] = service.restart_with[other] = place._replace(content="started")
+
+
+def _is_daemon(workload: Value) -> bool:
+    return text_of(parts_of(workload).get("mode")) == "daemon"
 
 
 def _share_network(
@@ -82,6 +94,11 @@ def _placed(workload: Value, names: tuple[str, ...], service: Service) -> Value:
     together = {"names": workload._replace(content=listed)}
     if service.after:
         together["after"] = workload._replace(content=dict(service.after))
+    if service.restart_with:
+        others = [place._replace(content=name, quoted=True) for name, place in service.restart_with.items()]
+        together["restart_with"] = workload._replace(content=others)
+    if service.image_health is not None and "health" not in parts_of(workload):
+        together["image_health"] = service.image_health
     if service.network_of is not None:
         together["network_of"] = service.network_of
     return workload._replace(content={**parts_of(workload), "together": workload._replace(content=together)})

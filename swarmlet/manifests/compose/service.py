@@ -80,6 +80,11 @@ class Service(Placement):
         self.after: dict[str, Value] = {}
         #: Those of them that may be missing.
         self.optional: set[str] = set()
+        #: Those with which it restarts, and the services of its ``links``.
+        self.restart_with: dict[str, Value] = {}
+        self.links: dict[str, Value] = {}
+        #: The times for the health check of its image; ``None`` if that does not count.
+        self.image_health: Value | None = None if ends else service._replace(content={})
         #: The service or container whose network it has.
         self.network_of: Value | None = None
         #: The ports for which the file names no port of the coordinator (``ports.py``).
@@ -333,6 +338,8 @@ class Service(Placement):
             self.after[name] = entry._replace(content=_CONDITIONS.get(condition, "started"), quoted=True)
             if text_of(parts_of(entry).get("required")) == "false":
                 self.optional.add(name)
+            if text_of(parts_of(entry).get("restart")).lower() == "true":
+                self.restart_with[name] = entry
 
     def _on_container_name(self, value: Value) -> None:
         self._add_name(self._name, text_of(value), value)
@@ -344,9 +351,10 @@ class Service(Placement):
                 self._add_name(self._name, text_of(alias), alias)
 
     def _on_links(self, value: Value) -> None:
-        """Give other services the names that this one calls them."""
+        """Depend on other services, and give them the names that this one calls them."""
         for entry in items_of(value):
             service, _, name = text_of(entry).partition(":")
+            self.links[service] = entry
             if name:
                 self._add_name(service, name, entry)
 
@@ -361,13 +369,21 @@ class Service(Placement):
     def _on_healthcheck(self, value: Value) -> None:
         parts = dict(parts_of(value))
         test = parts.pop("test", None)
-        command = [] if text_of(parts.pop("disable", None)) == "true" else self._asking(test)
+        times = {"interval": "every_s", "timeout": "timeout_s", "start_period": "start_s"}
+        self.image_health = None
+        if text_of(parts.pop("disable", None)) == "true":
+            return
+        if test is None or test.content in (None, []):
+            asked = {times[name]: self._time(parts[name]) for name in times if text_of(parts.get(name))}
+            retries = {"retries": parts["retries"]} if text_of(parts.get("retries")) else {}
+            self.image_health = value._replace(content=asked | retries)
+            return
+        command = self._asking(test)
         if not command:
             return
         self._part("health", value, command=value._replace(content=command))
         # Compose asks every 30 s and waits as long for an answer, unless the file says another time. It never
         # restarts a service for its answer: databases take longer to begin than the file's checks do.
-        times = {"interval": "every_s", "timeout": "timeout_s", "start_period": "start_s"}
         self._part(
             "health",
             value,
@@ -382,13 +398,11 @@ class Service(Placement):
             elif name != "start_interval":
                 self._lose(entry)
 
-    def _asking(self, test: Value | None) -> list[Value]:
+    def _asking(self, test: Value) -> list[Value]:
         """Return the command of a health check; nothing when there is to be none."""
-        if test is None:
-            return []
         form, words = "CMD-SHELL", items_of(test)
         if isinstance(test.content, list):
-            form, words = text_of(words[0]) if words else "NONE", words[1:]
+            form, words = text_of(words[0]), words[1:]
         if form == "CMD-SHELL":
             return [test._replace(content=word, quoted=True) for word in ("/bin/sh", "-c")] + words
         if form not in {"CMD", "NONE"}:

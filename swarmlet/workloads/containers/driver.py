@@ -16,7 +16,7 @@ from msgspec import UNSET
 from swarmlet.clock import Clock
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.features import begins_as_root, needs_network_apart
-from swarmlet.model.spec import Isolation, Network, Step
+from swarmlet.model.spec import HealthCheck, Isolation, Network, Step
 from swarmlet.model.steps import spec_of_step, steps_of
 from swarmlet.model.workload import Assignment, OnPartition, host_ports
 from swarmlet.workloads.containers import exit_states, features, identity, request
@@ -197,6 +197,7 @@ class ContainerDriver:
                 network_of=body["Labels"].get(identity.LABEL_NETWORK_OF, ""),
             )
         )
+        run.image_check = _image_check(job, image)
         try:
             await self._give(run, assignment, image, places, grant)
             if not job.step:
@@ -269,7 +270,8 @@ class ContainerDriver:
                 error(Code.IMAGE_NOT_FOUND, image=spec.image or "", detail="it was removed meanwhile")
             )
         if self._filling is not None:
-            image = await self._filling.filled(image, spec, assignment.assignment_id)
+            filled = await self._filling.filled(image, spec, assignment.assignment_id)
+            image = filled._replace(health=image.health)  # an image in the format of OCI has none
         return as_asked(image, spec)
 
     async def _give(
@@ -375,6 +377,7 @@ class ContainerDriver:
                 )
             )
             adopted.is_started = True
+            adopted.image_check = image and _image_check(job, image)
             await self._ends.opened()
             adopted.output = self._spawn(self._output(adopted, buffer).from_before(restarted_at(state or {})))
             await self._ends.settle(adopted, unseen=True)
@@ -483,6 +486,16 @@ class ContainerDriver:
 
     def _output(self, run: ContainerRun, buffer: LogBuffer) -> Output:
         return Output(self._engine, run, buffer, self._link, self._clock)
+
+
+def _image_check(job: Job, image: Image) -> HealthCheck | None:
+    """Return the health check of an image, if that counts for a job."""
+    asked = job.assignment.order and job.assignment.order.image_health
+    if not asked or not image.health or job.step or job.assignment.spec.health:
+        return None
+    from swarmlet.workloads.containers.images.health_check import check_of  # noqa: PLC0415 - most images have none
+
+    return check_of(image.health, asked)
 
 
 def _explained(failure: SwarmletError, program: exit_states.Program) -> SwarmletError:

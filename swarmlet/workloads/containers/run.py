@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.exec_frames import Size
+from swarmlet.model.spec import HealthCheck
 from swarmlet.workloads.containers import exit_states
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.engine_errors import GoneError
@@ -67,6 +68,7 @@ class ContainerRun:
         #: Called when the program fails soon after its start for lack of root's rights.
         self.lacked_root: Callable[[], Awaitable[None]] | None = None
         self.paused_until = 0.0
+        self.image_check: HealthCheck | None = None
         self._began_s = asyncio.get_running_loop().time()
         self._engine = engine
         self._inside: Inside | None = None

@@ -9,7 +9,7 @@ import enum
 
 import msgspec
 
-from swarmlet.model.spec import Schedule
+from swarmlet.model.spec import Schedule, StartOrder
 from swarmlet.model.workload import Observation
 from swarmlet.workloads.exit_reasons import Exit
 
@@ -72,6 +72,16 @@ class Renewed(Event, frozen=True):
     """The replica's schedule has new clock changes, or a run that was asked for."""
 
     schedule: Schedule
+
+
+class Reordered(Event, frozen=True):
+    """The coordinator has news about what the replica waits for."""
+
+    order: StartOrder
+
+
+class StopDue(Event, frozen=True):
+    """The stopping replicas that depend on this one have ended."""
 
 
 class LeaseLapsed(Event, frozen=True):

@@ -52,7 +52,7 @@ def _phases(*phases: Phase) -> frozenset[Phase]:
 #: Phases after a run of a schedule: the next run is due already, or later.
 _NEXT_RUN = (Phase.WAITING, Phase.RESTING)
 
-#: phase -> event -> phases that may follow. Acknowledged and Relisted never move a replica.
+#: phase -> event -> phases that may follow. Acknowledged, Relisted and Reordered never move a replica.
 TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
     Phase.ADOPTING: {
         ev.Adopted: _phases(Phase.RUNNING, Phase.STOPPING),
@@ -99,7 +99,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.LeaseLapsed: _phases(Phase.RUNNING, Phase.STOPPING),
     },
     Phase.BACKING_OFF: {
-        ev.RestartDue: _phases(Phase.PREPARING),
+        ev.RestartDue: _phases(Phase.PREPARING, Phase.WAITING),
         ev.StopAsked: _phases(Phase.ENDED),
         ev.Dropped: _phases(Phase.ENDED),
         ev.LeaseLapsed: _phases(Phase.BACKING_OFF, Phase.WAITING),
@@ -111,6 +111,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.LeaseLapsed: _phases(Phase.RESTING),
     },
     Phase.STOPPING: {
+        ev.StopDue: _phases(Phase.STOPPING),
         ev.Exited: _phases(Phase.BACKING_OFF, *_NEXT_RUN, Phase.ENDED),
         ev.GraceOver: _phases(Phase.KILLING),
         ev.Healthy: _phases(Phase.STOPPING),
@@ -142,6 +143,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
 }
 for _phase, _row in TABLE.items():
     _row[ev.Acknowledged] = _phases(_phase)
+    _row[ev.Reordered] = _phases(_phase)
     _row[ev.Relisted] = _phases(_phase)
     _row[ev.Renewed] = _phases(_phase, *(_NEXT_RUN if _phase is Phase.RESTING else ()))
 
@@ -400,6 +402,9 @@ def _end_run(
 
 
 def _restart_due(replica: Replica, _event: ev.RestartDue, now: Now) -> Step:
+    together = replica.assignment.spec.together
+    if together and together.after and not _is_scheduled(replica):
+        return replace(replica, phase=Phase.WAITING), ()
     return transitions.prepare(replica, now)
 
 
@@ -472,6 +477,10 @@ def _relisted(replica: Replica, _event: ev.Relisted, _now: Now) -> Step:
     return replace(replica, leaving=False), ()
 
 
+def _reordered(replica: Replica, event: ev.Reordered, _now: Now) -> Step:
+    return replace(replica, assignment=replace(replica.assignment, order=event.order)), ()
+
+
 def _acknowledged(replica: Replica, event: ev.Acknowledged, _now: Now) -> Step:
     acknowledged = max(replica.acknowledged, min(event.sequence, replica.sequence))
     after = replace(replica, acknowledged=acknowledged)
@@ -507,6 +516,8 @@ _HANDLERS: dict[type[ev.Event], Callable[[Replica, Any, Now], Step]] = {
     ev.StopAsked: _stop_asked,
     ev.Dropped: _dropped,
     ev.Relisted: _relisted,
+    ev.Reordered: _reordered,
+    ev.StopDue: lambda replica, _event, _now: transitions.signal(replica),
     ev.LeaseLapsed: lambda replica, _event, now: transitions.lapse(replica, now),
     ev.Acknowledged: _acknowledged,
 }

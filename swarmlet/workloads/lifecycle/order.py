@@ -1,58 +1,140 @@
-"""Decides whether a workload may begin that waits for others of its application. Pure."""
+"""Decides when a replica of an application may start, and when it gets the signal to stop. Pure.
+
+A first start waits until each condition is met. A later one, after a crash or a boot, waits only for what is
+on its way on this node: a task that ended long ago, or a service that somebody stopped, does not hold it up.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 
-from swarmlet.model.spec import Condition
+from swarmlet.model.spec import CHECK_PENDING, Condition, StartOrder
 from swarmlet.model.workload import AssignmentState
-from swarmlet.workloads.lifecycle.replica import Replica
+from swarmlet.workloads.lifecycle.replica import Key, Phase, Replica
 
-_STARTED = frozenset({AssignmentState.RUNNING, AssignmentState.SUCCEEDED})
+#: Quick ends in a row after which a replica counts as started in its pauses too.
+_CRASHES = 2
 
 
-def waits_for(replica: Replica, replicas: Iterable[Replica]) -> str | None:
-    """Return why a replica may not begin yet; ``None`` when all that it waits for is there.
-
-    Only its first start waits: what runs already stays when something else ends.
+class Order:
+    """The replicas of a node by their applications and names.
 
     Args:
-        replica: The waiting replica.
-        replicas: Every replica in the journal of its node, ended ones too.
+        replicas: Every replica in the journal, ended ones too, in the order in which they came.
     """
-    spec = replica.assignment.spec
-    if not spec.together or not spec.together.after or replica.restarts or replica.recovered:
+
+    def __init__(self, replicas: Iterable[Replica]) -> None:
+        self._replicas = replicas
+
+    @cached_property
+    def _by_name(self) -> Mapping[tuple[str, str], list[Replica]]:
+        by_name = defaultdict(list)
+        for replica in self._replicas:
+            spec = replica.assignment.spec
+            for name in spec.together.names if spec.together else ():
+                by_name[spec.app, name].append(replica)
+        return by_name
+
+    def _named(self, replica: Replica, name: str) -> list[Replica]:
+        """Return the replicas that ``replica`` knows by a name; a sidecar knows one of its main workload."""
+        spec, number = replica.assignment.spec, replica.assignment.replica
+        others = self._by_name.get((spec.app, name), ())
+        return [other for other in others if name != spec.sidecar_of or other.assignment.replica == number]
+
+    def why_waiting(self, replica: Replica) -> str | None:
+        """Return why a replica may not start yet; ``None`` when it may."""
+        order = replica.assignment.order or StartOrder()
+        is_first = replica.state is AssignmentState.ASSIGNED
+        for name, condition in _conditions(replica).items():
+            others = [other for other in self._named(replica, name) if not other.leaving]
+            if is_first and name not in order.inherited:
+                reason = None if name in order.met else _missing(name, condition, _current(others))
+            else:
+                coming = [other for other in others if _is_coming(other, condition)]
+                reason = _missing(name, condition, coming) if coming else None
+            if reason:
+                return reason
         return None
-    newest: dict[str, list[Replica]] = {}
-    for other in replicas:
-        together = other.assignment.spec.together
-        if together and other.assignment.spec.app == spec.app and not other.leaving:
-            for name in together.names:
-                if name != spec.sidecar_of or other.assignment.replica == replica.assignment.replica:
-                    newest.setdefault(name, []).append(other)
-    reasons = (
-        _missing(name, condition, newest.get(name, ())) for name, condition in spec.together.after.items()
-    )
-    return next(filter(None, reasons), None)
+
+    def may_stop(self, replica: Replica) -> bool:
+        """Return whether all stopping replicas that depend on this one have ended; a circle stops at once."""
+        needs = self._needs_of_stopping
+        own = needs.get(replica.key, ())
+        return not any(replica.key in needed and key not in own for key, needed in needs.items())
+
+    @cached_property
+    def _needs_of_stopping(self) -> dict[Key, set[Key]]:
+        stopping = (replica for replica in self._replicas if replica.ending and not replica.ended)
+        return {replica.key: set(self._needed_by(replica)) for replica in stopping if _conditions(replica)}
+
+    def _needed_by(self, replica: Replica) -> Iterator[Key]:
+        """Yield the replicas that one depends on, also by way of others."""
+        seen, left = set[str](), [replica]
+        while left:
+            user = left.pop()
+            names = _conditions(user).keys() - seen
+            seen |= names
+            others = [other for name in names for other in self._named(user, name)]
+            yield from (other.key for other in others)
+            left += others
 
 
-def _missing(name: str, condition: Condition, replicas: Iterable[Replica]) -> str | None:
+def _conditions(replica: Replica) -> Mapping[str, Condition]:
+    together, order = replica.assignment.spec.together, replica.assignment.order
+    return (together.after if together else {}) | (order.inherited if order else {})
+
+
+def _is_live(replica: Replica) -> bool:
+    return replica.ending is None and not replica.ended
+
+
+def _is_coming(replica: Replica, condition: Condition) -> bool:
+    """Return whether a later start waits for a replica; a task that has not begun is of the next version."""
+    is_next = condition is Condition.SUCCEEDED and replica.state is AssignmentState.ASSIGNED
+    return _is_live(replica) and not is_next
+
+
+def _current(replicas: Sequence[Replica]) -> list[Replica]:
+    """Return the replicas of the newest run of each workload, unless they were stopped."""
+    ranked = sorted(replicas, key=_is_live)
+    newest = {replica.assignment.spec.name: replica.assignment.workload_id for replica in ranked}
+    lanes = {
+        (replica.assignment.workload_id, replica.assignment.replica): replica
+        for replica in ranked
+        if newest[replica.assignment.spec.name] == replica.assignment.workload_id
+    }
+    return [replica for replica in lanes.values() if replica.ending is None]
+
+
+def _missing(name: str, condition: Condition, replicas: Sequence[Replica]) -> str | None:
     """Return what a workload has not reached yet, in words."""
-    current = [replica for replica in replicas if replica.ending is None]
-    if not current:
+    if not replicas:
         return f"waits for {name}, which is not here yet"
     if condition is Condition.SUCCEEDED:
-        if failed := next((item for item in current if item.state is AssignmentState.FAILED), None):
-            return f"waits for {name}, which failed: {failed.reason}"
-        is_there = all(item.state is AssignmentState.SUCCEEDED for item in current)
-        return None if is_there else f"waits until {name} has ended well"
-    if condition is Condition.HEALTHY:
-        is_there = any(_is_well(item) for item in current)
-        return None if is_there else f"waits until {name} is healthy"
-    is_there = any(item.state in _STARTED for item in current)
-    return None if is_there else f"waits until {name} has started"
+        is_met, goal = all(item.state is AssignmentState.SUCCEEDED for item in replicas), "has ended well"
+    elif condition is Condition.HEALTHY:
+        is_met, goal = any(map(_is_healthy, replicas)), "is healthy"
+    else:
+        is_met, goal = any(map(_has_started, replicas)), "has started"
+    if is_met:
+        return None
+    failed = next((item for item in replicas if item.state is AssignmentState.FAILED), None)
+    return f"waits for {name}, which failed: {failed.reason}" if failed else f"waits until {name} {goal}"
 
 
-def _is_well(replica: Replica) -> bool:
-    has_check = replica.assignment.spec.health is not None
-    return replica.state in _STARTED and (replica.healthy_ms is not None or not has_check)
+def _is_up(replica: Replica) -> bool:
+    """Return whether a replica runs, or has succeeded; its state alone may be from before a boot."""
+    runs = replica.phase is Phase.RUNNING and replica.state is AssignmentState.RUNNING
+    return runs or replica.state is AssignmentState.SUCCEEDED
+
+
+def _has_started(replica: Replica) -> bool:
+    has_run = replica.exit_code is not None and (replica.ended or replica.failures > _CRASHES)
+    return _is_up(replica) or has_run
+
+
+def _is_healthy(replica: Replica) -> bool:
+    has_check = replica.assignment.spec.health is not None or replica.reason.startswith(CHECK_PENDING)
+    return _is_up(replica) and (replica.healthy_ms is not None or not has_check)

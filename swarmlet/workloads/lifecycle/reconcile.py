@@ -147,6 +147,8 @@ def _update(replica: Replica, assignment: Assignment) -> Iterator[Order]:
     if spec != assignment.spec and not assignment.stop:
         yield Ignore(replica.key, "its spec changed without a new epoch")
         return
+    if assignment.order and assignment.order != replica.assignment.order:
+        yield Send(replica.key, ev.Reordered(assignment.order))
     if replica.leaving:
         yield Send(replica.key, ev.Relisted())
     if assignment.stop and not replica.ended and replica.ending is None:

@@ -95,6 +95,7 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
         healthy_ms: The cluster time since when its health check passes.
         rota: The replica's progress in its schedule, if it has one.
         step: The number of the step that starts or runs in place of the program, from 1; else 0.
+        outlasts: The replica is stopping, and gets its signal after those that depend on it have ended.
     """
 
     assignment: Assignment
@@ -120,6 +121,7 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
     healthy_ms: int | None = None
     rota: Rota = Rota()
     step: int = 0
+    outlasts: bool = False
 
     @property
     def key(self) -> Key:

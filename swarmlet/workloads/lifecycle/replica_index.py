@@ -14,6 +14,8 @@ class Held(dict[Key, Replica]):
         super().__init__()
         #: Waiting replicas, in the order in which they began to wait.
         self.waiting: dict[Key, None] = {}
+        #: Stopping replicas that wait for their signal.
+        self.outlasting: set[Key] = set()
 
     def put(self, replica: Replica) -> None:
         """Add or replace a replica."""
@@ -23,10 +25,15 @@ class Held(dict[Key, Replica]):
             self.waiting[key] = None
         else:
             self.waiting.pop(key, None)
+        if replica.outlasts and replica.phase is Phase.STOPPING:
+            self.outlasting.add(key)
+        else:
+            self.outlasting.discard(key)
 
     def drop(self, key: Key) -> None:
         """Remove a replica if it is here."""
         self.pop(key, None)
+        self.outlasting.discard(key)
         self.waiting.pop(key, None)
 
     def content(self) -> frozenset[str]:

@@ -67,7 +67,8 @@ def lost(replica: Replica) -> Replica:
     The cluster may have a report that it runs although the journal has none. Restarts are on disk before they
     are reported, so one more restart is more than was ever reported. The recovery raised the attempt once.
     """
-    has_begun = replica.attempt > 1
+    awaits_turn = replica.state is AssignmentState.ASSIGNED and replica.assignment.spec.together
+    has_begun = replica.attempt > 1 and not awaits_turn
     return replace(
         replica, phase=Phase.WAITING, suspended=False, restarts=replica.restarts + int(has_begun), step=0
     )
@@ -125,15 +126,24 @@ def back_off(replica: Replica, now: Now, why: str, *, exit_code: int | None = No
 
 
 def terminate(replica: Replica, now: Now) -> Step:
-    """Ask a running replica to end within its grace."""
-    spec = replica.assignment.spec
-    grace = min(max(spec.stop_grace_s, 0.0), GRACE_MAX_S)
+    """Ask a running replica to end within its grace; in an application it waits for its turn."""
     reason = replica.ending.reason if replica.ending else replica.failing or LAPSED
-    if replica.suspended and replica.ending is None:
+    stopping, actions = observed(
+        replace(replica, phase=Phase.STOPPING), now, AssignmentState.STOPPING, reason
+    )
+    if replica.ending and replica.assignment.spec.together and not replica.suspended:
+        return replace(stopping, outlasts=True), actions
+    after, signals = signal(stopping)
+    return after, (*signals, *actions)
+
+
+def signal(replica: Replica) -> Step:
+    """Send a stopping replica its signal, and start its grace."""
+    grace = min(max(replica.assignment.spec.stop_grace_s, 0.0), GRACE_MAX_S)
+    if replica.suspended and (replica.ending is None or replica.outlasts):
         grace = min(grace, LAPSE_GRACE_S)
-    stopping = replace(replica, phase=Phase.STOPPING)
-    after, actions = observed(stopping, now, AssignmentState.STOPPING, reason)
-    return after, (ev.Terminate(), ev.SetTimer(ev.Timer.GRACE, replica.attempt, grace), *actions)
+    timer = ev.SetTimer(ev.Timer.GRACE, replica.attempt, grace)
+    return replace(replica, outlasts=False), (ev.Terminate(), timer)
 
 
 def prepare(replica: Replica, now: Now) -> Step:
@@ -158,7 +168,14 @@ def lapse(replica: Replica, now: Now) -> Step:
         case Phase.RUNNING:
             return terminate(replace(replica, suspended=True), now)
         case Phase.STOPPING | Phase.KILLING:
-            sooner = (ev.SetTimer(ev.Timer.GRACE, replica.attempt, LAPSE_GRACE_S),)
-            return replace(replica, suspended=True), sooner if replica.phase is Phase.STOPPING else ()
+            return _hurried(replace(replica, suspended=True))
         case _:
             return replica, ()
+
+
+def _hurried(replica: Replica) -> Step:
+    """Shorten the grace of a replica that was stopping when the lease lapsed."""
+    if replica.phase is Phase.KILLING:
+        return replica, ()
+    sooner = ev.SetTimer(ev.Timer.GRACE, replica.attempt, LAPSE_GRACE_S)
+    return signal(replica) if replica.outlasts else (replica, (sooner,))

@@ -10,6 +10,7 @@ from functools import partial
 
 from swarmlet import _native
 from swarmlet.model.exec_frames import Size
+from swarmlet.model.spec import HealthCheck
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.hints import what_lacks
@@ -130,6 +131,7 @@ class ProcessRun:
         self.note = note
         self.port = port
         self.paused_until = 0.0
+        self.image_check: HealthCheck | None = None
         self._beside = beside
         self._buffer = buffer
         self._began = buffer.end

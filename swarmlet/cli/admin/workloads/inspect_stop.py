@@ -149,9 +149,9 @@ def stop(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         raise usage_error(
             "nothing says what to stop", "stratoswarm stop NAME,  or  stop --app APP  for all of it"
         )
-    items = applications.members(args.app, api)
+    items = applications.in_start_order(args.app, api)[::-1]
     members = [item.workload_id for item in items]
-    for workload_id in members:  # all at once: each may take its whole grace
+    for workload_id in members:  # without waiting: the node ends those first that depend on others
         api.workloads.stop(workload_id)
     applications.remove_objects({item.spec.app for item in items}, api)
     return with_each([*args.workload, *members], lambda name: _stop(name, args, api, render), render)

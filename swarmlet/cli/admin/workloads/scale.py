@@ -92,12 +92,16 @@ def restart(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if not args.workload and not args.app:
         hint = "stratoswarm restart NAME,  or  restart --app APP  for all of it"
         raise usage_error("nothing says what to restart", hint)
-    services = [item.name for item in applications.members(args.app, api) if not ends_by_itself(item.spec)]
+    members = applications.in_start_order(args.app, api)
+    services = {item.name: item for item in members if not ends_by_itself(item.spec)}
     if not args.workload and not services:
         raise usage_error("all workloads of that application run to their end", "stratoswarm trigger NAME")
 
     def renew(name: str) -> None:
-        item = api.workloads.restart(name)
+        before = services.get(name)
+        item = before and before.spec.together and api.workloads.get(before.workload_id)
+        if not (before and item and item.version > before.version):  # else it restarts with another one
+            item = api.workloads.restart(name)
         _follow(item, args, api, render)
 
     return with_each([*args.workload, *services], renew, render)

@@ -73,7 +73,9 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
         "secret_env": Class.SECRET,
         "secret_files": Class.SECRET,
     },
-    spec.Together: dict.fromkeys(("names", "after", "network_of", "sidecar_of"), Class.NEIGHBOUR),
+    spec.Together: dict.fromkeys(
+        ("names", "after", "network_of", "sidecar_of", "restart_with"), Class.NEIGHBOUR
+    ),
     spec.ContainerOptions: {"hostname": Class.NEIGHBOUR},
     spec.Volume: {"name": Class.VOLUME, "of": Class.VOLUME_OWNER},
     spec.Secret: {"name": Class.SECRET},

@@ -22,6 +22,7 @@ from swarmlet.coordinator.control.deployments.applications import (
     why_spread,
 )
 from swarmlet.coordinator.control.deployments.compose_placement import Fitted, fitted
+from swarmlet.coordinator.control.deployments.dependents import old_agent_warning, with_dependents
 from swarmlet.coordinator.control.deployments.differences import Difference, differences
 from swarmlet.coordinator.control.deployments.stored_specs import (
     Sealer,
@@ -62,8 +63,9 @@ from swarmlet.model.requests import (
     DeployRequest,
 )
 from swarmlet.model.rollout import Rollout, sized
-from swarmlet.model.spec import Mode
+from swarmlet.model.spec import CHECK_FAILED, Mode
 from swarmlet.model.steps import all_env
+from swarmlet.model.update_policy import OnFailure
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -134,6 +136,8 @@ async def planned(
     warnings += await unsealed_warnings(context.services, completed)
     specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
     diffs = differences(cluster, request.app, specs, prune=request.prune)
+    diffs = tuple(with_dependents(cluster, request.app, diffs))
+    warnings += tuple(filter(None, [old_agent_warning(cluster, request.app, diffs)]))
     if _changes(diffs) and not request.dry_run:
         seat_for(cluster, pool_of(cluster), request.app, specs)
         await refuse_missing(context, [diff.spec for diff in diffs if diff.change in NEW])
@@ -316,7 +320,7 @@ def _command(context: Context, plan: Plan, sealer: Sealer) -> Deploy:
             submit.append(sealer.asked(ids[diff.spec.name], diff.spec))
         elif diff.change is Change.UPDATE and diff.row is not None:
             wait = wait_of(diff.spec.update, context.services.clock.wall_ms())
-            new_version = sealer.asked(diff.row.workload_id, diff.spec)
+            new_version = on_trial(context.services.cluster, sealer.asked(diff.row.workload_id, diff.spec))
             update.append(replace(new_version, **wait._asdict()) if wait is not None else new_version)
         elif diff.change is Change.SCALE and diff.row is not None and _only_scales(diff.row, stored):
             steer.append(steer_of(diff.row, sized(diff.row.rollout, diff.row.numbers, diff.spec.replicas)))
@@ -333,6 +337,18 @@ def _command(context: Context, plan: Plan, sealer: Sealer) -> Deploy:
         stop=tuple(stop),
         steer=(*steer, *plan.steer),
         adjust=tuple(adjust),
+    )
+
+
+def on_trial(cluster: ClusterState, asked: Asked) -> Asked:
+    """Return a new version with how it is judged; an image's check that fails already decides nothing."""
+    spec, records = asked.spec, cluster.latest(asked.workload_id).values()
+    has_order = spec.together and spec.together.after
+    has_check = spec.together and spec.together.image_health
+    return replace(
+        asked,
+        joint=bool(spec.app and (has_order or spec.update.on_failure is OnFailure.REVERT)),
+        image_check=bool(has_check) and not any(one.reason.startswith(CHECK_FAILED) for one in records),
     )
 
 

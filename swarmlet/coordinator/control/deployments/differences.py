@@ -16,7 +16,7 @@ from swarmlet.model.deployment_view import Change
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Phase
-from swarmlet.model.spec import Mode
+from swarmlet.model.spec import ImageHealth, Mode
 from swarmlet.model.workload import RestartPolicy, WorkloadSpec, ends_by_itself, for_node, is_service
 
 #: Lists of a specification whose order means nothing.
@@ -83,7 +83,7 @@ def _difference(
         raise error(Code.NAME_TAKEN, name=spec.name, instead=way)
     before = cluster.whole_spec(row.workload_id, row.rollout.next)
     difference = _change(row, before, _ordered_as(before, begun_before(before, spec)), over=over)
-    if difference.change is Change.UNCHANGED and has_failed(cluster, row):
+    if difference.change in {Change.UNCHANGED, Change.ADJUST} and has_failed(cluster, row):
         # What it lacked may be there now: an image with the same name, a file on its node.
         return Difference(Change.CREATE, spec, None, "it failed before")
     return difference
@@ -124,7 +124,12 @@ def _keeps_running(before: WorkloadSpec, after: WorkloadSpec) -> bool:
     """Return whether replicas may go on: their nodes get the same specification, except for the count."""
     same = for_node(replace(before, replicas=after.replicas)) == for_node(after)
     alike = ends_by_itself(before) is ends_by_itself(after)
+    alike = alike and _check_times(before) == _check_times(after)
     return same and alike and _is_everywhere(before) is _is_everywhere(after)
+
+
+def _check_times(spec: WorkloadSpec) -> ImageHealth:
+    return (spec.together and spec.together.image_health) or ImageHealth()
 
 
 def _is_everywhere(spec: WorkloadSpec) -> bool:
@@ -175,7 +180,27 @@ def _pulled(before: WorkloadSpec, after: WorkloadSpec) -> str:
     return ", ".join(filter(None, (image, *steps, "" if is_same else times)))
 
 
-_DESCRIBE: Final = {"pulled": _pulled, "env": _env, "files": _files, "volumes": _volumes, "pushed": _pushed}
+def _together(before: WorkloadSpec, after: WorkloadSpec) -> str:
+    old, new = before.together, after.together
+    if not old or not new or replace(old.for_node(), after=new.after) != new.for_node():
+        return "together"
+    texts = {
+        f"starts after {_few([*new.after]) or 'nothing'}": old.after != new.after,
+        f"restarts with {_few(new.restart_with) or 'nothing'} from now on": old.restart_with
+        != new.restart_with,
+        "the health check of its image": old.image_health != new.image_health,
+    }
+    return ", ".join(text for text, differs in texts.items() if differs)
+
+
+_DESCRIBE: Final = {
+    "together": _together,
+    "pulled": _pulled,
+    "env": _env,
+    "files": _files,
+    "volumes": _volumes,
+    "pushed": _pushed,
+}
 
 
 def _few(names: Sequence[str]) -> str:

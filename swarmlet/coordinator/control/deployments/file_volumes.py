@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from swarmlet.coordinator.control.deployments.absent_agents import with_features
+from swarmlet.coordinator.control.deployments.compose_releases import for_first_agents
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.feasibility.filters import excluded
 from swarmlet.coordinator.scheduling.colocation import current_seat, members_of, total_of
@@ -35,7 +36,7 @@ def for_agents(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -
 
 def _is_too_old(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> bool:
     """Return whether no node that workloads can run on keeps single files."""
-    demand = total_of((with_plain_files(spec), 1) for spec in specs)
+    demand = total_of((for_first_agents(with_plain_files(spec)), 1) for spec in specs)
     seat = current_seat(cluster, app, list(members_of(cluster, app))) if specs[0].together else None
     nodes = cluster.nodes.values() if seat is None or seat.node is None else [seat.node]
     members = ((node, cluster.groups.find(node.node_uid)) for node in nodes)

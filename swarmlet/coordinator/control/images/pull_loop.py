@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context, Services
+from swarmlet.coordinator.control.deployments.dependents import with_dependents
 from swarmlet.coordinator.control.deployments.deploy import Plan, enact
 from swarmlet.coordinator.control.deployments.differences import differences
 from swarmlet.coordinator.control.images import pull_rules
@@ -135,6 +136,7 @@ class PullLoop:
         diffs = [diff for diff in differences(cluster, app, changed, prune=False) if diff.change in NEW]
         if diffs:
             logger.info("new images", extra={"workloads": ", ".join(diff.spec.name for diff in diffs)})
+            diffs = with_dependents(cluster, app, diffs)
             found = [outcome.finding for outcome in outcomes if outcome.finding]
             ids = {diff.spec.name: secrets.token_hex(8) for diff in diffs}
             await enact(context, Plan(DeployRequest(workloads=(), app=app), diffs, ids, found))

@@ -7,6 +7,7 @@ same name of an image. The version before it gets the digest of what it runs, so
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
@@ -14,6 +15,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.model.oci import short_name, untagged
 from swarmlet.model.pulls import Finding, Pulled
 from swarmlet.model.records import WorkloadRecord
@@ -134,6 +136,15 @@ class Needed(NamedTuple):
     meant: str
 
 
+def _recent(cluster: ClusterState) -> Iterator[WorkloadRecord]:
+    """Yield the last two workloads of each name: earlier runs of a task never start again."""
+    counts = Counter[str]()
+    for row in sorted(cluster.workloads.values(), key=lambda row: -row.created_ms):
+        counts[row.spec.name] += 1
+        if counts[row.spec.name] <= 2 or not is_over(cluster, row):
+            yield row
+
+
 def needed(cluster: ClusterState, spec: WorkloadSpec) -> Needed:
     """Return what nodes keep of the repository of a workload whose update is over.
 
@@ -142,7 +153,7 @@ def needed(cluster: ClusterState, spec: WorkloadSpec) -> Needed:
     """
     image = short_name(spec.image or "")
     digests, meant = set[str](), (spec.pulled or Pulled()).digest
-    for row in cluster.workloads.values():
+    for row in _recent(cluster):
         records = [record for record in cluster.latest(row.workload_id).values() if not record.stop]
         rollout = row.rollout
         versions = {row.version, rollout.next, rollout.good, rollout.previous}

@@ -19,6 +19,7 @@ from swarmlet.coordinator.scheduling.sidecars import main_of
 from swarmlet.coordinator.scheduling.updates.rollout import go_back
 from swarmlet.coordinator.scheduling.updates.update_window import begin, give_up
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, stays
+from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
 from swarmlet.coordinator.store.results import LostRaceError
@@ -107,13 +108,18 @@ async def restart(context: Context, ref: str, replicas: int | None = None) -> Wo
     wanted = row.wanted if replicas is None else replicas
     # A user with a scope gives a workload no secret, and takes none from it.
     spec = row.spec if context.access.scope else await with_secrets(context.reader, row.spec)
+    application = Dependencies(context.services.cluster, row.spec.app) if row.spec.together else None
+    dependents = (
+        Asked(other.workload_id, replace(other.spec, replicas=other.wanted), other.env, at_once=True)
+        for other, _ in (application.restarted_with([row.spec.name]) if application else ())
+    )
     await context.writer.apply(
         Deploy(
             at_ms=context.services.clock.wall_ms(),
             actor=context.actor,
             key=context.key,
             app=row.spec.app,
-            update=(Asked(row.workload_id, replace(spec, replicas=wanted), env, at_once=True),),
+            update=(Asked(row.workload_id, replace(spec, replicas=wanted), env, at_once=True), *dependents),
         )
     )
     return show_workload(context, context.services.cluster.workloads[row.workload_id])

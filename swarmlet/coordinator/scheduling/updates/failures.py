@@ -14,7 +14,7 @@ from swarmlet.coordinator.scheduling.updates.replica_evaluation import Copy, Now
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.errors import Code
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.spec import Mode
+from swarmlet.model.spec import CHECK_FAILED, Mode
 from swarmlet.model.workload import AssignmentState
 
 #: Restarts after which a replica of a new version counts as failed.
@@ -33,8 +33,6 @@ _OF_THE_NODE: Final = (
 )
 #: The beginning of the reason of an image that does not come; a replica that still waits may yet get it.
 _NO_IMAGE: Final = Code.IMAGE_NOT_FOUND
-#: The beginning of the reason of a replica whose health check has used up its retries.
-_UNHEALTHY: Final = "health check failed"
 
 
 def failure(workload: WorkloadRecord, copies: list[Copy], observed: Now) -> str:
@@ -171,10 +169,10 @@ def _has_failed_its_check(workload: WorkloadRecord, record: AssignmentRecord, ob
     A check that only tells also fails while a program migrates its data, which must not be cut off.
     """
     check = workload.spec.health
-    if check is None or record.replica not in workload.rollout.reserved:
+    if record.replica not in workload.rollout.reserved:
         return False
-    runs_on = (check.readiness if record.state is AssignmentState.RUNNING else check).only_tells
-    return record.reason.startswith(_UNHEALTHY) and not (runs_on and observed.has_data)
+    runs_on = not check or (check.readiness if record.state is AssignmentState.RUNNING else check).only_tells
+    return record.reason.startswith(CHECK_FAILED) and not (runs_on and observed.has_data)
 
 
 def faults_of_moves(workload: WorkloadRecord, copies: list[Copy], observed: Now) -> dict[int, str]:

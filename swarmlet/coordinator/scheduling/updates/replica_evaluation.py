@@ -9,7 +9,7 @@ from swarmlet.coordinator.state.replicas import HEARD_OF, is_in_place, is_live
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle
-from swarmlet.model.spec import Mode
+from swarmlet.model.spec import CHECK_PENDING, Mode
 from swarmlet.model.workload import AssignmentState, WorkloadSpec
 
 #: Key in ``Now.seen`` of the version and phase that its entries are for; no replica has this number.
@@ -145,18 +145,20 @@ def _evaluated(workload: WorkloadRecord, copy: Copy, observed: Now) -> Copy:
         return copy
     spec = observed.spec_of(record)
     is_cron = spec.mode is Mode.CRON
-    since_ms = record.state_since_ms if spec.health is None else record.healthy_ms
+    since_ms = record.healthy_ms or (record.state_since_ms if spec.health is None else None)
     if is_cron:
         since_ms = record.created_ms  # its runs come and go
     drained = is_drained(copy.node) and copy.number not in rollout.kept
     outdated = record.version != workload.version and rollout.phase in EXCHANGING
     moves = copy.number in rollout.leaving or (drained and not outdated)
+    is_checked = rollout.image_check and rollout.phase in EXCHANGING and record.version == rollout.newest
     return copy._replace(
         stale=outdated or moves,
         moves=moves,
         drained=drained,
         busy=is_cron and record.state is AssignmentState.RUNNING,
-        well=is_in_place(record, spec, copy.node),
+        well=is_in_place(record, spec, copy.node)
+        and not (is_checked and record.reason.startswith(CHECK_PENDING)),
         since_ms=observed.now_ms if since_ms is None else since_ms,
     )
 

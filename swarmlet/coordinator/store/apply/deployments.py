@@ -47,6 +47,7 @@ def update(db: sqlite3.Connection, request: Asked, at_ms: int, effects: Effects)
     if request.spec.mode is not Mode.DAEMON and request.spec.replicas != workload.wanted:
         rollout = sized(rollout, workload.numbers, request.spec.replicas)
     rollout = replace(rollout, revision=workload.rollout.revision + 1)
+    rollout = replace(rollout, deployed_ms=at_ms if request.joint else 0, image_check=request.image_check)
     wanted = VersionRecord(request.workload_id, rollout.newest, request.spec, request.env)
     if request.at_once:
         rollout = replace(rollout, at_once=True, next=workload.rollout.next)

@@ -44,6 +44,8 @@ class Image(NamedTuple):
     wants_init: bool = True
     #: The id of the image that this one adds a workload's files to.
     filled_from: str = ""
+    #: The parts of its configuration that describe its health check.
+    health: Mapping[str, Any] = {}
 
 
 def read_image(inspected: Mapping[str, Any], name: str) -> Image:
@@ -60,6 +62,7 @@ def read_image(inspected: Mapping[str, Any], name: str) -> Image:
         directory=str(config.get("WorkingDir") or ""),
         wants_init=not _is_init(config.get("Entrypoint") or ()),
         filled_from=str(labels.get(LABEL_BASE) or parent or ""),
+        health={name: config[name] for name in ("Healthcheck", "Shell") if config.get(name)},
     )
 
 

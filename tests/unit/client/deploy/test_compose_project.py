@@ -294,7 +294,8 @@ def test_what_the_first_release_left_out_stops_no_deployment(
     write(folder, compose__yaml=f"services: {{web: {{image: a, {keys}}}, {others}}}")
     web = asked()["web"]
     assert web.together
-    assert (web.together.after, web.container and web.container.sysctls) == ({}, {})
+    assert tuple(web.together.after) == web.together.restart_with  # those of links
+    assert (web.container and web.container.sysctls) == {}
     assert "is not kept: " in capsys.readouterr().err
     write(folder, compose__override__yaml="services: {web: {privileged: true}}")
     assert "--without privileged" in refused("compose.yaml")

@@ -579,8 +579,8 @@ networks: {front: }
 """
     workloads, lost, wrong = read_all(text)
     assert not lost + wrong
-    assert workloads["my-web"].together == Together(("my_web", "site"), {"db": Condition.STARTED})
-    assert workloads["db"].together == Together(("db", "store", "db-1"))
+    assert workloads["my-web"].together.for_node() == Together(("my_web", "site"), {"db": Condition.STARTED})
+    assert workloads["db"].together.for_node() == Together(("db", "store", "db-1"))
 
 
 @pytest.mark.parametrize(
@@ -601,7 +601,7 @@ def test_a_service_that_may_be_missing_is_not_waited_for() -> None:
     text = "services: {a: {image: i, depends_on: {b: {condition: service_healthy, required: false}}}}"
     workloads, _, wrong = read_all(text)
     assert not wrong
-    assert workloads["a"].together == Together(("a",))
+    assert workloads["a"].together.for_node() == Together(("a",))
 
 
 def test_services_spread_over_nodes_when_the_file_says_so() -> None:

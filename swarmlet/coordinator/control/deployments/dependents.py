@@ -1,0 +1,70 @@
+"""Adds to the changes of a deployment those that follow from the order of its application. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control.deployments.differences import Difference
+from swarmlet.coordinator.scheduling.colocation import current_seat, members_of
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.names import is_over
+from swarmlet.model.deployment_view import Change
+from swarmlet.model.features import ORDER
+from swarmlet.model.workload import ends_by_itself
+
+_GOES_ON: Final = frozenset({Change.UNCHANGED, Change.ADJUST, Change.SCALE})
+
+
+def with_dependents(cluster: ClusterState, app: str, diffs: Sequence[Difference]) -> list[Difference]:
+    """Return changes with the restarts of ``restart_with``, and with the tasks that have to run again."""
+    if not any(diff.spec.together for diff in diffs):
+        return list(diffs)
+    by_name = {diff.spec.name: diff for diff in diffs}
+    renewed = [name for name, diff in by_name.items() if diff.change in {Change.UPDATE, Change.REPLACE}]
+    for row, cause in Dependencies(cluster, app).restarted_with(renewed):
+        spec = replace(cluster.whole_spec(row.workload_id), replicas=row.wanted)
+        diff = by_name.get(spec.name) or Difference(Change.UNCHANGED, spec, row)
+        if diff.change in _GOES_ON:
+            detail = ", ".join(filter(None, (diff.detail, f"restarts with {cause}")))
+            by_name[spec.name] = diff._replace(change=Change.UPDATE, detail=detail)
+    by_name |= {diff.spec.name: diff for diff in _repeated_tasks(cluster, diffs)}
+    return list(by_name.values())
+
+
+def _repeated_tasks(cluster: ClusterState, diffs: Sequence[Difference]) -> Iterator[Difference]:
+    """Yield the ended tasks that stopped services wait for: each start of an application runs them."""
+    ended = [
+        diff.spec
+        for diff in diffs
+        if diff.change in _GOES_ON and diff.row and ends_by_itself(diff.spec) and is_over(cluster, diff.row)
+    ]
+    left = [one.spec for one in diffs if one.change is Change.CREATE and _was_stopped(cluster, one.spec.name)]
+    while left:
+        spec = left.pop()
+        after = spec.together.after.keys() if spec.together else set[str]()
+        for task in [task for task in ended if task.together and after & {*task.together.names}]:
+            ended.remove(task)
+            left.append(task)
+            yield Difference(Change.CREATE, task, None, f"runs again before {spec.own_name}")
+
+
+def _was_stopped(cluster: ClusterState, name: str) -> bool:
+    rows = [cluster.workloads[key] for key in cluster.names.named(name)]
+    return bool(rows) and all(row.stopping for row in rows)
+
+
+def old_agent_warning(cluster: ClusterState, app: str, diffs: Sequence[Difference]) -> str:
+    """Return a warning if the node of an application keeps its order at the first start alone."""
+    if not any(diff.spec.together and diff.spec.together.after for diff in diffs):
+        return ""
+    seat = current_seat(cluster, app, list(members_of(cluster, app)))
+    if seat is None or seat.node is None or ORDER in cluster.features.get(seat.node.node_uid, (ORDER,)):
+        return ""
+    return (
+        f"the agent on {seat.node.name} ({seat.node.version}) keeps the order of {app} only at a first start,"
+        " and runs no health check of an image:  stratoswarm nodes update"
+    )

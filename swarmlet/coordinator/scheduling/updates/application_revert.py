@@ -1,0 +1,215 @@
+"""Takes back all of a deployment of which one part has failed, and says what stays new. Pure.
+
+A deployment fails with a new version, with a task or a new service that others wait for, or with a version
+that dies soon after its update is through. Data is never given to an older image for the fault of another
+program: the newer image may have converted it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.scheduling.updates import failures
+from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now
+from swarmlet.coordinator.scheduling.updates.rollout import go_back
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import Dependencies, has_run, is_unproven
+from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.coordinator.store.command import ACTOR
+from swarmlet.coordinator.store.work_commands import Adjust, Deploy, Steer
+from swarmlet.model.names import few
+from swarmlet.model.pulls import Pulled
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.rollout import Phase
+from swarmlet.model.spec import Condition
+from swarmlet.model.update_policy import OnFailure
+from swarmlet.model.workload import AssignmentState, WorkloadSpec, ends_by_itself, pinned_image
+
+#: Milliseconds after a deployment in which a version that is through can still fail.
+PROBATION_MS: Final = 15 * 60_000
+#: Most workloads that a reason names for one cause.
+_NAMED: Final = 8
+
+Observe = Callable[[WorkloadRecord], Now]
+
+
+class _Failure(NamedTuple):
+    """The workload with which the deployment of a certain time fails, and why."""
+
+    row: WorkloadRecord
+    reason: str
+    deployed_ms: int
+
+
+def revert_of(application: Dependencies, observe: Observe, now_ms: int) -> Deploy | None:
+    """Return the command that takes back a failed deployment of an application, if there is one."""
+    cluster = application.cluster
+    updated = [row for row in application.members if _is_revertible(row)]
+    if not updated or any(row.workload_id in cluster.holds for row in application.members):
+        return None
+    failure = next(_failed_versions(cluster, updated, observe, now_ms), None)
+    failure = failure or next(_failed_dependencies(application, updated, observe), None)
+    if failure is None:
+        return None
+    # A later deployment builds on this one for as long as it is not through.
+    rows = [
+        row
+        for row in updated
+        if row.rollout.deployed_ms == failure.deployed_ms
+        or (is_unproven(row) and row.spec.together and failure.row.spec.together)
+    ]
+    since_ms = min(row.rollout.deployed_ms for row in rows)
+    created = [row for row in application.members if row.created_ms >= since_ms and row.rollout.newest == 1]
+    withdrawn = [row for row in created if _is_pending_task(application, row)]
+    staying = {row.workload_id: why for row in rows if (why := _why_staying(cluster, row, failure.row))}
+    others = [row for row in created if row not in withdrawn and row is not failure.row]
+    remarks = "".join(f"; {text}" for text in _remarks(cluster, staying, others))
+    steers = (
+        _steer(row, "" if row.workload_id in staying else _reason(row, failure) + remarks, now_ms)
+        for row in rows
+    )
+    return Deploy(
+        at_ms=now_ms,
+        actor=ACTOR,
+        app=failure.row.spec.app,
+        stop=tuple(row.workload_id for row in withdrawn),
+        steer=tuple(steers),
+        adjust=tuple(note for row in withdrawn if (note := _tried(application, row))),
+    )
+
+
+def _is_revertible(row: WorkloadRecord) -> bool:
+    """Return whether a workload's last update was part of a deployment, and no person has steered it."""
+    rollout = row.rollout
+    if not rollout.deployed_ms or rollout.phase is Phase.PAUSED or rollout.next is not None:
+        return False
+    may_revert = row.spec.update.on_failure is OnFailure.REVERT and (rollout.good or rollout.previous)
+    return _has_failed(row) or (row.version == rollout.newest and bool(may_revert))
+
+
+def _has_failed(row: WorkloadRecord) -> bool:
+    return row.rollout.failed == row.rollout.newest
+
+
+def _failed_versions(
+    cluster: ClusterState, updated: Sequence[WorkloadRecord], observe: Observe, now_ms: int
+) -> Iterator[_Failure]:
+    """Yield the versions whose updates have failed, or that die soon after them."""
+    for row in updated:
+        deployed_ms = row.rollout.deployed_ms
+        is_watched = row.spec.together and not is_unproven(row) and now_ms - deployed_ms < PROBATION_MS
+        may_die = is_watched and _ends_often(cluster, row)
+        if _has_failed(row):
+            yield _Failure(row, row.rollout.reason, deployed_ms)
+        elif may_die and (fault := failures.fault_of(row, observe(row), row.version)):
+            yield _Failure(row, f"soon after its update, {fault}", deployed_ms)
+
+
+def _failed_dependencies(
+    application: Dependencies, updated: Sequence[WorkloadRecord], observe: Observe
+) -> Iterator[_Failure]:
+    """Yield the tasks and the new services for which a part of a deployment would wait for ever."""
+    cluster = application.cluster
+    times_ms = {row.rollout.deployed_ms for row in updated}
+    unproven = {row.workload_id for row in updated if is_unproven(row)}
+    for row in application.members:
+        for dependency in application.of(row):
+            task, other = application.failed_task(dependency), dependency.row
+            if task is not None and row.workload_id in unproven:
+                yield _Failure(task, _end_of(cluster, task), row.rollout.deployed_ms)
+            elif task is not None and not task.stopping and task.created_ms in times_ms:
+                yield _Failure(task, _end_of(cluster, task), task.created_ms)
+            elif row.workload_id in unproven and other.created_ms == row.rollout.deployed_ms:
+                never_comes = dependency.condition is Condition.HEALTHY or not has_run(cluster, other)
+                if never_comes and (fault := failures.fault_of(other, observe(other), other.version)):
+                    yield _Failure(other, fault, other.created_ms)
+
+
+def _ends_often(cluster: ClusterState, row: WorkloadRecord) -> bool:
+    """Return whether a version ends again and again; a program may end well by design, as it did before."""
+    records = [one for one in cluster.of_workload(row.workload_id) if one.restarts >= failures.MOST_RESTARTS]
+    is_usual = any(record.version == row.rollout.previous for record in records)
+    return any(is_live(record) and (record.exit_code or not is_usual) for record in records)
+
+
+def _end_of(cluster: ClusterState, task: WorkloadRecord) -> str:
+    records = cluster.latest(task.workload_id).values()
+    return next((one.reason for one in records if one.state is AssignmentState.FAILED), "it was stopped")
+
+
+def _is_pending_task(application: Dependencies, row: WorkloadRecord) -> bool:
+    """Return whether a task that others wait for has not begun: it must not run beside the old versions."""
+    cluster = application.cluster
+    if not ends_by_itself(row.spec) or has_run(cluster, row) or is_over(cluster, row):
+        return False
+    needed = (dependency for other in application.members for dependency in application.of(other))
+    return any(item.row is row and item.condition is Condition.SUCCEEDED for item in needed)
+
+
+def _tried(application: Dependencies, task: WorkloadRecord) -> Adjust | None:
+    """Return the note on the earlier run of a withdrawn task that keeps pulls from trying its image again."""
+    earlier = [run for run in application.earlier_runs(task) if not run.stopping]
+    if not earlier or not task.spec.pulled:
+        return None
+    old, new = earlier[-1].spec.pulled or Pulled(), task.spec.pulled
+    return Adjust.of_pulled(earlier[-1], replace(old, tried=new.digest, checked_ms=new.checked_ms))
+
+
+def _why_staying(cluster: ClusterState, row: WorkloadRecord, failed: WorkloadRecord) -> str:
+    """Return why a workload keeps its new version; empty if it goes back."""
+    if row is failed or _has_failed(row):
+        return ""
+    if not row.spec.together or not failed.spec.together:
+        return "workloads that run apart are updated one by one"
+    earlier = cluster.version(row.workload_id, row.rollout.good or row.rollout.previous).spec
+    faulty = cluster.version(failed.workload_id, failed.rollout.newest).spec
+    is_other_image = _image(row.spec) not in {_image(earlier), _image(faulty)}
+    if is_other_image and _writes_data(cluster, row.spec) and has_run(cluster, row, row.version):
+        return "a new image may have converted the data"
+    return ""
+
+
+def _image(spec: WorkloadSpec) -> str | None:
+    return pinned_image(spec) if spec.pushed is None else spec.pushed.digest
+
+
+def _writes_data(cluster: ClusterState, spec: WorkloadSpec) -> bool:
+    writes = any(not one.read_only for one in spec.volumes) or any(
+        not one.read_only for one in spec.folders or ()
+    )
+    return writes or bool(cluster.homes.last_used(spec.name, 0))
+
+
+def _reason(row: WorkloadRecord, failure: _Failure) -> str:
+    if _has_failed(row):
+        return row.rollout.reason
+    return failure.reason if row is failure.row else f"{failure.row.spec.own_name} failed: {failure.reason}"
+
+
+def _remarks(
+    cluster: ClusterState, staying: dict[str, str], created: Sequence[WorkloadRecord]
+) -> Iterator[str]:
+    """Yield what stays new, why, and the command that takes it back."""
+    for cause in dict.fromkeys(staying.values()):
+        specs = (cluster.workloads[key].spec for key, why in staying.items() if why == cause)
+        names = sorted(shown_name(cluster, spec) for spec in specs)
+        yield f"{few(names, _NAMED)} stayed new, since {cause} (back: stratoswarm update revert {names[0]})"
+    tasks = {row.spec.own_name for row in created if ends_by_itself(row.spec) and has_run(cluster, row)}
+    if tasks:
+        yield f"what {few(sorted(tasks), _NAMED)} did is not undone"
+    if added := {row.spec.own_name for row in created} - tasks:
+        yield f"{few(sorted(added), _NAMED)} stayed, with no earlier version to go back to"
+
+
+def _steer(row: WorkloadRecord, reason: str, now_ms: int) -> Steer:
+    """Return the change that ends a workload's part in its deployment; with a ``reason`` it goes back."""
+    rollout = replace(row.rollout, deployed_ms=0, reason=reason)
+    if not reason or _has_failed(row):
+        return Steer(row.workload_id, row.version, replace(rollout, revision=rollout.revision + 1))
+    rollout = replace(rollout, failed=row.version, good=rollout.good or rollout.previous)
+    step = go_back(replace(row, rollout=rollout), now_ms)
+    return Steer(row.workload_id, step.version, step.rollout or rollout)

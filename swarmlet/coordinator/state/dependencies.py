@@ -1,0 +1,146 @@
+"""Finds what the workloads of an application depend on, and which of their conditions are met. Pure.
+
+A node keeps the order among the replicas that it has (``workloads/lifecycle/order.py``). It forgets tasks
+that have ended, and knows no versions. So each assignment says what only the cluster knows.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_over, oldest_first
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.rollout import Phase
+from swarmlet.model.spec import Condition, StartOrder, Together
+from swarmlet.model.workload import AssignmentState, ends_by_itself
+
+
+class Dependency(NamedTuple):
+    """A workload that another one waits for, with the name and the condition in ``together.after``."""
+
+    name: str
+    condition: Condition
+    row: WorkloadRecord
+
+
+class Dependencies:
+    """The workloads of one application that run together; each run of a task is a workload of its own."""
+
+    def __init__(self, cluster: ClusterState, app: str) -> None:
+        self.cluster = cluster
+        rows = oldest_first(cluster, app)
+        #: The newest workload of each name that was not stopped, also of those that run apart.
+        self.members = list({row.spec.name: row for row in rows if not row.stopping}.values())
+        self._by_name: defaultdict[str, list[WorkloadRecord]] = defaultdict(list)
+        for row in rows:
+            for name in _together(row).names:
+                self._by_name[name].append(row)
+
+    def of(self, row: WorkloadRecord) -> Iterator[Dependency]:
+        """Yield what a workload waits for; a stopped run counts only if it is as new as that version."""
+        since_ms = row.rollout.deployed_ms or row.created_ms
+        for name, condition in _together(row).after.items():
+            runs = (run for run in self._by_name[name] if not run.stopping or run.created_ms >= since_ms)
+            newest = {run.spec.name: run for run in runs}
+            yield from (Dependency(name, condition, run) for run in newest.values())
+
+    def through_tasks(self, row: WorkloadRecord) -> list[Dependency]:
+        """Return what a workload waits for, and what the tasks among those wait for."""
+        found, left = dict[str, Dependency](), [row]
+        while left:
+            for dependency in self.of(left.pop()):
+                if dependency.row.workload_id not in found and dependency.row is not row:
+                    found[dependency.row.workload_id] = dependency
+                    left += [dependency.row] if ends_by_itself(dependency.row.spec) else []
+        return list(found.values())
+
+    def earlier_runs(self, row: WorkloadRecord) -> list[WorkloadRecord]:
+        """Return the other workloads that had the name of this one, the oldest first."""
+        runs = (run for name in _together(row).names[:1] for run in self._by_name[name])
+        return [run for run in runs if run.spec.name == row.spec.name and run.created_ms < row.created_ms]
+
+    def restarted_with(self, names: Iterable[str]) -> Iterator[tuple[WorkloadRecord, str]]:
+        """Yield the services that restart with the workloads of these unique names, each with its cause."""
+        seen = set(names)
+        left = [row for row in self.members if row.spec.name in seen]
+        while left:
+            cause = left.pop()
+            for row in self.members:
+                follows = not set(_together(cause).names).isdisjoint(_together(row).restart_with)
+                if follows and row.spec.name not in seen and self._is_restartable(row):
+                    seen.add(row.spec.name)
+                    left.append(row)
+                    yield row, cause.spec.own_name
+
+    def _is_restartable(self, row: WorkloadRecord) -> bool:
+        return not ends_by_itself(row.spec) and row.rollout.next is None and not is_over(self.cluster, row)
+
+    def failed_task(self, dependency: Dependency) -> WorkloadRecord | None:
+        """Return the task that failed or was stopped, because of which a dependency will never be met."""
+        seen, left = set[str](), [dependency]
+        while left:
+            _, condition, row = current = left.pop()
+            if row.workload_id in seen or self._is_done(current):
+                continue
+            seen.add(row.workload_id)
+            if condition is Condition.SUCCEEDED and is_over(self.cluster, row):
+                return row
+            left += [] if has_run(self.cluster, row) else self.of(row)
+        return None
+
+    def start_order(self, row: WorkloadRecord) -> StartOrder:
+        """Return what a node needs beside the specification to start a workload in its turn."""
+        together, ran = _together(row), has_run(self.cluster, row)
+        is_done: defaultdict[str, list[bool]] = defaultdict(list)
+        for dependency in self.of(row):
+            is_waived = ran and self._is_waived(row, dependency)
+            is_done[dependency.name].append(is_waived or self._is_done(dependency))
+        inherited = (item for item in self.through_tasks(row) if not ends_by_itself(item.row.spec))
+        return StartOrder(
+            met=tuple(name for name in together.after if all(is_done.get(name, [ran]))),
+            inherited={item.name: item.condition for item in inherited if item.name not in together.after},
+            image_health=together.image_health,
+        )
+
+    def _is_done(self, dependency: Dependency) -> bool:
+        """Return whether a dependency has ended in a way that meets its condition."""
+        _, condition, row = dependency
+        latest = self.cluster.latest(row.workload_id)
+        states = ENDED_ITSELF if condition is Condition.STARTED else {AssignmentState.SUCCEEDED}
+        return all(
+            record is not None and record.version == row.version and record.state in states and _ran(record)
+            for record in map(latest.get, row.numbers)
+        )
+
+    def _is_waived(self, row: WorkloadRecord, dependency: Dependency) -> bool:
+        """Return whether a workload that ran before starts without a dependency, unlike its new version."""
+        if is_unproven(row):
+            return False
+        is_of_failed_version = row.rollout.phase is Phase.REVERTING and ends_by_itself(dependency.row.spec)
+        never_comes = is_over(self.cluster, dependency.row) or self.failed_task(dependency) is not None
+        return is_of_failed_version or never_comes
+
+
+def is_unproven(row: WorkloadRecord) -> bool:
+    """Return whether a workload has a version of a deployment whose update is not through yet."""
+    is_deployed = bool(row.rollout.deployed_ms) and row.version == row.rollout.newest
+    return is_deployed and row.rollout.phase is not Phase.SETTLED
+
+
+def has_run(cluster: ClusterState, row: WorkloadRecord, version: int | None = None) -> bool:
+    """Return whether a program of a workload has ever started, or one of a certain version."""
+    records = cluster.of_workload(row.workload_id)
+    return any(_ran(record) for record in records if version in {None, record.version})
+
+
+def _ran(record: AssignmentRecord) -> bool:
+    was_up = record.state in {AssignmentState.RUNNING, AssignmentState.STOPPING, AssignmentState.LOST}
+    return was_up or record.exit_code is not None or record.restarts > 0
+
+
+def _together(row: WorkloadRecord) -> Together:
+    return row.spec.together or Together()
