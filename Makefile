@@ -5,7 +5,7 @@ VENV := .venv/bin
 export PYTHON
 
 .DEFAULT_GOAL := all
-.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-today proof-packages proof-life proof-ports proof-kubectl proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
+.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-today proof-packages proof-life proof-ports proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
 
 all: lint test ## Everything CI runs: lint, then all tests
 
@@ -76,6 +76,10 @@ proof-ports: setup ## Ask a published port while a node is silent, and after the
 
 proof-kubectl: setup ## Do what people do with kubectl, in version 1.20 and the newest, and print what works
 	eval "$$(scripts/kubectl.sh)" && PROOF_KUBECTL=1 $(VENV)/python -m pytest -q -s tests/integration/test_kubectl_verbs.py
+
+proof-helm: setup ## Install, upgrade, roll back and uninstall charts with Helm 3 and 4 [CHARTS=folder]
+	@test -d "$(CHARTS)" || { echo "name a folder of unpacked charts: make proof-helm CHARTS=DIR" >&2; exit 2; }
+	eval "$$(scripts/kubectl.sh --helm-4)" && PROOF_CHARTS="$(abspath $(CHARTS))" scripts/engines.sh $(VENV)/python -m pytest -q -s tests/integration/test_helm_charts.py
 
 proof-openapi: setup ## Let Schemathesis compare the answers of a coordinator with its OpenAPI document [EXAMPLES=10]
 	test -x build/schemathesis/bin/st || { $(PYTHON) -m venv build/schemathesis && build/schemathesis/bin/pip install -q schemathesis==4.32.5; }

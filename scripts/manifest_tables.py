@@ -13,7 +13,7 @@ _WORDS = {
     Effect.KEPT: "",
     Effect.WARNED: "left out with a warning: ",
     Effect.REFUSED: "**refused**: ",
-    Effect.SILENT: "without effect",
+    Effect.SILENT: "taken",
 }
 
 
@@ -25,6 +25,8 @@ def page(text: str) -> str:
         "`spec` of a workload": controllers,
         "`spec` of a pod": tables.POD.items(),
         "container": tables.CONTAINER.items(),
+        "probe": tables.PROBE.items(),
+        "entry of `volumeMounts`": tables.MOUNT.items(),
         "`securityContext`": tables.SECURITY.items(),
         "volume": (*tables.VOLUMES.items(), ("nfs", tables.OTHER_VOLUME), ("csi", tables.OTHER_VOLUME)),
         "`spec` of a Service": tables.SERVICE.items(),
@@ -44,4 +46,5 @@ def _lines(rows: Iterable[tuple[str, Row]]) -> Iterator[str]:
     for name, row in rows:
         names[row][f"`{name}`"] = None
     for row in sorted(names, key=lambda row: list(_WORDS).index(row.effect)):
-        yield f"| {', '.join(names[row])} | {_WORDS[row.effect]}{' '.join(row.text.split())} |"
+        unless = f", unless {' or '.join(f'`{value}`' for value in row.holds)}" if row.holds else ""
+        yield f"| {', '.join(names[row])}{unless} | {_WORDS[row.effect]}{' '.join(row.text.split())} |"

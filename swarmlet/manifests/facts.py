@@ -14,6 +14,11 @@ class Facts(Protocol):
     """A cluster as the user who deploys sees it."""
 
     @property
+    def version(self) -> str:
+        """The version of the coordinator; empty if it is not known."""
+        ...
+
+    @property
     def nodes(self) -> Sequence[NodeView]:
         """The nodes."""
         ...

@@ -26,6 +26,13 @@ class ClusterFacts:
         self.stores_objects = True
 
     @cached_property
+    def version(self) -> str:
+        try:
+            return self._api.cluster.get().version
+        except RefusedError:  # a user of a part of the cluster may not ask
+            return ""
+
+    @cached_property
     def nodes(self) -> Sequence[NodeView]:
         return self._api.nodes.list().items
 

@@ -29,6 +29,7 @@ from swarmlet.coordinator.state.names import shown_name
 from swarmlet.errors import invalid_request, usage_error
 from swarmlet.manifests.kubernetes.claims import APART
 from swarmlet.manifests.kubernetes.convert import Converted, Options
+from swarmlet.manifests.kubernetes.deployed import renewed_by_deploy
 from swarmlet.manifests.kubernetes.names import Key, app_of, key_of, workload_name
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, row_of
 from swarmlet.manifests.kubernetes.tables import KINDS
@@ -176,6 +177,7 @@ class _Deployment:
         """Link the objects of the files to their workloads; other workloads follow them in a moment."""
         taken = [item.workload_id for item in view.items if self._is_of_files(item)]
         options = await options_for(self._staging, self._namespace, after.values(), taken)
+        options = options._replace(renewed=renewed_by_deploy(changed))
         results = await asyncio.to_thread(self._converted, changed, after, options)
         for key, result in results.items():
             record = after[key]

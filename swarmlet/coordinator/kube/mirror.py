@@ -12,6 +12,7 @@ from collections import defaultdict
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.kube.failed_probes import FailedProbes
 from swarmlet.coordinator.kube.journal import Entry, Journal, Name
 from swarmlet.coordinator.kube.objects import Objects, Selection
 from swarmlet.coordinator.kube.owners import Owners, grouped
@@ -19,6 +20,8 @@ from swarmlet.coordinator.kube.protocol.resources import BY_KIND, Resource
 from swarmlet.coordinator.kube.protocol.status import Object, not_found
 from swarmlet.coordinator.kube.records import records_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.store.commands import AnyCommand
+from swarmlet.coordinator.store.results import Result
 from swarmlet.manifests.kubernetes.names import DEFAULT, Key
 
 #: Seconds without a request after which all objects are forgotten.
@@ -47,6 +50,7 @@ class Mirror:
     """The journals of a cluster, or of the part that some users may use."""
 
     def __init__(self) -> None:
+        self.probes = FailedProbes()
         self._commands = 0
         self._changed = asyncio.Event()
         self._owners: Owners | None = None
@@ -98,7 +102,7 @@ class Mirror:
 
     async def _views(self, context: Context, kind: str, selection: Selection) -> dict[Name, Object]:
         records = await records_of(context)
-        objects = Objects(context, await self.owners(context), records, selection)
+        objects = Objects(context, await self.owners(context), records, selection, self.probes)
         views: dict[Name, Object] = {}
         for count, view in enumerate(objects.of_kind(kind), 1):
             name = view["metadata"].get("namespace", ""), view["metadata"]["name"]
@@ -128,7 +132,13 @@ def mirror_of(context: Context) -> Mirror:
     services = context.services
     if services.cluster not in _mirrors:
         mirror = _mirrors[services.cluster] = Mirror()
-        services.on_changed(lambda _command, _result: mirror.note_command())
+        assignments = services.cluster.assignments
+
+        def follow(_command: AnyCommand, result: Result) -> None:
+            mirror.probes.note(filter(None, map(assignments.get, result.assignments)))
+            mirror.note_command()
+
+        services.on_changed(follow)
     return _mirrors[services.cluster]
 
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from functools import cached_property
+from itertools import chain
 from typing import NamedTuple
 
 from swarmlet.coordinator.control.context import Context
@@ -10,6 +12,7 @@ from swarmlet.coordinator.control.deployments.applications import why_spread
 from swarmlet.coordinator.control.workloads.published_ports import status_of
 from swarmlet.coordinator.control.workloads.status import Reasons
 from swarmlet.coordinator.kube.conversion import is_together
+from swarmlet.coordinator.kube.failed_probes import FailedProbes
 from swarmlet.coordinator.kube.owners import Owner, Owners
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.records import Record
@@ -18,14 +21,19 @@ from swarmlet.coordinator.kube.views.claims import claim_views
 from swarmlet.coordinator.kube.views.controllers import controller_view
 from swarmlet.coordinator.kube.views.nodes import node_object
 from swarmlet.coordinator.kube.views.plain_objects import implied_namespace, stored_view
-from swarmlet.coordinator.kube.views.pods import pod_view, replicas_of
+from swarmlet.coordinator.kube.views.pods import Replica, pod_view, replicas_of
 from swarmlet.coordinator.kube.views.revisions import revision_views
+from swarmlet.coordinator.kube.views.services import service_view
+from swarmlet.coordinator.kube.views.values import mapping
 from swarmlet.coordinator.mesh.node_events import MOST
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.views.nodes import node_view
 from swarmlet.manifests.kubernetes.names import DEFAULT, Key
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
-from swarmlet.model.address import parse_address
+from swarmlet.manifests.kubernetes.services import Place, Service
 from swarmlet.model.membership import PAST
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.unserved_ports import unserved_ports
 
 
 class Selection(NamedTuple):
@@ -43,13 +51,19 @@ class Objects:
     """One pass over the cluster. It may change between two objects, and more may come than selected."""
 
     def __init__(
-        self, context: Context, owners: Owners, records: Mapping[Key, Record], selection: Selection
+        self,
+        context: Context,
+        owners: Owners,
+        records: Mapping[Key, Record],
+        selection: Selection,
+        probes: FailedProbes,
     ) -> None:
         self._context = context
         self._cluster = context.services.cluster
         self._all_owners = owners
         self._records = records
         self._selection = selection
+        self._probes = probes
         self._reasons = Reasons(self._cluster, context.services.planning)
 
     def of_kind(self, kind: str) -> Iterator[Object]:
@@ -60,7 +74,7 @@ class Objects:
             case "Event":
                 yield from self._events()
             case "Pod":
-                yield from self._pods()
+                yield from (pod for _, pod in self._pods())
             case "ControllerRevision":
                 yield from self._revisions({"StatefulSet", "DaemonSet"})
             case "ReplicaSet":
@@ -104,7 +118,7 @@ class Objects:
         for owner in self._owners(kinds):
             yield from list(revision_views(owner))
 
-    def _pods(self) -> Iterator[Object]:
+    def _pods(self) -> Iterator[tuple[Replica, Object]]:
         for owner in self._owners(WORKLOAD_KINDS, with_deleted=True):
             if owner.rows:
                 waits = self._reasons.explained(owner.rows[0]).pending_reason
@@ -113,7 +127,7 @@ class Objects:
             for replica in list(replicas_of(owner)):
                 is_there = all(row.workload_id in self._cluster.workloads for row in owner.rows)
                 if is_there and self._selection.name in {"", replica.name}:
-                    yield pod_view(replica, waits)
+                    yield replica, pod_view(replica, waits)
 
     def _nodes(self) -> Iterator[Object]:
         services, cluster = self._context.services, self._cluster
@@ -131,11 +145,15 @@ class Objects:
         if not self._context.access.scope and self._selection.namespace in {"", DEFAULT}:
             for happening in self._context.services.mesh.events(0, MOST):
                 yield events.node_event(happening, self._cluster.called(happening.node_uid))
-        around = Objects(self._context, self._all_owners, self._records, Selection(self._selection.namespace))
-        for controller in around._controllers(WORKLOAD_KINDS - {"Pod"}):
+        around = Objects(
+            self._context, self._all_owners, self._records, Selection(self._selection.namespace), self._probes
+        )
+        for controller in chain(around._controllers(WORKLOAD_KINDS - {"Pod"}), around._stored("Service")):
             yield from events.controller_events(controller)
-        for pod in around._pods():
+        for replica, pod in around._pods():
+            failures = list(self._probes.of(replica))
             yield from events.pod_events(pod)
+            yield from (events.probe_event(pod, name, record) for name, record in failures)
 
     def _namespaces(self) -> Iterator[Object]:
         oldest = {DEFAULT: self._cluster.cluster.created_ms}
@@ -148,8 +166,41 @@ class Objects:
         return (implied_namespace(name, created_ms) for name, created_ms in oldest.items())
 
     def _stored(self, kind: str) -> Iterator[Object]:
-        reach = self._context.services.reach() if kind == "Service" else None
-        host = parse_address(reach.endpoints[0]).host if reach and reach.endpoints else ""
+        host = next(iter(self._context.services.hosts()), "")
         for key, record in list(self._records.items()):
             if key.kind == kind and self._selection.has(key.namespace, key.name):
-                yield stored_view(key, record, host)
+                yield (
+                    service_view(key, record, host, self._why_closed)
+                    if kind == "Service"
+                    else stored_view(key, record)
+                )
+
+    @cached_property
+    def _publishers(self) -> dict[Place, tuple[Owner, WorkloadRecord]]:
+        """The workloads to which the ports of the coordinator lead."""
+        return {
+            (port.publish, port.is_udp): (owner, row)
+            for owner in self._all_owners.by_key.values()
+            for row in owner.rows
+            for port in row.spec.ports
+            if port.publish and not is_over(self._cluster, row)
+        }
+
+    def _why_closed(self, service: Service) -> str:
+        """Return why a published port of a Service does not lead to its pods; empty if it has none yet."""
+
+        def is_selected(owner: Owner) -> bool:
+            is_near = owner.key.namespace == service.key.namespace
+            return is_near and service.matches(mapping(owner.template(), "metadata", "labels"))
+
+        places = [service.place_of(port) for port in service.ports if service.published(port)]
+        for place in filter(self._publishers.get, places):
+            (owner, row), number = self._publishers[place], place[0]
+            if not is_selected(owner):
+                return f"port {number} leads to {owner.key} of {owner.key.namespace}: choose another"
+            if why := self._context.services.publishing.unserved(row).get(number):
+                return unserved_ports({number: why})
+        deployed = (owner for owner in self._all_owners.by_key.values() if owner.rows)
+        if places and not any(map(self._publishers.get, places)) and any(map(is_selected, deployed)):
+            return "its ports lead to no pod: check targetPort, or create the Service anew"
+        return ""

@@ -25,7 +25,7 @@ from swarmlet.coordinator.kube.redaction import shown
 from swarmlet.coordinator.kube.secret_values import Revealed, revealed
 from swarmlet.coordinator.kube.views.events import in_later_words
 from swarmlet.coordinator.kube.views.pod_problems import warning_about
-from swarmlet.coordinator.kube.views.values import with_services
+from swarmlet.coordinator.kube.views.values import with_defaults
 
 #: Seconds that a watch lasts at most; clients begin the next one where it ended.
 _LONGEST_S: Final = 4 * 3600
@@ -98,7 +98,7 @@ class _Query:
     def item(self, whole: Object) -> Object:
         """Return an object as the sender may see it."""
         view = {
-            **with_services(shown(whole, self._kube.context.role)),
+            **with_defaults(shown(whole, self._kube.context.role)),
             "apiVersion": self._kube.resource.api_version,
         }
         if self.kind == "Event" and self._kube.resource.group and not self.is_table:

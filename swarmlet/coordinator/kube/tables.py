@@ -135,7 +135,8 @@ def _completions(job: Object) -> str:
 
 def _external(service: Object) -> str:
     entries = mappings(service, "status", "loadBalancer", "ingress")
-    return ",".join(address for entry in entries for address in entry.values()) or _NONE
+    missing = "<pending>" if service["spec"]["type"] == "LoadBalancer" else _NONE
+    return ",".join(address for entry in entries for address in entry.values()) or missing
 
 
 def _ports(service: Object) -> str:

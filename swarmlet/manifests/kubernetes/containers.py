@@ -52,7 +52,7 @@ def _set_resources(draft: Draft) -> None:
             limit.refuse("nodes hand out whole GPUs, and  devices  of a deploy file: leave it out", name)
         else:
             limit.warn("is left out: cpu, memory and GPUs have limits here")
-    if resources.at("requests") and not resources.at("limits"):
+    if resources.at("requests").quiet().entries().keys() - resources.at("limits").entries().keys():
         resources.at("requests").warn("is left out: only limits count here")
 
 

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from swarmlet.manifests.budget import MOST_FAULTS, Budget, TooLargeError
 from swarmlet.manifests.kubernetes import tables
+from swarmlet.manifests.kubernetes.differences import warn_of_differences
 from swarmlet.manifests.kubernetes.drafts import Sources
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, Manifest, app_of, secret_name
 from swarmlet.manifests.kubernetes.namespaces import Namespace, Options
@@ -175,6 +176,7 @@ def _check_names(key: Key, top: Part) -> None:
     if key.namespace and not is_node_name(key.namespace):
         place = metadata.at("name" if key.kind == "Namespace" else "namespace")
         place.refuse(f"{key.namespace[:40]!r} is no namespace: it may have a-z, digits and inner hyphens")
+    metadata.check_known(tables.METADATA)
     metadata.at("annotations", tables.TOGETHER).flag()
 
 
@@ -195,6 +197,7 @@ def _convert_kind(key: Key, top: Part, namespace: Namespace) -> Converted:
 def _convert_pod(pod: Pod, namespace: Namespace) -> Converted:
     sources = Sources(namespace)
     requests = [draft.request() for draft in drafts_of(pod, sources)]
+    warn_of_differences(pod)
     own = pod.workload_names
     if len(set(own)) < len(own):
         pod.spec.at("containers").refuse("two containers have the same name: rename one")
@@ -231,6 +234,6 @@ def _check_claim(spec: Part) -> None:
     spec.at("resources", "requests", "storage").quantity()
     if spec.at("volumeMode").text() == "Block":
         spec.at("volumeMode").refuse("a volume is a folder: write Filesystem")
-    for name in ("dataSource", "dataSourceRef", "volumeName"):
+    for name in ("dataSource", "dataSourceRef", "selector", "volumeName"):
         if spec.at(name):
             spec.at(name).warn(f"is left out: {tables.KINDS['PersistentVolume'].row.text}")

@@ -9,18 +9,21 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from msgspec.structs import replace
 
 from swarmlet.errors import usage_error
+from swarmlet.manifests.budget import MOST_FAULTS
 from swarmlet.manifests.document import Fault
 from swarmlet.manifests.facts import Facts
 from swarmlet.manifests.kubernetes.convert import Converted, Options, convert_all, deployment
+from swarmlet.manifests.kubernetes.deployed import Deployed, renewed_by_deploy
 from swarmlet.manifests.kubernetes.files import Objects
 from swarmlet.manifests.kubernetes.names import Key, key_of, pod_of, secret_name, workload_name
 from swarmlet.manifests.kubernetes.object_reader import Remark, Wait, part_of
 from swarmlet.manifests.kubernetes.objects import data_of
 from swarmlet.manifests.options import LoadOptions
+from swarmlet.model.membership import PAST
 from swarmlet.model.names import is_node_name
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.views import WorkloadView
+from swarmlet.model.views import WorkloadState, WorkloadView
 from swarmlet.model.workload_requests import MOST_WORKLOADS
 
 
@@ -58,9 +61,9 @@ class Manifests:
         self.is_all_optional = len(self.faults) == sum(
             remark.offered in self.optional for _, remark in refusals
         )
-        self.notices = _grouped(
-            objects.fault(key, remark) for key, result in results.items() for remark in result.warnings
-        )
+        warnings = [(key, remark) for key, result in results.items() for remark in result.warnings]
+        self.notices = _grouped(objects.fault(*pair) for pair in (*warnings, *self._immutable()))
+        self.notices += objects.notices[:MOST_FAULTS]
         self.secrets = {name: value for item in results.values() for name, value in item.secrets.items()}
         self.contents = [content for result in results.values() for content in result.contents.values()]
         self.requests = [replace(request, prune=options.prune) for request in self._requests()]
@@ -83,6 +86,8 @@ class Manifests:
                 spec.app for spec in others if spec.together and spec.together.names[1:] and not options.prune
             },
             without=options.without,
+            deployed=_deployed(facts),
+            renewed=renewed_by_deploy(manifests),
         )
         among = {**self._stored, **manifests}
         results = convert_all(among, conversion, manifests)
@@ -100,6 +105,12 @@ class Manifests:
         return set(facts.secrets) - {
             secret_name(*key[1:], name) for key, item in secrets for name in data_of(part_of(item))
         }
+
+    def _immutable(self) -> Iterator[tuple[Key, Remark]]:
+        """Yield a warning for each immutable object of the cluster that the files have too."""
+        for key in sorted(self._results.keys() & self._stored.keys()):
+            if self._stored[key].get("immutable"):
+                yield key, Remark("immutable", "holds for kubectl alone: the files replace the values")
 
     def _conflicts(self) -> Iterator[Fault]:
         """Yield faults for missing objects, ports that are published twice, and too many workloads."""
@@ -160,6 +171,17 @@ class Manifests:
             spread=self._options.spread,
             without=tuple(self._options.without),
         )
+
+
+def _deployed(facts: Facts) -> Deployed:
+    every = sorted(facts.all_workloads, key=lambda item: item.created_ms)
+    stopped = {WorkloadState.STOPPING, WorkloadState.STOPPED}
+    return Deployed(
+        running=(item.spec for item in facts.running if item.state not in stopped),
+        ended=(item.spec for item in every if item.state not in stopped),
+        stopped=(item.spec for item in every),
+        versions=(facts.version, *(node.version for node in facts.nodes if node.state not in PAST)),
+    )
 
 
 def _missing(wait: Wait) -> Remark:

@@ -11,7 +11,7 @@ from swarmlet.manifests import document
 from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.document import Fault, FaultyError, Line, Value
 from swarmlet.manifests.kubernetes.names import DEFAULT, LAST_APPLIED, Key, Manifest, key_of
-from swarmlet.manifests.kubernetes.object_reader import Remark
+from swarmlet.manifests.kubernetes.object_reader import Remark, part_of
 from swarmlet.manifests.values import items_of, parts_of, text_of
 
 #: The beginning of an action of Helm's templates, outside comments.
@@ -27,6 +27,10 @@ _NOT_RENDERED: Final = (
 _TOO_LARGE: Final = (
     "a file may have 1 MiB: split it into several files of one folder, and put large data into an image"
 )
+_HOOK_AT_ONCE: Final = (
+    "this hook of Helm is deployed with all else, not before or after:  helm install  keeps the order"
+)
+_HOOK_LEFT_OUT: Final = "is left out: Helm runs this hook at a test, a rollback or a deletion"
 _KUSTOMIZATION: Final = "this is a kustomization:  kubectl kustomize FOLDER | stratoswarm deploy -"
 
 
@@ -41,6 +45,7 @@ class Objects:
         """
         self.manifests: dict[Key, Manifest] = {}
         self.faults: list[Fault] = []
+        self.notices: list[Fault] = []
         #: Whether all files could be read; else objects seem to be missing that are not.
         self.is_whole = True
         self._values: dict[Key, Value] = {}
@@ -73,6 +78,12 @@ class Objects:
     def _add_object(self, value: Value) -> None:
         manifest = _plain(value)
         key = key_of(manifest, self._namespace or DEFAULT)
+        if events := part_of(manifest).at("metadata", "annotations", "helm.sh/hook").text():
+            is_needed = "install" in events or "upgrade" in events
+            text = _HOOK_AT_ONCE if is_needed else _HOOK_LEFT_OUT
+            self.notices.append(Fault(value.line, f"{key.kind[:63]}/{key.name[:63]}", text))
+            if not is_needed:
+                return
         if key in self._values and key.name:
             first = self._values[key].line
             if manifest != self.manifests[key]:

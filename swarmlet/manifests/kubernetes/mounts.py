@@ -89,6 +89,9 @@ def _keys(mount: _Mount, kind: str, name: Part) -> Iterator[tuple[Part, str, Par
         items = [mount.source._replace(value={"key": key, "path": key}) for key in keys]
     for item in items:
         if place := mount.place_of(item.at("path").required().text()):
+            mode = item.at("mode") or mount.source.at("defaultMode")
+            if not mode.quiet().whole(0o644) & 0o004:
+                mode.warn("is left out: other users of the container may read the file too")
             yield item.at("key"), place, item
 
 

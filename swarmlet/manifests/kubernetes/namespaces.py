@@ -9,10 +9,11 @@ from typing import Final, NamedTuple
 from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.claims import Claims
+from swarmlet.manifests.kubernetes.deployed import Deployed
 from swarmlet.manifests.kubernetes.names import Key, Manifest
 from swarmlet.manifests.kubernetes.object_reader import Effect, Part, part_of
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
-from swarmlet.manifests.kubernetes.services import Service, protocol_of, target_of
+from swarmlet.manifests.kubernetes.services import Place, Service, protocol_of, target_of
 from swarmlet.model.digest import sha256_hex
 
 #: The reason why a pod that could run together finds no names, and is not found.
@@ -28,6 +29,8 @@ class Options(NamedTuple):
         running_together: The namespaces that run together already, with workloads that are not at hand.
         without: The refused fields and kinds that the user leaves out.
         volumes: The names of the volumes that nodes have for the namespace.
+        deployed: The workloads of the cluster.
+        renewed: The objects whose pods the user replaces, so that they may get what they lack so far.
     """
 
     stored_secrets: Collection[str] = ()
@@ -35,6 +38,8 @@ class Options(NamedTuple):
     running_together: Collection[str] = ()
     without: Collection[str] = ()
     volumes: Collection[str] = ()
+    deployed: Deployed = Deployed()
+    renewed: Collection[Key] = ()
 
 
 class Namespace:
@@ -129,11 +134,36 @@ class Namespace:
             return ""
         return f"{pods[0].key} {pods[0].why_apart or SPREAD}"
 
+    def holder_of(self, service: Service, port: Part) -> str:
+        """Return who else has the port that a LoadBalancer asks for; empty if it gets the port."""
+        place = service.place_of(port)
+        if service.type != "LoadBalancer":
+            return ""
+        namespace, name = self.options.deployed.publishers.get(place, (self.name, ""))
+        if namespace != self.name:
+            return f"{name} of the namespace {namespace}"
+        owner = self._port_owners.get(place, service)
+        return "" if self.selected(owner)[:1] == self.selected(service)[:1] else str(owner.key)
+
+    @cached_property
+    def _port_owners(self) -> dict[Place, Service]:
+        """The Service that gets each published port: one whose pod has it already, else the first."""
+        owners: dict[Place, Service] = {}
+        for service in self.services:
+            for pod in self.selected(service)[:1]:
+                for place in map(service.place_of, service.ports):
+                    has_it = self.options.deployed.publishers.get(place) == (self.name, pod.workload_names[0])
+                    if (has_it or place not in owners) and not pod.is_idle:
+                        owners[place] = service
+        return owners
+
     def check(self, service: Service) -> None:
         """Add the remarks about a Service."""
         service.spec.required().check(tables.SERVICE)
         if service.type == "ExternalName":
             return
+        if (address := service.spec.at("clusterIP")).text("None") != "None":
+            address.warn(f"nothing answers at this address: use the name {service.key.name}")
         pods, reason = self.selected(service), self.why_not_found(service)
         if reason and (service.type == "ClusterIP" or not pods):
             service.spec.at("selector").warn(f"the name {service.key.name} is not found: {reason}")
@@ -141,6 +171,11 @@ class Namespace:
             service.spec.at("selector").warn(f"it selects several, and its ports lead to {pods[0].key} alone")
         for port in service.ports:
             _check_port(service, port)
+            if holder := self.holder_of(service, port):
+                port.at("port").warn(
+                    f"is pending, since {holder} has this port of the coordinator: choose another, or create"
+                    " the Service anew once it is free"
+                )
             number, target = port.at("port").whole(), target_of(port, pods[0]) if pods else None
             if target == 0:
                 port.at("targetPort").warn(f"is left out: {pods[0].key} has no port of this name")
@@ -155,6 +190,8 @@ class Namespace:
 def _check_port(service: Service, port: Part) -> None:
     protocol_of(port)
     service.published(port)
+    if service.type == "LoadBalancer" and port.at("nodePort").quiet().whole():
+        port.at("nodePort").warn("is left out: a LoadBalancer publishes its  port  alone")
     for number in (port.at("port").required(), port.at("nodePort"), port.at("targetPort")):
         if number.text().lstrip("-").isdecimal() and not 0 <= number.whole() <= 65535:
             number.refuse("it may be a port from 1 to 65535")

@@ -6,7 +6,7 @@ import difflib
 import enum
 import math
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
@@ -29,6 +29,13 @@ _TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": Fa
 
 def _is_of_volumes(field_name: str) -> bool:
     return field_name.startswith(("volume", "subPath", "persistentVolume"))
+
+
+def suggestion(word: str, known: Iterable[str], likeness: float = 0.75) -> str:
+    """Return the question whether a word is a mistyped one of ``known``; empty if none is like it."""
+    by_lower = {name.lower(): name for name in known}
+    near = difflib.get_close_matches(word[:60].lower(), by_lower, n=1, cutoff=likeness)
+    return f"{_TYPO} {by_lower[near[0]]}?" if near else ""
 
 
 class Remark(NamedTuple):
@@ -85,10 +92,19 @@ class Effect(enum.Enum):
 
 
 class Row(NamedTuple):
-    """The handling of a field or a kind; ``text`` says what it becomes, or why it is left out or refused."""
+    """The handling of a field or a kind; ``text`` says what it becomes, or why it is left out or refused.
+
+    A field that is warned of gets no warning with the values in ``holds``, which say what happens anyway.
+    """
 
     effect: Effect
     text: str = ""
+    holds: tuple[str, ...] = ()
+
+    def holds_for(self, value: object) -> bool:
+        """Return whether a value, or each value of a list or a map, is one of ``holds``."""
+        values = [*value.values()] if isinstance(value, Mapping) else value
+        return all(str(item) in self.holds for item in (values if isinstance(values, list) else [values]))
 
 
 class Part(NamedTuple):
@@ -209,14 +225,17 @@ class Part(NamedTuple):
                 self.refuse("it has too many fields that do not exist here")
                 break
             if row is None:
-                near = difflib.get_close_matches(name[:60], list(table), n=1, cutoff=0.75)
-                advice = f"{_TYPO} {near[0]}?" if near else "look at the spaces before it, or remove it"
+                advice = suggestion(name, table) or "look at the spaces before it, or remove it"
                 entry.refuse(f"there is no such field here; {advice}", name, has_data=_is_of_volumes(name))
             elif row.effect is Effect.REFUSED:
                 entry.refuse(row.text, name, has_data=_is_of_volumes(name))
-            elif row.effect is Effect.WARNED:
+            elif row.effect is Effect.WARNED and not row.holds_for(entry.value):
                 entry.warn(f"is left out: {row.text}")
         return self
+
+    def check_known(self, table: Mapping[str, Row]) -> None:
+        """Add the remarks that ``table`` has for the fields of this map, and take all other fields."""
+        self._replace(value={name: self.at(name).value for name in table}).check(table)
 
     def _set_entries(self) -> Iterator[tuple[str, Part]]:
         """Yield the entries of a map that ask for something."""

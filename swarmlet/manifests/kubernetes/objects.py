@@ -10,7 +10,7 @@ from typing import Final
 
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.names import Key, Manifest, workload_name
-from swarmlet.manifests.kubernetes.object_reader import Effect, Part, Row
+from swarmlet.manifests.kubernetes.object_reader import Effect, Part, Row, suggestion
 
 #: The kinds that run something.
 WORKLOAD_KINDS: Final = frozenset({*tables.CONTROLLERS, "Pod"})
@@ -26,9 +26,9 @@ def row_of(manifest: Manifest) -> Row:
     if known is not None and group in {known.group, "extensions", ""}:
         return known.row
     if not group or group.endswith(".k8s.io") or "." not in group:
-        return Row(
-            Effect.REFUSED, f"there is no kind {kind[:63]} here: remove it; docs/kubectl.md lists the kinds"
-        )
+        advice = "" if known else suggestion(kind, tables.KINDS, likeness=0.85)
+        advice = advice or "remove it; docs/kubectl.md lists the kinds"
+        return Row(Effect.REFUSED, f"there is no kind {kind[:63]} here: {advice}")
     return Row(
         Effect.REFUSED,
         f"{kind[:63]} is a custom resource of {group[:100]}, and no operator runs here: deploy the"

@@ -140,7 +140,7 @@ def _set_constraints(draft: Draft) -> None:
 def _affinity(affinity: Part) -> Iterator[tuple[str, str, Part]]:
     """Yield the label, the operator and the value of each required condition; warn of the others."""
     for name in ("podAffinity", "podAntiAffinity"):
-        if affinity.at(name):
+        if any(affinity.at(name).entries().values()):
             affinity.at(name).warn(f"is left out: {tables.POD['topologySpreadConstraints'].text}")
     required = affinity.at("nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
     terms = required.at("nodeSelectorTerms").items()
@@ -210,7 +210,7 @@ def _set_ports(draft: Draft) -> None:
         draft.sources.uses.add(service.key)
         for port in service.ports if namespace.selected(service)[0].key == pod.key else ():
             published, target = service.published(port), target_of(port, pod)
-            if published and target:
+            if published and target and not namespace.holder_of(service, port):
                 entry = {"port": target, "publish": published} | protocol_of(port)
                 draft.add("ports", entry, pod.template.at("metadata", "labels"))
 

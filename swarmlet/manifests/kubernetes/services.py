@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import zlib
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
@@ -15,6 +16,9 @@ from swarmlet.manifests.kubernetes.objects import Pod
 #: The ports among which Kubernetes chooses a ``nodePort``.
 _NODE_PORTS: Final = range(30000, 32768)
 _SCHEMES: Final = {"http://": 80, "ws://": 80, "https://": 443}
+
+#: A port of the coordinator, and whether it is of UDP.
+Place = tuple[int, bool]
 
 
 @dataclass(frozen=True)
@@ -46,7 +50,15 @@ class Service:
 
     def selects(self, pod: Pod) -> bool:
         """Return whether the Service leads to a pod."""
-        return bool(self._selector) and self._selector.items() <= pod.labels.items()
+        return self.matches(pod.labels)
+
+    def matches(self, labels: Mapping[str, str]) -> bool:
+        """Return whether the Service leads to the pods of its namespace that have these labels."""
+        return bool(self._selector) and self._selector.items() <= labels.items()
+
+    def place_of(self, port: Part) -> Place:
+        """Return where an entry of ``ports`` is published; the number is 0 if it is not."""
+        return self.published(port) or 0, bool(protocol_of(port))
 
     def published(self, port: Part) -> int | None:
         """Return the port of the coordinator for an entry of ``ports``; a chosen one stays the same."""

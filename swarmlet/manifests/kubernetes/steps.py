@@ -26,11 +26,23 @@ def set_steps(main: Draft) -> None:
         }
         if options.get("net_admin"):
             container.at("securityContext").refuse("a step changes no network: leave it out", "capabilities")
+        _warn_of_inherited(step, main)
         _share_files(step, main)
         mounts = {path: _shared_path(step, path, main) for path in step.mounted}
         main.add("before", fields if main.pod.is_process else fields | {"mounts": mounts}, container)
     if main.pod.steps:
         set_scratch_limit(main)
+
+
+def _warn_of_inherited(step: Draft, main: Draft) -> None:
+    """Warn where an init container asks for other settings than it gets from the first container."""
+    limits = step.container.at("resources", "limits")
+    if step.fields.get("resources") not in (None, main.fields.get("resources")):
+        limits.warn("is left out: an init container has the limits of the first container")
+    if len({draft.fields.get("container", {}).get("read_only") for draft in (step, main)}) > 1:
+        step.container.at("securityContext", "readOnlyRootFilesystem").warn(
+            "an init container has that of the first container"
+        )
 
 
 def _subset(fields: dict[str, Any], *names: str) -> dict[str, Any]:

@@ -17,8 +17,8 @@ def _kept(text: str) -> Row:
     return Row(Effect.KEPT, text)
 
 
-def _warned(text: str) -> Row:
-    return Row(Effect.WARNED, text)
+def _warned(text: str, *holds: str) -> Row:
+    return Row(Effect.WARNED, text, holds)
 
 
 def _refused(text: str) -> Row:
@@ -91,25 +91,38 @@ KINDS: Final[Mapping[str, KindRow]] = {
 
 TOP: Final[Mapping[str, Row]] = _silent("apiVersion kind metadata spec status")
 
+#: Other fields of ``metadata`` are taken.
+METADATA: Final[Mapping[str, Row]] = {
+    "finalizers": _warned("an object is deleted at once"),
+    "ownerReferences": _warned("an object stays when its owner is deleted: delete both"),
+}
+
 _REPLICATED: Final[Mapping[str, Row]] = {
     "replicas": _kept("`replicas`; with 0 nothing runs"),
     "minReadySeconds": _kept("`update.healthy_for`"),
     **_silent("selector template revisionHistoryLimit"),
 }
-_STRATEGY: Final = _kept("`update`: `maxUnavailable` and `Recreate` count, and a failed update pauses")
+_STRATEGY: Final = _kept(
+    "`update`: `maxUnavailable` and `Recreate` count, and a failed update pauses; `partition` and `maxSurge`"
+    " are warned of"
+)
 JOB: Final[Mapping[str, Row]] = {
     "completions": _kept("`count`"),
     "parallelism": _kept("`parallel`; with 0 nothing runs"),
     "backoffLimit": _kept("`retries`, for each task"),
     "backoffLimitPerIndex": _kept("`retries`, for each task"),
-    "activeDeadlineSeconds": _kept("`deadline`, for each task"),
+    "activeDeadlineSeconds": _kept(
+        "`deadline`, for each try of each task; a warning says if the Job can take longer"
+    ),
     "suspend": _kept("nothing runs"),
     "completionMode": _kept("a task finds its number in `$SWARM_INDEX`"),
     **dict.fromkeys(
         ("podFailurePolicy", "successPolicy", "maxFailedIndexes"),
         _warned("a batch succeeds when all its tasks do"),
     ),
-    **_silent("selector manualSelector template ttlSecondsAfterFinished podReplacementPolicy managedBy"),
+    "ttlSecondsAfterFinished": _warned("a Job that has ended stays for a week, or until you delete it"),
+    "managedBy": _warned("the cluster runs each Job itself", "kubernetes.io/job-controller"),
+    **_silent("selector manualSelector template podReplacementPolicy"),
 }
 #: The fields of ``spec``, for the kinds that have a pod template.
 CONTROLLERS: Final[Mapping[str, Mapping[str, Row]]] = {
@@ -127,7 +140,8 @@ CONTROLLERS: Final[Mapping[str, Mapping[str, Row]]] = {
         "volumeClaimTemplates": _kept("`volumes`: each replica has its own"),
         "serviceName": _kept("each replica is found as `NAME-0.SERVICE` too, by any of its Services"),
         "ordinals": _warned("the cluster numbers the replicas"),
-        **_silent("podManagementPolicy persistentVolumeClaimRetentionPolicy"),
+        "podManagementPolicy": _kept("pods start at once, as with `Parallel`; else several get a warning"),
+        "persistentVolumeClaimRetentionPolicy": _warned("data stays until  stratoswarm volume rm", "Retain"),
     },
     "DaemonSet": {
         "minReadySeconds": _REPLICATED["minReadySeconds"],
@@ -140,12 +154,13 @@ CONTROLLERS: Final[Mapping[str, Mapping[str, Row]]] = {
         "timeZone": _kept("`timezone`"),
         "concurrencyPolicy": _kept("runs never overlap; `Replace` is refused"),
         "suspend": JOB["suspend"],
-        **_silent("jobTemplate startingDeadlineSeconds successfulJobsHistoryLimit failedJobsHistoryLimit"),
+        "startingDeadlineSeconds": _warned("a run that was missed begins up to a day late"),
+        **_silent("jobTemplate successfulJobsHistoryLimit failedJobsHistoryLimit"),
     },
 }
 
 _ALONE: Final = _refused("a container sees only itself: leave it out")
-_SPREAD: Final = _warned("replicas are spread by themselves")
+_SPREAD: Final = _warned("pods may share a node, and those that run together do; nodeSelector chooses nodes")
 POD: Final[Mapping[str, Row]] = {
     "containers": _kept("a workload each: `NAME`, and its sidecars `NAME-CONTAINER`"),
     "initContainers": _kept(
@@ -162,7 +177,7 @@ POD: Final[Mapping[str, Row]] = {
     "hostname": _kept("`container.hostname`; without it, and in a StatefulSet, the name of the pod"),
     "hostAliases": _kept("`container.hosts`"),
     "hostNetwork": _kept("`network: host`, if the device's owner allows it"),
-    "runtimeClassName": _kept(f"with `{PROCESS}`, `command` and `args` run as a process, without the image"),
+    "runtimeClassName": _kept(f"with `{PROCESS}`, `command` and `args` run as a process; else a warning"),
     "imagePullSecrets": _warned(
         "the cluster has one login a registry:  stratoswarm secret set registry/HOST"
     ),
@@ -177,12 +192,23 @@ POD: Final[Mapping[str, Row]] = {
     "hostIPC": _ALONE,
     "ephemeralContainers": _refused("use  kubectl exec"),
     "resourceClaims": _refused("ask for  nvidia.com/gpu  in the limits, or for  devices  in a deploy file"),
-    **_silent(
-        "automountServiceAccountToken dnsPolicy enableServiceLinks hostUsers os overhead preemptionPolicy"
-        " priority readinessGates schedulerName schedulingGates serviceAccount setHostnameAsFQDN tolerations"
-    ),
+    "serviceAccount": _NO_API,
+    "automountServiceAccountToken": _NO_API,
+    "enableServiceLinks": _warned("no variable such as NAME_SERVICE_HOST is set: use the Service's name"),
+    "dnsPolicy": _warned("containers ask the name servers of their node", "ClusterFirst", "Default"),
+    "hostUsers": _kept("the engine of the node decides; `false` gets a warning"),
+    "os": _warned("nodes run containers of Linux", "linux"),
+    "overhead": _warned("each container has limits of its own"),
+    "priority": KINDS["PriorityClass"].row._replace(holds=("0",)),
+    "readinessGates": _warned("a pod is ready by its probes alone"),
+    "schedulerName": _warned("the cluster places each pod itself", "default-scheduler"),
+    "schedulingGates": _warned("the pod starts at once; replicas: 0  or  suspend  lets a workload wait"),
+    "setHostnameAsFQDN": _warned("the host name has no domain"),
+    "tolerations": _kept("nodes have no taints; `tolerationSeconds` gets a warning"),
+    **_silent("preemptionPolicy"),
 }
 
+_NO_MESSAGE: Final = _warned("kubectl logs  shows how a container ended", "/dev/termination-log", "File")
 CONTAINER: Final[Mapping[str, Row]] = {
     "image": _kept("`image`"),
     "command": _kept("`container.entrypoint`; `$(NAME)` is replaced"),
@@ -202,11 +228,27 @@ CONTAINER: Final[Mapping[str, Row]] = {
     "securityContext": _kept("see below"),
     "lifecycle": _warned("no command runs after a start or before an end"),
     "volumeDevices": _refused("ask for  devices  in a deploy file"),
-    **_silent(
-        "name imagePullPolicy resizePolicy restartPolicy terminationMessagePath terminationMessagePolicy"
+    "imagePullPolicy": _warned(
+        "a node pulls an image if it lacks it;  stratoswarm deploy --pull  asks for a newer one",
+        "IfNotPresent",
     ),
+    "resizePolicy": _warned("the cluster decides whether other limits need a new pod"),
+    "restartPolicy": _warned("a container restarts as its pod says", "Always"),
+    "terminationMessagePath": _NO_MESSAGE,
+    "terminationMessagePolicy": _NO_MESSAGE,
+    **_silent("name"),
 }
 
+PROBE: Final[Mapping[str, Row]] = {
+    "initialDelaySeconds": _kept(
+        "failures do not count for so long, but a success does: readiness gets a warning"
+    ),
+    "successThreshold": _warned("one success is enough", "1"),
+    "terminationGracePeriodSeconds": _warned("that of the pod counts"),
+    **_silent("exec httpGet tcpSocket grpc periodSeconds timeoutSeconds failureThreshold"),
+}
+
+_OF_ENGINE: Final = _warned("the defaults of the node's engine hold", "RuntimeDefault", "Default")
 SECURITY: Final[Mapping[str, Row]] = {
     "runAsUser": _kept("`user`; root needs a device whose owner allows it"),
     "runAsGroup": _kept("the group of `user`"),
@@ -220,15 +262,17 @@ SECURITY: Final[Mapping[str, Row]] = {
     "privileged": _refused("no container gets all of a device: mount single devices of /dev by hostPath"),
     "supplementalGroups": _warned("a container has one group, and those of its devices"),
     "windowsOptions": _refused("nodes run containers of Linux"),
-    **_silent(
-        "allowPrivilegeEscalation appArmorProfile fsGroup fsGroupChangePolicy procMount"
-        " seLinuxChangePolicy seLinuxOptions seccompProfile supplementalGroupsPolicy"
-    ),
+    "fsGroup": _kept("volumes belong to the container's user; a warning, unless it is the `runAsGroup`"),
+    "allowPrivilegeEscalation": _warned("no program gains rights, so sudo and setuid files do not work"),
+    **dict.fromkeys(("appArmorProfile", "procMount", "seLinuxOptions", "seccompProfile"), _OF_ENGINE),
+    "supplementalGroupsPolicy": _warned("a user may have the groups that its image gives it", "Merge"),
+    **_silent("fsGroupChangePolicy seLinuxChangePolicy"),
 }
 
 MOUNT: Final[Mapping[str, Row]] = {
     "subPathExpr": _refused("write the folder as  subPath"),
-    **_silent("name mountPath mountPropagation readOnly recursiveReadOnly subPath"),
+    "mountPropagation": _warned("a container sees no later mounts", "None"),
+    **_silent("name mountPath readOnly recursiveReadOnly subPath"),
 }
 
 #: The sources of volumes; :data:`OTHER_VOLUME` is for all others.
@@ -256,9 +300,18 @@ SERVICE: Final[Mapping[str, Row]] = {
     "externalIPs": _warned("ports open at the coordinator, with type LoadBalancer"),
     "loadBalancerIP": _warned("ports open at the addresses of the coordinator"),
     "loadBalancerSourceRanges": _refused("a published port is open to all: limit it by a firewall"),
-    **_silent(
-        "allocateLoadBalancerNodePorts clusterIP clusterIPs externalTrafficPolicy healthCheckNodePort"
-        " internalTrafficPolicy ipFamilies ipFamilyPolicy loadBalancerClass publishNotReadyAddresses"
-        " sessionAffinity sessionAffinityConfig trafficDistribution"
+    "clusterIP": _kept(
+        "shown, and chosen if it is missing; nothing answers there, so your own gets a warning"
     ),
+    "externalTrafficPolicy": _warned("a program does not see the address of its visitor", "Cluster"),
+    "internalTrafficPolicy": _warned("a name leads to all of its pods", "Cluster"),
+    "healthCheckNodePort": _warned("no port tells the health of a Service"),
+    **dict.fromkeys(
+        ("ipFamilies", "ipFamilyPolicy"),
+        _warned("pods have IPv4 alone", "IPv4", "SingleStack", "PreferDualStack"),
+    ),
+    "loadBalancerClass": _warned("ports open at the addresses of the coordinator"),
+    "sessionAffinity": _warned("each connection may lead to another pod", "None"),
+    "publishNotReadyAddresses": _kept("a name always leads to pods that are not ready too"),
+    **_silent("allocateLoadBalancerNodePorts clusterIPs sessionAffinityConfig trafficDistribution"),
 }

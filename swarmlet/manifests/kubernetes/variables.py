@@ -10,11 +10,12 @@ from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED
 from swarmlet.manifests.kubernetes.namespaces import SPREAD
 from swarmlet.manifests.kubernetes.object_reader import Part
-from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.model.text import HIDDEN
 
 _REFERENCE: Final = re.compile(r"\$\$|\$\(([^()]{1,255})\)")
 _OF_METADATA: Final = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]\Z")
+#: Stands for the address of a pod, which its engine chooses after the variables are set.
+_ANY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 - inside the container
 _SERVICE: Final = re.compile(r"(?<![\w-])[a-z0-9-]{1,63}\.([a-z0-9-]{1,63})\.svc\b")
 
 
@@ -109,12 +110,13 @@ def downward(draft: Draft, source: Part) -> str | None:
     if not source.at("fieldRef"):
         source.refuse("it may have configMapKeyRef, secretKeyRef, fieldRef or resourceFieldRef")
         return None
-    text = _field_ref(draft.pod, source.at("fieldRef", "fieldPath").required())
+    text = _field_ref(draft, source.at("fieldRef", "fieldPath").required())
     draft.sources.namespace.budget.spend(values=(text or "").count("\n"), size=len(text or ""))
     return text
 
 
-def _field_ref(pod: Pod, path: Part) -> str | None:
+def _field_ref(draft: Draft, path: Part) -> str | None:
+    pod, is_left_out = draft.pod, "fieldRef" in draft.sources.namespace.options.without
     name, metadata = path.text(), pod.template.at("metadata")
     # What kubectl applied last has the values of variables, and files are not sealed.
     if match := _OF_METADATA.match(name):
@@ -127,6 +129,13 @@ def _field_ref(pod: Pod, path: Part) -> str | None:
         return None
     if name == "metadata.name" and pod.key.kind not in {"Pod", "StatefulSet"}:
         path.warn(f"is {pod.own_name} in all pods, without a number; $HOSTNAME has the name of each")
+    if (
+        name in {"status.podIP", "status.podIPs"}
+        and not is_left_out
+        and not (pod.is_process or pod.spec.at("hostNetwork").flag())
+    ):
+        path.warn(f"is {_ANY_ADDRESS}: a program can listen there, but has to tell other pods its $HOSTNAME")
+        return _ANY_ADDRESS
     known = {
         "metadata.name": pod.own_name,
         "metadata.namespace": pod.key.namespace,

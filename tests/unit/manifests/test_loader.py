@@ -55,6 +55,7 @@ class Texts(NoPaths):
 class EmptyCluster:
     nodes = workloads = running = all_workloads = volumes = folders = secrets = ()
     can_build = False
+    version = ""
 
     def objects(self, namespace: str, *, prune: bool) -> list[dict[str, object]]:
         return []

@@ -7,7 +7,7 @@ from typing import Final
 
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.views.pod_problems import NO_IMAGE, lacks_image
-from swarmlet.coordinator.kube.views.values import stamp
+from swarmlet.coordinator.kube.views.values import stamp, uid_of
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.steps import steps_of, title_of
@@ -46,7 +46,10 @@ def step_statuses(steps: Sequence[Object], record: AssignmentRecord, spec: Workl
     for number, step in enumerate(steps, 1):
         if number < current:
             done = {"terminated": {"exitCode": 0, "reason": "Completed", **_times(record)}}
-            statuses.append(waiting_status(step, "") | {"ready": True, "state": done})
+            run = _run_id(step, record, record.restarts)
+            statuses.append(
+                waiting_status(step, "") | {"containerID": run, "ready": True, "state": _with_id(done, run)}
+            )
         elif number > current:
             statuses.append(waiting_status(step, INITIALIZING))
         else:
@@ -72,13 +75,25 @@ def _status(
     container: Object, state: Object, record: AssignmentRecord, spec: WorkloadSpec, *, ready: bool = False
 ) -> Object:
     has_ended_before = "waiting" in state and record.exit_code is not None
+    has_run = has_ended_before or "waiting" not in state
+    run = _run_id(container, record, record.restarts - has_ended_before)
     return waiting_status(container, "") | {
+        **({"containerID": run} if has_run else {}),
         "ready": ready,
         "started": "running" in state,
         "restartCount": 0 if spec.mode is Mode.CRON else record.restarts,  # its node counts each run
-        "state": state,
-        "lastState": _terminated(record) if has_ended_before else {},
+        "state": _with_id(state, run),
+        "lastState": _with_id(_terminated(record), run) if has_ended_before else {},
     }
+
+
+def _run_id(container: Object, record: AssignmentRecord, restarts: int) -> str:
+    """Return an id that differs for each run of a container; nodes do not report that of their engine."""
+    return f"swarmlet://{uid_of(record.assignment_id, record.epoch, container.get('name'), restarts)}"
+
+
+def _with_id(state: Object, run: str) -> Object:
+    return {"terminated": state["terminated"] | {"containerID": run}} if "terminated" in state else state
 
 
 def _state(record: AssignmentRecord, spec: WorkloadSpec) -> Object:

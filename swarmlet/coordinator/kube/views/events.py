@@ -11,6 +11,7 @@ from swarmlet.coordinator.kube.views.pod_problems import NO_IMAGE, REPLICA_FAILU
 from swarmlet.coordinator.kube.views.values import dig, mappings, new_object, stamp, uid_of
 from swarmlet.coordinator.mesh.node_events import Happening
 from swarmlet.manifests.kubernetes.names import DEFAULT, Key
+from swarmlet.model.records import AssignmentRecord
 
 _TROUBLES: Final = frozenset({"suspect", "down", "unreachable", "revoked", "lost", "failed"})
 #: The conditions that are bad when they hold.
@@ -75,6 +76,13 @@ def pod_events(pod: Object) -> Iterator[Object]:
     for entry in status["conditions"]:
         if entry["type"] == UP_TO_DATE:
             yield _event(about, entry["lastTransitionTime"], NO_IMAGE, entry["message"], is_warning=True)
+
+
+def probe_event(pod: Object, container: str, failed: AssignmentRecord) -> Object:
+    """Return the event for a probe of a container that has failed."""
+    message = f"the probe of {container}: {failed.reason.partition('; starts again')[0]}"
+    at = stamp(failed.state_since_ms)
+    return _event(_reference(pod), at, "Unhealthy", message, is_warning=True, mark=container)
 
 
 def controller_events(controller: Object) -> Iterator[Object]:

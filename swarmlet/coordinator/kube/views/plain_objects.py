@@ -2,27 +2,29 @@
 
 from __future__ import annotations
 
-from ipaddress import ip_address
 from typing import Final
 
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.records import Record
-from swarmlet.coordinator.kube.views.values import mapping, mappings, new_object
+from swarmlet.coordinator.kube.views.values import mapping, new_object
 from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.object_reader import Effect
+from swarmlet.manifests.kubernetes.objects import row_of
 
 #: The field by which a Secret with other values differs for watches; no answer has it.
 CHANGES: Final = "changes"
+NO_EFFECT: Final = "swarmlet/has-no-effect"
 
 
-def stored_view(key: Key, record: Record, host: str) -> Object:
-    """Return an applied object; ``host`` is the address at which the cluster publishes ports."""
+def stored_view(key: Key, record: Record) -> Object:
+    """Return an applied object; one of a kind without effect says so in an annotation."""
     manifest = record.manifest
     metadata = {**mapping(manifest, "metadata"), "uid": None}
+    if (row := row_of(manifest)).effect is not Effect.KEPT:
+        metadata["annotations"] = {**mapping(metadata, "annotations"), NO_EFFECT: row.text}
     view = new_object(key, record.created_ms, metadata, **manifest)
     spec = mapping(manifest, "spec")
     match key.kind:
-        case "Service":
-            view |= _service(spec, host)
         case "Secret":
             view.setdefault("type", "Opaque")
             view[CHANGES] = record.revision
@@ -38,22 +40,3 @@ def stored_view(key: Key, record: Record, host: str) -> Object:
 def implied_namespace(name: str, created_ms: int) -> Object:
     """Return a namespace that nobody applied, and that exists since something is in it."""
     return new_object(Key("Namespace", name, name), created_ms, status={"phase": "Active"})
-
-
-def _service(spec: Object, host: str) -> Object:
-    ports = [{"protocol": "TCP", "targetPort": port.get("port"), **port} for port in mappings(spec, "ports")]
-    is_published = bool(host) and spec.get("type") == "LoadBalancer"
-    # A name leads straight to pods, as that of a headless Service; ``helm --wait`` waits for any address.
-    address = {} if spec.get("clusterIP") or spec.get("type") == "ExternalName" else {"clusterIP": "None"}
-    return {
-        "spec": {"type": "ClusterIP", **spec, **address, **({"ports": ports} if ports else {})},
-        "status": {"loadBalancer": {"ingress": [{_field_for(host): host}]} if is_published else {}},
-    }
-
-
-def _field_for(host: str) -> str:
-    try:
-        ip_address(host)
-    except ValueError:
-        return "hostname"
-    return "ip"

@@ -12,8 +12,16 @@ from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.model.digest import sha256_hex
 
 _PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
-#: The fields that lead from an object to the probes of its containers.
-_TO_PROBES: Final = {"spec", "data", "jobTemplate", "template", "containers", "initContainers", *_PROBES}
+#: The fields that lead from an object to the probes and ports of its containers.
+_TO_DEFAULTS: Final = {
+    "spec",
+    "data",
+    "jobTemplate",
+    "template",
+    "containers",
+    "initContainers",
+    *_PROBES,
+}
 
 
 def dig(value: Any, *path: str) -> Any:
@@ -73,15 +81,17 @@ def with_labels(template: Object, labels: dict[str, str]) -> Object:
     return {**template, "metadata": {**metadata, "labels": {**mapping(metadata, "labels"), **labels}}}
 
 
-def with_services(value: Any) -> Any:
-    """Return a value whose probes by gRPC name a service, without which ``kubectl describe`` crashes."""
+def with_defaults(value: Any) -> Any:
+    """Return a value whose ports have a protocol and whose probes by gRPC a service, for ``describe``."""
     if isinstance(value, list):
-        return [with_services(item) if isinstance(item, dict) else item for item in value]
+        return [with_defaults(item) if isinstance(item, dict) else item for item in value]
     if not isinstance(value, dict):
         return value
+    if ports := mappings(value, "ports"):
+        value = {**value, "ports": [{"protocol": "TCP", **port} for port in ports]}
     if isinstance(probe := value.get("grpc"), dict):
         return {**value, "grpc": {**probe, "service": probe.get("service") or ""}}
-    return {field: with_services(item) if field in _TO_PROBES else item for field, item in value.items()}
+    return {field: with_defaults(item) if field in _TO_DEFAULTS else item for field, item in value.items()}
 
 
 def template_in(manifest: Object) -> Object:

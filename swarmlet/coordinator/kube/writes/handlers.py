@@ -16,6 +16,7 @@ from swarmlet.coordinator.kube.call import KubeCall, is_set, json_response
 from swarmlet.coordinator.kube.protocol import ownership, patches
 from swarmlet.coordinator.kube.protocol.status import Object, StatusError, bad_request, not_found, sentence_of
 from swarmlet.coordinator.kube.records import lock_of
+from swarmlet.coordinator.kube.views.values import with_defaults
 from swarmlet.coordinator.kube.writes import bodies, delayed_start
 from swarmlet.coordinator.kube.writes.object_change import ObjectChange
 from swarmlet.coordinator.kube.writes.removal import went_with_namespace
@@ -90,7 +91,8 @@ def _manager(kube: KubeCall) -> str:
 
 async def _answer(kube: KubeCall, change: ObjectChange, body: object) -> web.Response:
     status = HTTPStatus.CREATED if change.live is None or not kube.name else HTTPStatus.OK
-    shown = redaction.shown(change.result, kube.context.role) | {"apiVersion": kube.resource.api_version}
+    shown = with_defaults(redaction.shown(change.result, kube.context.role))
+    shown |= {"apiVersion": kube.resource.api_version}
     if kube.resource.kind != "Secret":
         return json_response(shown, status, change.warnings)
     (secret,), warnings = await secret_values.revealed(kube.context, [shown], secret_values.sent_values(body))

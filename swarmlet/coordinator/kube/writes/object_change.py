@@ -16,7 +16,7 @@ from swarmlet.coordinator.kube.protocol.status import Object, StatusError, bad_r
 from swarmlet.coordinator.kube.records import Record, RecordState, records_of, state_of
 from swarmlet.coordinator.kube.views.controllers import REVISION
 from swarmlet.coordinator.kube.views.plain_objects import CHANGES
-from swarmlet.coordinator.kube.views.values import mapping, template_in, with_services
+from swarmlet.coordinator.kube.views.values import mapping, template_in, with_defaults
 from swarmlet.coordinator.kube.writes import authors, bodies, kept_values
 from swarmlet.coordinator.kube.writes.reconciler import Reconciler
 from swarmlet.coordinator.kube.writes.removal import remove
@@ -138,7 +138,9 @@ class ObjectChange:
         """Stage a replacement; one with a ``uid`` was read from here, and only its changes count."""
         if not body["metadata"].get("uid"):
             return await self.put(body, manager, is_whole=True)
-        shown, wanted = (bodies.manifest_of(self._key, item) for item in (self.live or {}, body))
+        shown, wanted = (
+            with_defaults(bodies.manifest_of(self._key, item)) for item in (self.live or {}, body)
+        )
         shown.pop(CHANGES, None)
         bodies.restore_hidden(self._key, wanted, shown)
         return await self.put(patches.merge_patch(self.base(), patches.difference(shown, wanted)), manager)
@@ -160,9 +162,9 @@ class ObjectChange:
 
     async def undo(self, body: Object, manager: str) -> None:
         """Stage the return to an earlier pod template, with the values that the sender does not see."""
-        wanted = with_services(template_in(bodies.manifest_of(self._key, body)))
+        wanted = with_defaults(template_in(bodies.manifest_of(self._key, body)))
         for revision, earlier in await self._revisions(body):
-            if with_services(template_in(redaction.shown(earlier, self._context.role))) != wanted:
+            if with_defaults(template_in(redaction.shown(earlier, self._context.role))) != wanted:
                 continue
             rollout = self.rows[0].rollout
             if self.is_unmanaged and revision == (rollout.good or rollout.previous) and not self.rows[1:]:

@@ -20,15 +20,20 @@ from swarmlet.coordinator.kube.protocol.status import Object, StatusError, sente
 from swarmlet.coordinator.kube.records import Record, RecordState, state_of
 from swarmlet.coordinator.kube.views.values import template_in
 from swarmlet.coordinator.kube.writes.bodies import invalid, without_values
+from swarmlet.coordinator.kube.writes.immutable import refuse_immutable
 from swarmlet.coordinator.kube.writes.staging import Staging
 from swarmlet.coordinator.scheduling.shared_volumes import rows_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, deployment
+from swarmlet.manifests.kubernetes.deployed import Deployed
+from swarmlet.manifests.kubernetes.differences import NO_PARTITION
 from swarmlet.manifests.kubernetes.files import unrendered
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, app_of, namespace_of, secret_name
 from swarmlet.manifests.kubernetes.object_reader import Remark
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
+from swarmlet.model.membership import PAST
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING
 from swarmlet.model.spec import Mode
@@ -70,7 +75,21 @@ async def options_for(
     is_together = any(row.spec.together and row.spec.app for row in others if row.workload_id not in changing)
     volumes = _stored_volumes(staging.context.services.cluster, namespace)
     return Options(
-        await staging.stored_secrets(), running_together=[namespace] * is_together, volumes=volumes
+        await staging.stored_secrets(),
+        running_together=[namespace] * is_together,
+        volumes=volumes,
+        deployed=deployed_in(staging.context.services.cluster),
+    )
+
+
+def deployed_in(cluster: ClusterState) -> Deployed:
+    """Return the workloads of a cluster, and the versions of its agents."""
+    rows = sorted(cluster.workloads.values(), key=lambda row: row.created_ms)
+    return Deployed(
+        running=(row.spec for row in rows if not (row.stopping or is_over(cluster, row))),
+        ended=(row.spec for row in rows if not row.stopping),
+        stopped=(row.spec for row in rows),
+        versions=(node.version for node in cluster.nodes.values() if node.state not in PAST),
     )
 
 
@@ -122,6 +141,8 @@ class Reconciler:
         if action := next(unrendered(manifest), None):
             raise invalid(key, [action])
         before = self._records.get(key)
+        if before is not None:
+            await refuse_immutable(staging.context, key, before.manifest, manifest)
         now_ms = min([row.created_ms for row in rows], default=staging.context.services.clock.wall_ms())
         fingerprints = staging.fingerprints("", {row.spec.own_name for row in rows}, rows)
         record = before or Record(manifest={}, created_ms=now_ms, generation=0, fingerprints=fingerprints)
@@ -132,7 +153,9 @@ class Reconciler:
             raise invalid(key, result.refusals)
         known: tuple[Remark, ...] = ()
         if before is not None and result.warnings:
-            known = (await asyncio.to_thread(converted, self._before, [key], self._options))[key].warnings
+            unchanged = self._options._replace(renewed=())
+            known = (await asyncio.to_thread(converted, self._before, [key], unchanged))[key].warnings
+            known = tuple(remark for remark in known if not (is_changed and remark.text == NO_PARTITION))
         staging.warnings += map(
             str, (*result.waits, *(item for item in result.warnings if item not in known))
         )
@@ -166,6 +189,7 @@ class Reconciler:
             self._records.values(),
             earlier.fingerprints if earlier else (),
         )
+        self._options = self._options._replace(renewed=set(filter(self._has_new_pod, self._records)))
         results = await asyncio.to_thread(self._converted)
         for key in sorted(key for key in results if key.kind in WORKLOAD_KINDS):
             record, workloads = self._records[key], self._cluster.workloads
@@ -174,6 +198,15 @@ class Reconciler:
                 rows = [workloads[item] for item in record.fingerprints if item in workloads]
                 self._members[key] = _Member(record, rows, results[key], digest_of(key, results[key]))
         return results
+
+    def _has_new_pod(self, key: Key) -> bool:
+        """Return whether an object's pod changes now, or has a change that waits."""
+        record = self._records[key]
+        template = template_in(record.manifest)
+        if record.waits and record.templates and template not in record.templates.values():
+            return True
+        before = template_in(self._before[key].manifest) if key in self._before else {}
+        return before.get("spec") != template.get("spec") or (key.kind != "Pod" and before != template)
 
     def _converted(self) -> dict[Key, Converted]:
         records, options = self._records, self._options

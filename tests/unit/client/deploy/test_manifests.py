@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -31,7 +32,9 @@ AS_JSON = {
 
 class EmptyCluster(FakeApi):
     def get(self, kind: type, path: str, **_query: str) -> object:
-        assert path in {"/v1/workloads", "/v1/secrets"} or path.endswith("/objects")
+        if path == "/v1/cluster":
+            return SimpleNamespace(version="0.3.0")
+        assert path in {"/v1/nodes", "/v1/workloads", "/v1/secrets"} or path.endswith("/objects")
         return kind(items=())
 
 

@@ -87,6 +87,7 @@ async def test_a_pod_has_defaults_times_and_both_probes_and_its_template_stays(t
         await kube.create(web)
         await api.report(1)
         pod = (await kube.ok("GET", "Pod/web-0")).body
+        web["spec"]["template"]["spec"]["containers"][0]["ports"][0]["protocol"] = "TCP"
         assert (await kube.ok("GET", "Deployment/web")).body["spec"]["template"] == web["spec"]["template"]
     (container,) = pod["spec"]["containers"]
     assert container["ports"] == [{"containerPort": 8080, "protocol": "TCP"}]

@@ -498,7 +498,7 @@ async def test_a_job_runs_once_whatever_changes_around_it_and_no_data_goes_in_si
 
 
 @pytest.mark.parametrize("is_applied", [True, False])
-async def test_a_service_publishes_a_port_and_one_that_is_taken_is_refused(
+async def test_a_service_publishes_a_port_and_a_node_port_that_is_taken_is_refused(
     tmp_path, is_applied: bool
 ) -> None:
     def service(name: str) -> dict[str, Any]:
@@ -520,7 +520,9 @@ async def test_a_service_publishes_a_port_and_one_that_is_taken_is_refused(
         before = kube.spec()
         assert (await kube.create(workload("other"), service("web"))).warnings == ""
         assert [entry.publish for entry in kube.spec().ports] == [port]
-        assert "SWL-530" in (await kube.send("POST", "Service", service("other"))).body["message"]
+        taken = service("other")
+        taken["spec"] |= {"type": "NodePort", "ports": [{"port": 80, "nodePort": port}]}
+        assert "SWL-530" in (await kube.send("POST", "Service", taken)).body["message"]
         assert (await kube.send("GET", "Service/other")).status == 404
         await kube.ok("DELETE", "Service/web")
         assert kube.spec() == before

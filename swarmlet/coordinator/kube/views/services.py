@@ -1,0 +1,46 @@
+"""Shows a Service with its address, its chosen ports, and whether those are open. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from ipaddress import ip_address
+
+from swarmlet.coordinator.kube.cluster_ips import cluster_ip
+from swarmlet.coordinator.kube.protocol.status import Object
+from swarmlet.coordinator.kube.records import Record
+from swarmlet.coordinator.kube.views.plain_objects import stored_view
+from swarmlet.coordinator.kube.views.values import condition, mapping
+from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.object_reader import Part, part_of
+from swarmlet.manifests.kubernetes.services import Service
+
+
+def service_view(key: Key, record: Record, host: str, why_closed: Callable[[Service], str]) -> Object:
+    """Return a Service; ``host`` is the address at which the cluster publishes ports."""
+    spec = {"type": "ClusterIP", **mapping(record.manifest, "spec")}
+    service = Service(key, part_of(mapping(record.manifest, "spec")))
+    if service.ports:
+        spec["ports"] = [_port(service, port) for port in service.ports if port]
+    if service.type != "ExternalName":
+        address = cluster_ip(key, record)
+        spec |= {"clusterIP": address, "clusterIPs": [address]}
+    status: Object = {"loadBalancer": {}}
+    if why := why_closed(service):
+        closed = condition("PortsOpen", record.created_ms, "PortClosed", why, holds=False)
+        status |= {"message": why, "conditions": [closed]}
+    elif host and service.type == "LoadBalancer":
+        status["loadBalancer"] = {"ingress": [{_field_for(host): host}]}
+    return stored_view(key, record) | {"spec": spec, "status": status}
+
+
+def _port(service: Service, port: Part) -> Object:
+    chosen = {"nodePort": service.published(port)} if service.type == "NodePort" else {}
+    return {"protocol": "TCP", "targetPort": port.at("port").value, **port.value, **chosen}
+
+
+def _field_for(host: str) -> str:
+    try:
+        ip_address(host)
+    except ValueError:
+        return "hostname"
+    return "ip"

@@ -1,0 +1,101 @@
+"""Warns of fields that hold only with some values, or beside some others. Pure."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from swarmlet.manifests.kubernetes import tables
+from swarmlet.manifests.kubernetes.object_reader import Part
+from swarmlet.manifests.kubernetes.objects import Pod
+
+#: The warning that each change of a StatefulSet repeats, since each is meant for some of its pods alone.
+NO_PARTITION: Final = (
+    "is left out: a change replaces all pods, from 0 upwards; try it in a second StatefulSet"
+)
+
+
+def warn_of_differences(pod: Pod) -> None:
+    """Warn of all that a pod asks for, and that its workloads do otherwise."""
+    _of_order(pod)
+    _of_deadlines(pod)
+    _of_node(pod.spec)
+    for container in (*pod.containers, *pod.steps):
+        _of_probes(container)
+        _of_group(pod, container)
+        for port in container.at("ports").items():
+            if port.at("hostPort") and port.at("hostIP").text() not in {"", "0.0.0.0"}:  # noqa: S104 - compared
+                port.at("hostIP").warn("is left out: the port opens at all addresses of the node")
+    for owner in (pod.spec, *pod.containers, *pod.steps) if pod.is_process else ():
+        for field in filter(
+            None, map(owner.at, ("securityContext", "workingDir", "hostname", "hostAliases"))
+        ):
+            field.warn("is left out: it is for containers, and this pod runs as a process")
+
+
+def _of_order(pod: Pod) -> None:
+    spec = pod.controller
+    rolling = (spec.at("strategy") or spec.at("updateStrategy")).at("rollingUpdate")
+    if rolling.at("partition").quiet().whole():
+        rolling.at("partition").warn(NO_PARTITION)
+    if rolling.at("maxSurge").text() in {"0", "0%"} and pod.key.kind == "Deployment":
+        rolling.at("maxSurge").warn(
+            "is left out: a new pod may start before the old one ends; Recreate prevents that"
+        )
+    elif rolling.at("maxSurge").text("0") not in {"0", "0%", "1", "25%"}:
+        rolling.at("maxSurge").warn("is left out: maxUnavailable alone sets the pace of an update")
+    policy = spec.at("podManagementPolicy")
+    if pod.key.kind == "StatefulSet" and pod.replicas > 1 and policy.text() != "Parallel":
+        policy.warn("all pods start at once, not in order: let an init container wait for the pod before")
+
+
+def _of_deadlines(pod: Pod) -> None:
+    own, of_job = (spec.at("activeDeadlineSeconds") for spec in (pod.spec, pod.controller))
+    if own and pod.mode in {"service", "daemon"}:
+        own.warn("is left out: a pod that is always restarted has no deadline; make it a Job")
+    elif of_job and pod.key.kind != "Pod":
+        job = pod.controller
+        retries = (job.at("backoffLimitPerIndex") or job.at("backoffLimit")).whole(6)
+        if retries or pod.replicas > job.at("parallelism").whole(1):
+            of_job.warn(
+                "counts for each try of each task, so the Job may take longer; it holds with  backoffLimit: 0"
+                "  and all tasks in parallel"
+            )
+        if own:
+            own.warn("is left out: that of the Job counts")
+
+
+def _of_node(spec: Part) -> None:
+    if spec.at("runtimeClassName").text() not in {"", tables.PROCESS}:
+        spec.at("runtimeClassName").warn(
+            "is left out: containers get the default runtime of the node's engine"
+        )
+    if spec.at("hostUsers").text() == "false":
+        spec.at("hostUsers").warn("is left out: users are mapped only where the node's engine does that")
+    if preferred := spec.at("affinity", "nodeAffinity", "preferredDuringSchedulingIgnoredDuringExecution"):
+        preferred.warn("is left out: any node that fits may be chosen; nodeSelector limits them")
+    if any(item.at("tolerationSeconds") for item in spec.at("tolerations").quiet().items()):
+        spec.at("tolerations").warn(
+            "tolerationSeconds is left out: the lease of a node decides when pods leave it"
+        )
+
+
+def _of_probes(container: Part) -> None:
+    for name in ("livenessProbe", "readinessProbe", "startupProbe"):
+        container.at(name).check_known(tables.PROBE)
+    if (delay := container.at("readinessProbe", "initialDelaySeconds")).whole():
+        delay.warn("the pod is ready at its first success, also before that; minReadySeconds slows updates")
+    startup = container.at("startupProbe")
+    others = [probe for probe in map(container.at, ("livenessProbe", "readinessProbe")) if probe]
+    if startup and others and _action(startup) not in map(_action, others):
+        startup.warn("is not run: its times say how long the other probes may fail after a start")
+
+
+def _action(probe: Part) -> list[object]:
+    return [probe.at(name).value for name in ("exec", "httpGet", "tcpSocket", "grpc")]
+
+
+def _of_group(pod: Pod, container: Part) -> None:
+    of_pod, own = pod.spec.at("securityContext"), container.at("securityContext")
+    wanted, group = of_pod.at("fsGroup"), own.at("runAsGroup") or of_pod.at("runAsGroup")
+    if wanted and wanted.text() != group.text() and not pod.is_process:
+        wanted.warn("is left out: volumes belong to the container's user, and runAsGroup sets its group")

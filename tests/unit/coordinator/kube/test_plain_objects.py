@@ -1,0 +1,73 @@
+"""What Services, ConfigMaps and their like show, and which changes they take."""
+
+from __future__ import annotations
+
+from ipaddress import ip_address
+from typing import Any
+
+import pytest
+
+from swarmlet.coordinator.kube.cluster_ips import RANGE, cluster_ip, with_free_ips
+from swarmlet.coordinator.kube.records import Record
+from swarmlet.manifests.kubernetes.names import Key
+from tests.integration.harness import free_port
+from tests.unit.coordinator.kube.writes.test_handlers import (
+    _no_pause,  # noqa: F401 - a fixture
+    kube_api,
+    thing,
+    workload,
+)
+
+
+def service(name: str, kind: str, port: int = 80) -> dict[str, Any]:
+    return thing("Service", name, spec={"type": kind, "selector": {"app": name}, "ports": [{"port": port}]})
+
+
+async def test_a_service_keeps_its_address_and_shows_the_port_that_was_chosen(tmp_path) -> None:
+    async with kube_api(tmp_path) as kube:
+        first = (await kube.create(workload(), service("web", "ClusterIP"))).body["spec"]
+        assert ip_address(first["clusterIP"]) in RANGE
+        later = (await kube.ok("PUT", "Service/web", service("web", "NodePort"))).body["spec"]
+        assert later["clusterIPs"] == [first["clusterIP"]]
+        assert later["ports"][0]["nodePort"] == kube.spec().ports[0].publish
+
+
+def test_a_new_service_does_not_get_the_address_of_another() -> None:
+    key, new = Key("Service", "shop", "web"), Record(manifest={}, created_ms=5)
+    other = Record(manifest={"spec": {"clusterIP": cluster_ip(key, new)}}, created_ms=1)
+    ((_, placed),) = with_free_ips({key: new}, {Key("Service", "blog", "db"): other})
+    assert cluster_ip(key, placed) != cluster_ip(key, new)
+
+
+async def test_a_second_load_balancer_for_a_port_is_pending_and_its_pods_run(tmp_path) -> None:
+    async with kube_api(tmp_path) as kube:
+        port = free_port()
+        await kube.create(workload(), service("web", "LoadBalancer", port))
+        second = await kube.create(service("api", "LoadBalancer", port))
+        assert "is pending, since Service web has" in second.warnings
+        await kube.create(workload("api"))
+        assert [len(kube.spec(name).ports) for name in ("web", "api")] == [1, 0]
+        assert "leads to Deployment web" in (await kube.ok("GET", "Service/api")).body["status"]["message"]
+        await kube.ok("DELETE", "Service/web")
+        await kube.ok("DELETE", "Service/api")
+        assert "message" not in (await kube.create(service("api", "LoadBalancer", port))).body["status"]
+        assert kube.spec("api").ports[0].publish == port
+
+
+@pytest.mark.parametrize("kind", ["ConfigMap", "Secret"])
+async def test_an_immutable_object_takes_labels_and_no_other_values(tmp_path, kind: str) -> None:
+    async with kube_api(tmp_path) as kube:
+        fixed = thing(kind, "fixed", immutable=True, data={"a": "b25l"})
+        await kube.create(fixed)
+        for patch in ({"data": {"a": "dHdv"}}, {"data": {"a": None}}, {"immutable": False}):
+            assert "never changes" in (await kube.send("PATCH", f"{kind}/fixed", patch)).body["message"]
+        await kube.ok("PUT", f"{kind}/fixed", fixed)
+        labelled = await kube.ok("PATCH", f"{kind}/fixed", {"metadata": {"labels": {"a": "b"}}})
+        assert labelled.body["data"] == fixed["data"]
+
+
+async def test_an_object_without_effect_says_so_whenever_it_is_read(tmp_path) -> None:
+    async with kube_api(tmp_path) as kube:
+        await kube.create(thing("NetworkPolicy", "closed", spec={"podSelector": {}}))
+        shown = (await kube.ok("GET", "NetworkPolicy/closed")).body["metadata"]["annotations"]
+        assert "reach each other" in shown["swarmlet/has-no-effect"]

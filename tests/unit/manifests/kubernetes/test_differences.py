@@ -1,0 +1,82 @@
+"""A field that is taken holds, or gets a warning."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from swarmlet.manifests.kubernetes.files import Objects
+from tests.unit.manifests.kubernetes.objects import Object, converted, made, service, workload
+
+PROBE = "exec: {command: [ready]}"
+
+
+def warned(*objects: Object) -> list[str]:
+    result = converted(*objects)
+    assert result.is_ready, result.refusals
+    return [remark.path.rpartition(".")[2] for remark in result.warnings]
+
+
+@pytest.mark.parametrize(
+    ("kind", "place", "around", "field", "differs", "holds"),
+    [
+        ("StatefulSet", "spec", "updateStrategy: {rollingUpdate: {%s}}", "partition", "2", "0"),
+        ("StatefulSet", "spec", "replicas: 2, %s", "podManagementPolicy", "null", "Parallel"),
+        ("StatefulSet", "spec", "%s", "persistentVolumeClaimRetentionPolicy", "{a: Delete}", "{a: Retain}"),
+        ("Deployment", "spec", "strategy: {rollingUpdate: {%s}}", "maxSurge", "0", "1"),
+        ("Job", "spec", "%s", "activeDeadlineSeconds", "9", "9, backoffLimit: 0"),
+        ("Job", "spec", "%s", "ttlSecondsAfterFinished", "0", "null"),
+        ("Deployment", "pod", "%s", "activeDeadlineSeconds", "9", "null"),
+        ("Deployment", "pod", "%s", "schedulingGates", "[{name: later}]", "[]"),
+        ("Deployment", "pod", "%s", "runtimeClassName", "gvisor", "swarmlet-process"),
+        ("Deployment", "pod", "%s", "hostUsers", "false", "true"),
+        ("Deployment", "pod", "%s", "enableServiceLinks", "true", "false"),
+        ("Deployment", "pod", "%s", "dnsPolicy", "None", "ClusterFirst"),
+        ("Deployment", "pod", "securityContext: {runAsUser: 5, runAsGroup: 5, %s}", "fsGroup", "6", "5"),
+        (
+            "Job",
+            "pod",
+            "securityContext: {%s}",
+            "seccompProfile",
+            "{type: Localhost}",
+            "{type: RuntimeDefault}",
+        ),
+        ("Job", "container", "%s", "imagePullPolicy", "Always", "IfNotPresent"),
+        ("Job", "container", "ports: [{containerPort: 80, hostPort: 80, %s}]", "hostIP", "127.0.0.1", "''"),
+        ("Deployment", "container", f"readinessProbe: {{{PROBE}, %s}}", "initialDelaySeconds", "600", "0"),
+        ("Deployment", "container", f"readinessProbe: {{{PROBE}, %s}}", "successThreshold", "3", "1"),
+    ],
+)
+def test_a_field_is_warned_of_only_with_a_value_that_does_not_hold(
+    *, kind, place, around, field, differs, holds
+) -> None:
+    for value, expected in ((differs, [field]), (holds, [])):
+        parts = {"container": "args: [serve]", place: around % f"{field}: {value}"}
+        assert warned(workload(kind=kind, **parts)) == expected
+
+
+def test_a_service_is_warned_of_what_its_name_does_not_do() -> None:
+    asking = service("web", spec="sessionAffinity: ClientIP, clusterIP: 10.96.0.9")
+    assert warned(asking, workload()) == ["sessionAffinity", "clusterIP"]
+    assert not warned(service("web", spec="sessionAffinity: None, clusterIP: None"), workload())
+
+
+@pytest.mark.parametrize("kind", ["DEPLOYMENT", "deployment", "Deploymnet"])
+def test_a_mistyped_kind_gets_the_right_one_and_no_advice_to_leave_it_out(kind: str) -> None:
+    (refusal,) = converted(made(kind, "web")).refusals
+    assert "did you mean Deployment?" in refusal.text
+    assert not refusal.offered
+
+
+def test_only_those_hooks_of_helm_are_deployed_that_belong_to_an_installation() -> None:
+    events = ("pre-delete", "test", "post-rollback", "pre-install")
+    hooks = (made("Job", name, f"metadata: {{annotations: {{helm.sh/hook: {name}}}}}") for name in events)
+    objects = Objects({"-": "\n---\n".join(map(json.dumps, hooks)).encode()})
+    assert [key.name for key in objects.manifests] == ["pre-install"]
+    assert [(int(item.line), "left out" in item.text) for item in objects.notices] == [
+        (1, True),
+        (3, True),
+        (5, True),
+        (7, False),
+    ]
