@@ -29,7 +29,8 @@ def supervisor(
     node.on_named = partial(setattr, owner, "name")
     limits = Limits.from_mapping(config.limits())
     hidden = (config.auth_token_file,) if config.auth_token_file else ()
-    permissions = config.readable_dirs, config.host_ports, config.allow_exec, config.devices, config.folders
+    allow_exec = memory.allow_exec if config.allow_exec is None else config.allow_exec
+    permissions = config.readable_dirs, config.host_ports, allow_exec, config.devices, config.folders
     settings = Settings(
         config.data_dir,
         owner,

@@ -60,7 +60,14 @@ class JoiningDevice:
     async def save(self, key: KeyPair, admitted: Admitted) -> int:
         """Write the identity to disk, synced, before anything is reported."""
         self._device.cluster_time.learn(admitted.time_ms)
-        credentials = cr.admission(key, admitted, self._device.clock, self._device.boot_id, self._names)
+        credentials = cr.admission(
+            key,
+            admitted,
+            self._device.clock,
+            self._device.boot_id,
+            self._names,
+            allow_exec="exec" in self._claims.allow,
+        )
         await asyncio.to_thread(self._vault.save, credentials)
         self.credentials = credentials
         return credentials.identity.not_after_ms

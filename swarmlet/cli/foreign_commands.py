@@ -83,7 +83,9 @@ DEVICE: Final = {
     "version": "swarmlet --version",
 }
 
-_NO_TERMINAL = f"leave it out: workloads have no terminal;  --attach  or  {_OUTPUT}"
+_NO_TERMINAL = (
+    f"leave it out: workloads have no terminal, but  run --like  has yours;  --attach  or  {_OUTPUT}"
+)
 PORTS = (
     "leave it out: a process shares the network of its node;"
     "  --publish 8080:80  opens a port of the coordinator to a workload"
@@ -141,7 +143,7 @@ RUN: Final = {
     "--interactive": _NO_TERMINAL,
     "--label": "stratoswarm nodes label NODE KEY=VALUE;  then  --constraint KEY==VALUE",
     "--mount": _FILES,
-    "--net": PORTS,
+    "--net": "--network host,  or  --network none",
     "--node": _ELSEWHERE,
     "--on": _ELSEWHERE,
     "--privileged": "leave it out: workloads get no privileges",

@@ -57,6 +57,11 @@ class Parser(argparse.ArgumentParser):
         super().__init__(formatter_class=partial(formatter, width=_columns() - 2), **options)
         return getattr(self, name)
 
+    @property
+    def options(self) -> list[argparse.Action]:
+        """The options and arguments so far, which argparse has no public way to list."""
+        return self._actions
+
     def parse_known_args(  # type: ignore[override]
         self, args: Sequence[str] | None = None, namespace: Any = None
     ) -> tuple[Any, list[str]]:

@@ -60,7 +60,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     docker_host: str = "auto"
     tls_enabled: bool = True
     auth_token_file: str | None = None
-    allow_exec: bool = False
+    allow_exec: bool | None = None
     metered: str = "auto"
     updates: bool = True
     update_keys: tuple[str, ...] = ()
@@ -255,10 +255,12 @@ SETTINGS: tuple[Setting, ...] = (
         flag="--token-file", is_path=True, default_shown="none",
     ),
     Setting(
-        "allow_exec", parse.truth(), "false",
+        "allow_exec", parse.truth(), None,
         "whether the cluster's operators may run commands and copy files inside the workloads of this device",
-        "with true, stratoswarm exec and stratoswarm cp work here. They can do what the workload may do, and "
-        "nothing more. The coordinator records each use",
+        "with true, stratoswarm exec, cp and run --like work here. They can do what the workload may do, and "
+        "nothing more. The coordinator records each use. Without this setting they work if the device joined "
+        "with a token that allowed exec, as the node of stratoswarm up does",
+        default_shown="as its token said",
     ),
     Setting(
         "metered", parse.choice(("auto", "yes", "no")), "auto",

@@ -32,7 +32,7 @@ class Memory(msgspec.Struct, frozen=True, kw_only=True):
     ``told_ms`` is the cluster time that arrived at ``told_boot_s`` of the boot ``boot_id``: within one boot
     it can be extrapolated, after a reboot it is only a time in the past. ``earlier`` are addresses of the
     cluster that it no longer lists, newest first: the cluster may return there. ``update_keys`` are those
-    of the admission, and never change.
+    of the admission, and ``allow_exec`` is the word of its token; neither ever changes.
     """
 
     version: int = VERSION
@@ -46,6 +46,7 @@ class Memory(msgspec.Struct, frozen=True, kw_only=True):
     boot_id: str
     earlier: tuple[str, ...] = ()
     update_keys: tuple[str, ...] = ()
+    allow_exec: bool = False
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -59,8 +60,14 @@ class Credentials(msgspec.Struct, frozen=True):
     memory: Memory
 
 
-def admission(
-    key: KeyPair, admitted: Admitted, clock: Clock, boot_id: str, tried: tuple[str, ...] = ()
+def admission(  # noqa: PLR0913 - what is stored
+    key: KeyPair,
+    admitted: Admitted,
+    clock: Clock,
+    boot_id: str,
+    tried: tuple[str, ...] = (),
+    *,
+    allow_exec: bool = False,
 ) -> Credentials:
     """Return the credentials of a node that was just admitted.
 
@@ -70,6 +77,7 @@ def admission(
         clock: The clock of this machine.
         boot_id: The boot id of this machine.
         tried: The addresses that the user or the token gave.
+        allow_exec: Whether the token allows commands inside workloads.
 
     Raises:
         SwarmletError: The certificate is not for this key, or not for the named node.
@@ -85,6 +93,7 @@ def admission(
         boot_id=boot_id,
         earlier=_unlisted(tried, admitted.settings),
         update_keys=admitted.update_keys,
+        allow_exec=allow_exec,
     )
     return _bind(key, admitted.chain, memory)
 

@@ -45,7 +45,7 @@ class CommandTarget(StreamTarget, frozen=True, tag="command"):
 
     Args:
         assignment_id: The id of the replica's assignment.
-        command: The program and its arguments.
+        command: The program and its arguments; none starts the container of a one-off task.
         terminal: Rows and columns of the command's terminal; without them the command has pipes.
     """
 

@@ -208,6 +208,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature(USAGE, "words about what its workloads use", _none),
     Feature(METRICS, "metrics for the cluster", _none),
     Feature(COMMANDS, "commands inside what runs there", _none),
+    Feature("one-offs", "way to run a command like a service", lambda spec: bool(spec.one_off)),
     Feature("health", "health checks", lambda spec: spec.health is not None),
     Feature("health-restart", "health checks that restart nothing", _decides_restarts),
     Feature("health-grpc", "health checks by gRPC", _checks_by_grpc),

@@ -15,7 +15,7 @@ from msgspec import UNSET, UnsetType
 from swarmlet.model.membership import Availability
 from swarmlet.model.names import LABEL_KEY, LABEL_VALUE
 from swarmlet.model.pulls import Finding
-from swarmlet.model.spec import Called, Text, limits
+from swarmlet.model.spec import Called, Text, User, Variable, limits
 from swarmlet.model.workload import MOST_REPLICAS
 from swarmlet.model.workload_requests import MOST_WORKLOADS, SubmitRequest
 
@@ -158,6 +158,8 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     ``compose`` says that the workloads come from a Compose file. What an earlier release made of the same
     file then counts as unchanged, and old agents get what they know.
+
+    The workloads that ``idle`` names get no replicas; those that have some already stay as they are.
     """
 
     workloads: Annotated[tuple[SubmitRequest, ...], limits(max_length=MOST_WORKLOADS)]
@@ -171,6 +173,7 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     found: Annotated[tuple[Finding, ...], limits(max_length=6400)] | UnsetType = UNSET
     app_volumes: Annotated[tuple[Called, ...], limits(max_length=6400)] | UnsetType = UNSET
     compose: Placing | UnsetType = UNSET
+    idle: Annotated[tuple[Name, ...], limits(max_length=MOST_WORKLOADS)] | UnsetType = UNSET
 
 
 class ScaleRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -204,6 +207,41 @@ class MigrateRequest(msgspec.Struct, frozen=True, kw_only=True):
     leave_volumes: Annotated[bool, limits(flag="--leave-volumes")] = False
 
 
+TerminalSize = Annotated[
+    tuple[Annotated[int, limits(ge=0, le=65535)], ...], limits(min_length=2, max_length=2)
+]
+
+
+class OneOffRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """``POST /v1/workloads/{ref}/one-off``: create a task that runs one command like this service.
+
+    Attributes:
+        command: The command in place of the service's.
+        entrypoint: The program in place of the service's entrypoint and command.
+        env: Variables beside those of the service, which they replace.
+        user: The user in place of the service's.
+        terminal: Whether the command has a terminal instead of pipes.
+        no_deps: Whether it starts without waiting for the services that this one depends on.
+    """
+
+    command: Annotated[tuple[Text, ...], limits(max_length=256, flag="-- COMMAND")] = ()
+    entrypoint: Annotated[tuple[Text, ...], limits(max_length=256, flag="--entrypoint")] = ()
+    env: Annotated[dict[Variable, Text], limits(max_length=2000, flag="--env")] = {}
+    user: Annotated[User, limits(flag="--user")] = None
+    terminal: bool = False
+    no_deps: bool = False
+
+    def __repr__(self) -> str:
+        """Return no argument and no variable: tracebacks and logs may hold this."""
+        return "OneOffRequest(...)"
+
+
+class AttachRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """``POST /v1/workloads/{ref}/attach``: start a one-off task; ``terminal`` has its rows and columns."""
+
+    terminal: TerminalSize | None = None
+
+
 class ExecRequest(msgspec.Struct, frozen=True, kw_only=True):
     """``POST /v1/workloads/{ref}/exec``: run ``command`` inside a replica, by default the first that runs.
 
@@ -211,10 +249,7 @@ class ExecRequest(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     command: Annotated[tuple[Text, ...], limits(min_length=1, max_length=1024, flag="-- COMMAND")]
-    terminal: (
-        Annotated[tuple[Annotated[int, limits(ge=0, le=65535)], ...], limits(min_length=2, max_length=2)]
-        | None
-    ) = None
+    terminal: TerminalSize | None = None
     replica: Annotated[int, limits(ge=0, le=2 * MOST_REPLICAS, flag="--replica")] | None = None
 
 

@@ -77,10 +77,13 @@ def plain(volumes: Iterable[Kept], now_ms: int) -> tuple[Kept, ...]:
 def key_of(spec: WorkloadSpec, replica: int, volume: Volume) -> Key:
     """Return the key of a replica's volume; a daemon has one replica on each node.
 
-    A volume of another workload is that of its first replica, unless it is ``per_replica``.
+    A volume of another workload is that of its first replica, unless it is ``per_replica``. A one-off task
+    has those of its service.
     """
     if volume.of and volume.of != spec.name:
         return volume.of, replica if volume.per_replica else 0, volume.name
+    if spec.one_off:
+        return spec.one_off.of, 0, volume.name
     return spec.name, 0 if spec.mode is Mode.DAEMON else replica, volume.name
 
 

@@ -108,6 +108,26 @@ class OnPartition(enum.StrEnum):
     STOP = "stop"
 
 
+#: The variable in which the command of a :class:`OneOff` is stored, as JSON: arguments may have passwords.
+ONE_OFF_COMMAND: Final = "SWARM_COMMAND"
+
+
+class OneOff(msgspec.Struct, frozen=True, gc=False):
+    """What a task has of the service like which it runs one command for an attached client.
+
+    Attributes:
+        of: The name of the service, whose volumes it has.
+        app: The application of the service.
+        together: Its place in the network of that application, if that has one.
+        terminal: Whether it has a terminal.
+    """
+
+    of: str
+    app: str = ""
+    together: Together | None = None
+    terminal: bool = False
+
+
 class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """The fields of a workload, in the order of the stored form. A new one needs a row of ``FEATURES``.
 
@@ -154,6 +174,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         pulled: What the registry said, and when the cluster asks again.
         secret_env: Variables with the values of secrets: each variable with its secret.
         before: Steps that run one after the other before each start of a replica.
+        one_off: The service like which this task runs.
     """
 
     name: Annotated[str, limits(max_length=63, flag="--name")] = ""
@@ -255,6 +276,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         UNSET
     )
     before: Annotated[tuple[Step, ...], limits(max_length=16, flag="--before")] | UnsetType = UNSET
+    one_off: Annotated[OneOff | UnsetType, SET_BY_COORDINATOR] = UNSET
 
 
 class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
@@ -291,6 +313,7 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
 
 def for_node(spec: WorkloadSpec) -> WorkloadSpec:
     """Return the part of a specification that a node needs; the dispatcher adds a digest that came later."""
+    spec = _beside_service(spec, spec.one_off) if spec.one_off else spec
     trimmed = msgspec.structs.replace(
         with_digests(spec, spec.pulled, own=not spec.pulled.since_ms) if spec.pulled else spec,
         pull=UNSET,
@@ -309,6 +332,14 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
         backup=UNSET,
     )
     return spec if trimmed == spec else trimmed  # thousands are equal, and share one value
+
+
+def _beside_service(spec: WorkloadSpec, one_off: OneOff) -> WorkloadSpec:
+    """Return a one-off task with its whole command, as a member of the application of its service."""
+    env = dict(spec.env)
+    command = tuple(msgspec.json.decode(env.pop(ONE_OFF_COMMAND, "[]")))
+    together = one_off.together or UNSET
+    return msgspec.structs.replace(spec, command=command, env=env, app=one_off.app, together=together)
 
 
 def with_digests(spec: WorkloadSpec, pulled: Pulled, *, own: bool) -> WorkloadSpec:

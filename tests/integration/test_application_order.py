@@ -48,7 +48,7 @@ volumes: {{log: }}
 
 
 def test_an_application_starts_stops_and_goes_back_in_its_order(home: Home, tmp_path: Path) -> None:
-    home.up(SWARM_ALLOW_EXEC="true")
+    home.up()
     project, seen = tmp_path / "project", []
     project.mkdir()
 
@@ -58,9 +58,11 @@ def test_an_application_starts_stops_and_goes_back_in_its_order(home: Home, tmp_
         assert done.returncode == code, done.stderr
         return done.stderr
 
+    def log() -> list[str]:
+        return home.stratoswarm("exec", "web", "--", "cat", "/log/all").stdout.splitlines()
+
     def follows(*lines: str) -> None:
         seen.extend(lines)
-        log = lambda: home.stratoswarm("exec", "web", "--", "cat", "/log/all").stdout.splitlines()  # noqa: E731
         eventually(lambda: len(log()) >= len(seen), f"the lines {lines}", 60)
         assert log() == seen
 
@@ -79,7 +81,7 @@ def test_an_application_starts_stops_and_goes_back_in_its_order(home: Home, tmp_
         for container in engine.api.containers():
             if not set(ids).isdisjoint(container["Labels"].values()):
                 engine.api.kill(container["Id"])
-        home.up(SWARM_ALLOW_EXEC="true")
+        home.up()
         follows("began 1")
 
         deploy(1, code=0)

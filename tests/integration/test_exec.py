@@ -187,3 +187,17 @@ def test_a_command_runs_inside_a_container(world: World, tmp_path: Path) -> None
         assert missing.returncode in {126, 127}, "as the engine has it"
         assert "/nope" in missing.stdout + missing.stderr
         world.stratoswarm_ok("stop", "web")
+
+
+def test_a_token_opens_a_new_node_unless_its_owner_closes_it(world: World) -> None:
+    world.start_coordinator()
+    token = world.token("--allow", "exec", "--uses", "2")
+    world.device("open", token=token)
+    world.device("closed", token=token, SWARM_ALLOW_EXEC="false")
+    world.device("granted", token=world.token())
+    for name in ("open", "closed", "granted"):
+        world.wait_state(name, "ready")
+        world.stratoswarm_ok("nodes", "grant", name, "--allow", "exec")
+        up(world, name, "--constraint", f"name=={name}")
+        done = world.stratoswarm("exec", name, "--", "true")
+        assert (done.returncode, "SWL-525" in done.stderr) == ((0, False) if name == "open" else (1, True))

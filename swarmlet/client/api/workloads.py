@@ -9,7 +9,15 @@ from swarmlet.client.transport import Joined, Routes, part, query_of
 from swarmlet.model.views import WorkloadList, WorkloadView
 
 if TYPE_CHECKING:
-    from swarmlet.model.requests import ExecRequest, FilesRequest, MigrateRequest, ScaleRequest, SteerRequest
+    from swarmlet.model.requests import (
+        AttachRequest,
+        ExecRequest,
+        FilesRequest,
+        MigrateRequest,
+        OneOffRequest,
+        ScaleRequest,
+        SteerRequest,
+    )
     from swarmlet.model.workload_requests import SubmitRequest
 
 T = TypeVar("T")
@@ -77,6 +85,14 @@ class WorkloadsRoutes(Routes):
     def exec(self, ref: str, request: ExecRequest) -> Joined:
         """Start a command in a replica, and connect to it (``model/exec_frames.py``)."""
         return self._transport.join(f"/v1/workloads/{part(ref)}/exec", request)
+
+    def one_off(self, ref: str, request: OneOffRequest) -> WorkloadView:
+        """Create a task that runs one command like a service, once :meth:`attach` starts it."""
+        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/one-off", request)
+
+    def attach(self, ref: str, request: AttachRequest) -> Joined:
+        """Start a one-off task, and connect to it (``model/exec_frames.py``)."""
+        return self._transport.join(f"/v1/workloads/{part(ref)}/attach", request)
 
     def files(self, ref: str, request: FilesRequest) -> Joined:
         """Start a copy into a replica or out of it, and connect to it (``model/exec_frames.py``)."""

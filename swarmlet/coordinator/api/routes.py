@@ -61,6 +61,7 @@ from swarmlet.model.people import (
 )
 from swarmlet.model.requests import (
     ApproveRequest,
+    AttachRequest,
     AvailabilityRequest,
     DeployRequest,
     EventRequest,
@@ -70,6 +71,7 @@ from swarmlet.model.requests import (
     LabelsRequest,
     MigrateRequest,
     MintRequest,
+    OneOffRequest,
     PairingRequest,
     ReadmitRequest,
     RenameRequest,
@@ -253,6 +255,11 @@ ROUTES: tuple[Route, ...] = (
           "Measure the usage of a workload's replicas", UsageList, part=True),
     Route("POST", "/v1/workloads/{ref}/exec", _OPERATOR, workloads.execute,
           "Run a command in a replica", Upgrade, ExecRequest, exec=True, part=True),
+    Route("POST", "/v1/workloads/{ref}/one-off", _OPERATOR, workloads.one_off,
+          "Create a task that runs one command like a service", WorkloadView, OneOffRequest,
+          exec=True, part=True),
+    Route("POST", "/v1/workloads/{ref}/attach", _OPERATOR, workloads.attach,
+          "Start such a task, and connect to it", Upgrade, AttachRequest, exec=True, part=True),
     Route("POST", "/v1/workloads/{ref}/files", _OPERATOR, workloads.files,
           "Copy files into a replica or out of it", Upgrade, FilesRequest, exec=True, part=True),
     Route("POST", "/v1/workloads", _OPERATOR, workloads.submit,

@@ -172,6 +172,7 @@ class ContainerDriver:
             body = request.create_body(job._replace(bounds=bounds), self._node, engine, places, grant)
             if assignment.spec.files:
                 body["Image"] = image.identity
+            run_class, body = _for_client(assignment, body)
             try:
                 container_id, warnings = await self._create(assignment, body)
             except SwarmletError as failure:
@@ -186,7 +187,7 @@ class ContainerDriver:
             warnings = (*warnings, missed)
         note = features.note(assignment.spec.resources, facts, (*kept, *warnings))
         run = self._register(
-            ContainerRun(
+            run_class(
                 self._engine,
                 container_id,
                 image.stop_signal,
@@ -204,12 +205,8 @@ class ContainerDriver:
                 await self._hold_volumes(assignment, held=not places.is_root)
                 run.lacked_root = partial(self._hold_volumes, assignment, held=False)
             await self._ends.opened()
-            await self._attach(run, buffer)
-            self._cover(assignment)
-            await self._start(run)
-            run.is_started = True
-            if not run.unsure:
-                await run.settle()
+            if not assignment.spec.one_off:
+                await self._begin(run, assignment, buffer)
         except SwarmletError as failure:
             self._forget(run)
             if run.output is not None:
@@ -218,6 +215,15 @@ class ContainerDriver:
             await self._discard(container_id)
             raise await with_holder(cause, assignment.spec, self._engine.place("")[0]) from failure
         return run
+
+    async def _begin(self, run: ContainerRun, assignment: Assignment, buffer: LogBuffer) -> None:
+        """Start a created container, whose output goes to ``buffer``."""
+        await self._attach(run, buffer)
+        self._cover(assignment)
+        await self._start(run)
+        run.is_started = True
+        if not run.unsure:
+            await run.settle()
 
     async def _places(self, job: Job, image: Image, facts: features.EngineFeatures) -> tuple[Places, Grant]:
         """Return the user and the directories of a new container, and what the node grants it."""
@@ -345,7 +351,8 @@ class ContainerDriver:
         adopted: ContainerRun | None = None
         present = await self._engine.containers(assignment.assignment_id)
         for container in sorted(present, key=lambda item: not identity.runs(item, assignment)):
-            if adopted is not None or not identity.matches(container, assignment):
+            # The client of a one-off task went with the earlier agent.
+            if adopted is not None or assignment.spec.one_off or not identity.matches(container, assignment):
                 await self._engine.remove(container.container_id)
                 continue
             image = await self._engine.image(request.image_of(assignment.spec))
@@ -486,6 +493,15 @@ class ContainerDriver:
 
     def _output(self, run: ContainerRun, buffer: LogBuffer) -> Output:
         return Output(self._engine, run, buffer, self._link, self._clock)
+
+
+def _for_client(assignment: Assignment, body: dict[str, Any]) -> tuple[type[ContainerRun], dict[str, Any]]:
+    """Return the class of a container's run and its create request; a one-off task waits for its client."""
+    if not assignment.spec.one_off:
+        return ContainerRun, body
+    from swarmlet.workloads.containers import one_off  # noqa: PLC0415 - rarely needed
+
+    return one_off.OneOffRun, one_off.attachable(body, terminal=assignment.spec.one_off.terminal)
 
 
 def _image_check(job: Job, image: Image) -> HealthCheck | None:

@@ -32,12 +32,7 @@ async def begin(
     is_terminal = terminal is not None
     command_id = await engine.command(container_id, command, stdin=True, tty=is_terminal)
     body = b'{"Detach":false,"Tty":true}' if is_terminal else b'{"Detach":false,"Tty":false}'
-    try:
-        reader, writer = await open_both_ways(*engine.place(f"/exec/{command_id}/start"), body)
-    except EngineStreamError as failure:
-        raise error(
-            Code.ENGINE_REFUSED if failure.status else Code.ENGINE_MISSING, detail=str(failure)
-        ) from failure
+    reader, writer = await connect(engine, f"/exec/{command_id}/start", body)
     exec_session = ContainerExecSession(
         engine, container_id, command_id, reader, writer, is_terminal=is_terminal
     )
@@ -46,7 +41,51 @@ async def begin(
     return exec_session
 
 
-class ContainerExecSession:
+async def connect(
+    engine: Engine, target: str, body: bytes = b""
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Open a connection to the streams of a program; raises as :func:`begin`."""
+    try:
+        return await open_both_ways(*engine.place(target), body)
+    except EngineStreamError as failure:
+        code = Code.ENGINE_REFUSED if failure.status else Code.ENGINE_MISSING
+        raise error(code, detail=str(failure)) from failure
+
+
+class Attached:
+    """An engine's connection to the input and output of a program."""
+
+    def __init__(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, *, is_terminal: bool
+    ) -> None:
+        self._reader = reader
+        self._writer = writer
+        self._is_terminal = is_terminal
+
+    async def _copy_output(self, on_output: Callable[[int, bytes], Awaitable[None]]) -> None:
+        with contextlib.suppress(OSError):
+            if self._is_terminal:
+                while data := await self._reader.read(_READ_BYTES):
+                    await on_output(STDOUT, data)
+            else:
+                async for stream, data in read_output(self._reader):
+                    await on_output(stream, data)
+
+    async def write(self, data: bytes) -> None:
+        """Send input to the command; empty ``data`` closes its input."""
+        with contextlib.suppress(OSError):
+            if data:
+                self._writer.write(data)
+                await self._writer.drain()
+            elif not self._writer.is_closing():
+                self._writer.write_eof()
+
+    def kill(self) -> None:
+        """Close the connection, so that the command can be ended."""
+        self._writer.transport.abort()
+
+
+class ContainerExecSession(Attached):
     """An interactive command inside a container."""
 
     def __init__(  # noqa: PLR0913 - its properties
@@ -63,19 +102,11 @@ class ContainerExecSession:
         self._engine = engine
         self._container_id = container_id
         self._number = command_id
-        self._reader = reader
-        self._writer = writer
-        self._is_terminal = is_terminal
+        super().__init__(reader, writer, is_terminal=is_terminal)
 
     async def stream_output(self, on_output: Callable[[int, bytes], Awaitable[None]]) -> Exit:
         """Pass all output to ``on_output``, by stream, and return how the command ended."""
-        with contextlib.suppress(OSError):
-            if self._is_terminal:
-                while data := await self._reader.read(_READ_BYTES):
-                    await on_output(STDOUT, data)
-            else:
-                async for stream, data in read_output(self._reader):
-                    await on_output(stream, data)
+        await self._copy_output(on_output)
         while True:
             state = await self._engine.command_state(self._number)
             if state is None:
@@ -86,24 +117,11 @@ class ContainerExecSession:
                 return Exit(signal=signal.SIGKILL)
             await asyncio.sleep(_LOOK_S)
 
-    async def write(self, data: bytes) -> None:
-        """Send input to the command; empty ``data`` closes its input."""
-        with contextlib.suppress(OSError):
-            if data:
-                self._writer.write(data)
-                await self._writer.drain()
-            elif not self._writer.is_closing():
-                self._writer.write_eof()
-
     async def resize(self, size: Size) -> None:
         """Change the size of the command's terminal, unless the command has just ended."""
         if self._is_terminal:
             with contextlib.suppress(SwarmletError):
                 await self._engine.resize(self._number, size.rows, size.columns)
-
-    def kill(self) -> None:
-        """Close the connection, so that the command can be ended."""
-        self._writer.transport.abort()
 
     async def close(self) -> None:
         """Kill the command if it runs: engines have no call for that, but most agents see its process."""

@@ -91,11 +91,11 @@ def test_what_is_no_length_of_time_is_told_with_one(text: str) -> None:
 
 
 @pytest.mark.parametrize("words", ["cluster create-join-token", "nodes approve", "nodes readmit"])
-def test_no_command_offers_to_allow_exec_which_is_for_the_owner_of_a_node_to_say(
+def test_exec_is_offered_only_for_devices_that_have_yet_to_join(
     words: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(SystemExit):
         parse(cluster.build(), [*words.split(), "--help"])
     told = " ".join(capsys.readouterr().out.split())
     assert "comma separated: gpu, docker, device" in told
-    assert "exec" not in told
+    assert ("exec" in told) is (words != "nodes readmit")

@@ -30,7 +30,7 @@ def refused(parser: Parser, *words: str) -> SwarmletError:
 @pytest.mark.parametrize(
     ("words", "told"),
     [
-        (("run", "--net", "bridge", "nginx"), "a process shares the network of its node"),
+        (("run", "--net", "bridge", "nginx"), "--network host"),
         (("run", "--rm", "-it", "alpine", "sh"), "leave it out"),
         (("run", "python3", "-i"), "stratoswarm run -- python3 -i  for a process"),
         (("attach", "lamp"), "stratoswarm logs -f NAME"),

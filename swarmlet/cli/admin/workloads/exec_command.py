@@ -49,19 +49,34 @@ def execute(args: argparse.Namespace, api: Api, render: Renderer) -> int:
         hint = "leave -t out when input or output is a file or a pipe"
         raise usage_error("-t needs a terminal here", hint)
     args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
-    request = ExecRequest(command=command, terminal=_size() if args.tty else None, replica=args.replica)
-    connection, buffered = api.workloads.exec(args.workload, request)
+    request = ExecRequest(
+        command=command, terminal=terminal_size() if args.tty else None, replica=args.replica
+    )
+    joined = api.workloads.exec(args.workload, request)
+    return converse(joined, args.workload, api, render, tty=args.tty, interactive=args.interactive)
+
+
+def converse(  # noqa: PLR0913 - a connection, and what passes over it
+    joined: tuple[socket.socket, bytes],
+    workload: str,
+    api: Api,
+    render: Renderer,
+    *,
+    tty: bool,
+    interactive: bool,
+) -> int:
+    """Connect this program's input, output and terminal to a command, and return its exit code."""
+    connection, buffered = joined
     with connection, contextlib.ExitStack() as stack:
-        is_raw = args.tty and args.interactive
-        read = stack.enter_context(portable.raw_terminal()) if is_raw else _read_input
+        read = stack.enter_context(portable.raw_terminal()) if tty and interactive else _read_input
         line = PartSender(connection)
-        if args.tty:
-            portable.on_resize(lambda: line.send(exec_frames.packed_size(_size())))
-        if args.interactive:
+        if tty:
+            portable.on_resize(lambda: line.send(exec_frames.packed_size(terminal_size())))
+        if interactive:
             threading.Thread(target=_send_input, args=(read, line), daemon=True).start()
         else:
             line.send(exec_frames.packed(Part.INPUT))
-        return watch(connection, buffered, args.workload, api, render)
+        return watch(connection, buffered, workload, api, render)
 
 
 def watch(connection: socket.socket, buffered: bytes, workload: str, api: Api, render: Renderer) -> int:
@@ -89,7 +104,7 @@ def _send_input(read: Callable[[int], bytes], line: PartSender) -> None:
     line.pass_on(b"")
 
 
-def _size() -> Size:
+def terminal_size() -> Size:
     """Return the size of the terminal here."""
     size = os.get_terminal_size(sys.stdout.fileno())
     return Size(size.lines, size.columns)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+import signal
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -37,7 +39,18 @@ def add_run(parser: Parser) -> None:
     add_common(parser)
     parser.takes_command = True
     parser.equivalents = foreign_commands.RUN
+    common = len(parser.options)
     run_options.add_options(parser)
+    parser.add_argument(
+        "--like",
+        metavar="APP/SERVICE",
+        help="run the command with the image, variables, volumes and network of this service, and with this "
+        "input and terminal, as  docker compose run --rm  does",
+    )
+    parser.add_argument(
+        "--no-deps", action="store_true", help="with --like: start and wait for no other service"
+    )
+    parser.add_argument("--no-tty", "-T", action="store_true", help="with --like: give it no terminal")
     parser.add_argument(
         "--wait", action="store_true", help="wait until it has ended and exit with its exit code"
     )
@@ -57,11 +70,17 @@ def add_run(parser: Parser) -> None:
         "--dry-run", action="store_true", help="only check the workload, and show on which nodes it would run"
     )
     add_output(parser, ("table", "json", "name"))
-    parser.set_defaults(run=run)
+    parser.set_defaults(run=partial(run, parser.options[common:]))
 
 
-def run(args: argparse.Namespace, api: Api, render: Renderer) -> Exit | int:
-    """Submit a workload and follow its placement."""
+def run(options: list[argparse.Action], args: argparse.Namespace, api: Api, render: Renderer) -> Exit | int:
+    """Submit a workload and follow its placement; ``options`` are those of this command alone."""
+    if args.attach or args.like:
+        _interrupt_on_signals()
+    if args.like:
+        from swarmlet.cli.admin.workloads.run_like import run_like  # noqa: PLC0415 - loads threads
+
+        return run_like(args, api, render, options)
     _refuse_contradictions(args)
     request = _with_files(args, api, build_request(args, args.rest, render.warn), render)
     if literal := unreplaced(request.command, request.env):
@@ -143,7 +162,18 @@ def _followed(  # noqa: PLR0913 - a workload, the options, and how long to wait
     return item
 
 
+def _interrupt_on_signals() -> None:
+    """Treat a cancelled job and a closed terminal as Ctrl-C, so that the workload ends with this command."""
+    for number in filter(None, (signal.SIGTERM, getattr(signal, "SIGHUP", None))):
+        if signal.getsignal(number) is signal.SIG_DFL:
+            signal.signal(number, signal.default_int_handler)
+
+
 def _refuse_contradictions(args: argparse.Namespace) -> None:
+    if args.no_deps or args.no_tty:
+        raise usage_error(
+            "--no-deps and --no-tty go with --like", "stratoswarm run --like APP/SERVICE -- COMMAND"
+        )
     waits = "--attach" if args.attach else "--wait" if args.wait else ""
     if waits and args.schedule is not None:
         detail = f"{waits} waits for an end, and a schedule has none"

@@ -41,7 +41,7 @@ def build_request(
     fields = _fields(args) | {
         "kind": kind if args.python is None else Kind.PYTHON,
         "command": command,
-        "env": _environment(args, warn),
+        "env": environment_of(args, warn),
     }
     _add_scratch(fields, args.scratch, warn)
     fields |= _secrets(args)
@@ -100,7 +100,7 @@ def _fields(args: argparse.Namespace) -> dict[str, Any]:
     return fields
 
 
-def _environment(args: argparse.Namespace, warn: Callable[[str], None]) -> dict[str, str]:
+def environment_of(args: argparse.Namespace, warn: Callable[[str], None]) -> dict[str, str]:
     """Return the variables of all files, where later files win, and over them the typed ones."""
     variables: dict[str, str] = {}
     for path in args.env_file:

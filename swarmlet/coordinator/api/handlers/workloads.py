@@ -9,11 +9,27 @@ from swarmlet.coordinator.control import (
 )
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.control.logs import replica_text, workload_lines
-from swarmlet.coordinator.control.workloads import interpreters, scaling, status, streams, submissions, usages
+from swarmlet.coordinator.control.workloads import (
+    interpreters,
+    one_offs,
+    scaling,
+    status,
+    streams,
+    submissions,
+    usages,
+)
 from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.http.call import Call, Nothing
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.requests import ExecRequest, FilesRequest, MigrateRequest, ScaleRequest, SteerRequest
+from swarmlet.model.requests import (
+    AttachRequest,
+    ExecRequest,
+    FilesRequest,
+    MigrateRequest,
+    OneOffRequest,
+    ScaleRequest,
+    SteerRequest,
+)
 from swarmlet.model.uploads import InterpreterList
 from swarmlet.model.usage import UsageList
 from swarmlet.model.views import FINISHED, WorkloadView
@@ -64,6 +80,16 @@ async def usage(call: Call[None]) -> UsageList:
 async def execute(call: Call[ExecRequest]) -> Upgrade:
     """``POST /v1/workloads/{ref}/exec``."""
     return await streams.execute(call.context, call.ref, call.body)
+
+
+async def one_off(call: Call[OneOffRequest]) -> WorkloadView:
+    """``POST /v1/workloads/{ref}/one-off``."""
+    return await one_offs.submit(call.context, call.ref, call.body)
+
+
+async def attach(call: Call[AttachRequest]) -> Upgrade:
+    """``POST /v1/workloads/{ref}/attach``."""
+    return await streams.attach(call.context, call.ref, call.body)
 
 
 async def files(call: Call[FilesRequest]) -> Upgrade:

@@ -42,7 +42,8 @@ def _repeated_tasks(cluster: ClusterState, diffs: Sequence[Difference]) -> Itera
         for diff in diffs
         if diff.change in _GOES_ON and diff.row and ends_by_itself(diff.spec) and is_over(cluster, diff.row)
     ]
-    left = [one.spec for one in diffs if one.change is Change.CREATE and _was_stopped(cluster, one.spec.name)]
+    created = (diff.spec for diff in diffs if diff.change is Change.CREATE and diff.spec.replicas)
+    left = [spec for spec in created if _was_stopped(cluster, spec.name)]
     while left:
         spec = left.pop()
         after = spec.together.after.keys() if spec.together else set[str]()

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control.access.name_checks import permitted
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments import file_volumes, volume_users
+from swarmlet.coordinator.control.deployments import file_volumes, idle, volume_users
 from swarmlet.coordinator.control.deployments.applications import (
     in_application,
     limited_neighbours,
@@ -135,7 +135,7 @@ async def planned(
     completed, warnings = await _completed(context, request, requested, replicas, is_trial=request.dry_run)
     warnings += await unsealed_warnings(context.services, completed)
     specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
-    diffs = differences(cluster, request.app, specs, prune=request.prune)
+    diffs = differences(cluster, request.app, idle.kept(cluster, request, specs), prune=request.prune)
     diffs = tuple(with_dependents(cluster, request.app, diffs))
     warnings += tuple(filter(None, [old_agent_warning(cluster, request.app, diffs)]))
     if _changes(diffs) and not request.dry_run:
@@ -249,7 +249,7 @@ async def _completed(
     """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
     reader, publishing = context.reader, context.services.publishing
     named = in_application(context.services.cluster, request.app, requested, request.app_volumes or ())
-    if replicas:
+    if replicas := replicas or idle.replicas_of(context.services.cluster, request):
         named = [replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)) for spec in named]
     storable = await for_coordinators(context.services, await permitted(context, named))
     allowed = file_volumes.for_agents(context.services.cluster.whole, request.app, storable)

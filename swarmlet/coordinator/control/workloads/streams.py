@@ -10,10 +10,10 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.nodes.node_stream import Carrier
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_well
 from swarmlet.coordinator.store.work_commands import EnterReplica
-from swarmlet.errors import Code, error
+from swarmlet.errors import Code, error, invalid_request
 from swarmlet.link.stream_targets import CommandTarget, FilesTarget, PortTarget
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.requests import ExecRequest, FilesRequest
+from swarmlet.model.requests import AttachRequest, ExecRequest, FilesRequest
 from swarmlet.model.workload import AssignmentState
 
 
@@ -57,6 +57,19 @@ async def execute(context: Context, ref: str, request: ExecRequest) -> Upgrade:
     await _record_entry(context, record, row.spec.name, request.command[0], len(request.command))
     size = None if request.terminal is None else (request.terminal[0], request.terminal[1])
     target = CommandTarget(record.assignment_id, request.command, size)
+    return Upgrade(context.services.members.open_stream(record.node_uid, target), ends_with_caller=True)
+
+
+async def attach(context: Context, ref: str, request: AttachRequest) -> Upgrade:
+    """Start the container of the sender's one-off task and connect to it, by ``model/exec_frames.py``."""
+    row = lookup.workload(context, ref)
+    if not row.spec.one_off or row.created_by != context.actor:
+        hint = f"stratoswarm exec {row.spec.name} -- COMMAND"
+        raise invalid_request(f"{row.spec.name} is no one-off task of yours", hint)
+    record = running(context, row, None)
+    await _record_entry(context, record, row.spec.name, next(iter(row.spec.command), "its own command"))
+    rows, columns = request.terminal or (0, 0)
+    target = CommandTarget(record.assignment_id, (), (rows, columns) if row.spec.one_off.terminal else None)
     return Upgrade(context.services.members.open_stream(record.node_uid, target), ends_with_caller=True)
 
 

@@ -31,6 +31,11 @@ async def submit(context: Context, request: SubmitRequest) -> WorkloadView:
     """Create a workload."""
     workload_id = secrets.token_hex(8)
     spec = await submitted_spec(context, request, workload_id)
+    return await create(context, workload_id, spec, context.intent(request, secret=bool(all_env(spec))))
+
+
+async def create(context: Context, workload_id: str, spec: WorkloadSpec, intent: str) -> WorkloadView:
+    """Store a workload that has passed its checks, if the cluster has its files."""
     await refuse_missing(context, [spec])
     asked = (await sealer_for(context.services, [spec])).asked(workload_id, spec)
     result = await context.writer.apply(
@@ -38,7 +43,7 @@ async def submit(context: Context, request: SubmitRequest) -> WorkloadView:
             at_ms=context.now_ms(),
             actor=context.actor,
             key=context.key,
-            intent=context.intent(request, secret=bool(all_env(spec))),
+            intent=intent,
             workload_id=workload_id,
             spec=asked.spec,
             env=asked.env,
@@ -83,30 +88,17 @@ async def run_again(context: Context, row: WorkloadRecord) -> WorkloadView:
         SwarmletError: ``SWL-608`` while a workload of its name has not ended; as a submission otherwise.
     """
     services = context.services
+    if row.spec.one_off:
+        hint = f"stratoswarm run --like {row.spec.one_off.of} -- COMMAND"
+        raise invalid_request(f"{row.spec.name} ran for one client, who has gone", hint)
     (allowed,) = await permitted(context, [services.cluster.whole_spec(row.workload_id)], is_repeated=True)
     spec = await with_secrets(context.reader, allowed)
     services.publishing.refuse_taken([spec])
-    await refuse_missing(context, [spec])
-    asked = (await sealer_for(services, [spec])).asked(secrets.token_hex(8), spec)
-    command = SubmitWorkload(
-        at_ms=services.clock.wall_ms(),
-        actor=context.actor,
-        key=context.key,
-        intent=f"again:{spec.name}",
-        workload_id=asked.workload_id,
-        spec=asked.spec,
-        env=asked.env,
-    )
     try:
-        result = await context.writer.apply(command)
+        return await create(context, secrets.token_hex(8), spec, f"again:{spec.name}")
     except SwarmletError as refusal:
         if refusal.code != Code.NAME_TAKEN:
             raise
         name = shown_name(services.cluster, spec)
         detail = f"{name} has not ended, and two runs never go on at a time"
         raise invalid_request(detail, f"stratoswarm logs -f {name}") from None
-    # A repeated request returns the workload of the first one.
-    new = services.cluster.workloads.get(result.workloads[0])
-    if new is None:
-        raise error(Code.WORKLOAD_NOT_FOUND, name=result.workloads[0])
-    return show_workload(context, new)

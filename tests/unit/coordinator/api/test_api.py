@@ -253,6 +253,8 @@ NEEDED = {
     ("GET", "/v1/workloads/{ref}/usage"): Role.VIEWER,
     ("POST", "/v1/workloads/{ref}/exec"): Role.OPERATOR,
     ("POST", "/v1/workloads/{ref}/files"): Role.OPERATOR,
+    ("POST", "/v1/workloads/{ref}/one-off"): Role.OPERATOR,
+    ("POST", "/v1/workloads/{ref}/attach"): Role.OPERATOR,
     ("GET", "/v1/content/{digest}"): Role.VIEWER,
     ("PUT", "/v1/content/{digest}"): Role.OPERATOR,
     ("GET", "/v1/images"): Role.VIEWER,
@@ -299,6 +301,8 @@ INSIDE = {
     ("GET", "/v1/workloads/{ref}/port"),
     ("POST", "/v1/workloads/{ref}/exec"),
     ("POST", "/v1/workloads/{ref}/files"),
+    ("POST", "/v1/workloads/{ref}/one-off"),
+    ("POST", "/v1/workloads/{ref}/attach"),
 }
 
 

@@ -28,7 +28,8 @@ from tests.unit.coordinator.control.access.test_scopes import WORD, Lab, lab
 PLAIN = {
     "WorkloadSpec": """kind command env replicas resources restart on_partition node_type stop_grace_s mode
         priority parallel retries deadline_s port user scratch stop_signal files health update ports pushed
-        packages logs secrets volumes schedule isolation container folders backup pull pulled before""",
+        packages logs secrets volumes schedule isolation container folders backup pull pulled before
+        one_off""",
     "Resources": "cpu memory_mb gpus",
     "File": "path size executable unpack most_bytes most_files",
     "HealthCheck": "http tcp command port every_s timeout_s retries start_s restart grpc service ready",
@@ -67,8 +68,11 @@ PLAIN = {
     "EnterRequest": "api endpoints",
     "EventRequest": "text",
     "ExecRequest": "command terminal replica",
+    "OneOffRequest": "command entrypoint env user terminal no_deps",
+    "AttachRequest": "terminal",
+    "OneOff": "of app together terminal",
     "FilesRequest": "path into replica",
-    "DeployRequest": "workloads prune dry_run pull every timezone found compose",
+    "DeployRequest": "workloads prune dry_run pull every timezone found compose idle",
     "Finding": "digest is_new before",
     "ObjectsRequest": "deployment together spread without",
     "ScaleRequest": "replicas",

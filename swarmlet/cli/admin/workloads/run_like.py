@@ -1,0 +1,41 @@
+"""``stratoswarm run --like``: runs one command as a service would run, with this input and terminal."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from typing import Final
+
+from swarmlet.cli.admin.workloads.exec_command import converse, terminal_size
+from swarmlet.cli.admin.workloads.run_request import environment_of
+from swarmlet.cli.render import Renderer
+from swarmlet.client import one_offs
+from swarmlet.client.api import Api
+from swarmlet.errors import usage_error
+from swarmlet.model.requests import AttachRequest, OneOffRequest
+
+#: The options of ``run`` that go with ``--like``, by their ``dest``.
+_TAKEN: Final = frozenset({
+    "attach", "container.entrypoint", "env", "env_file", "image", "like", "no_deps", "no_tty", "user", "wait",
+})  # fmt: skip
+
+
+def run_like(args: argparse.Namespace, api: Api, render: Renderer, options: list[argparse.Action]) -> int:
+    """Run the command and return its exit code; ``options`` are those of ``run``."""
+    for option in options:
+        if option.dest not in _TAKEN and getattr(args, option.dest) != option.default:
+            detail = f"{option.option_strings[0]} does not go with --like, which takes that from the service"
+            raise usage_error(detail, "leave it out; --env, --env-file, --user and --entrypoint work")
+    has_terminal = sys.stdin.isatty() and sys.stdout.isatty() and not args.no_tty
+    request = OneOffRequest(
+        command=(*filter(None, [args.image]), *args.rest),
+        entrypoint=tuple(getattr(args, "container.entrypoint") or ()),
+        env=environment_of(args, render.warn),
+        user=args.user,
+        terminal=has_terminal,
+        no_deps=args.no_deps,
+    )
+    with one_offs.created(api, args.like, request, render) as item:
+        size = terminal_size() if has_terminal else None
+        joined = api.workloads.attach(item.workload_id, AttachRequest(terminal=size))
+        return converse(joined, item.name, api, render, tty=has_terminal, interactive=True)

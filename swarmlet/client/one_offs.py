@@ -1,0 +1,112 @@
+"""Runs one command as a service would run, also before the service's first start."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from msgspec.structs import replace
+
+from swarmlet.client import wait
+from swarmlet.client.api import Api
+from swarmlet.client.deploy import plan as deploying
+from swarmlet.client.deploy.options import DeployOptions
+from swarmlet.client.polling import wait_until
+from swarmlet.client.reporter import Reporter
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.deployment_view import Change
+from swarmlet.model.names import few, to_node_name
+from swarmlet.model.requests import OneOffRequest
+from swarmlet.model.views import WorkloadState, WorkloadView
+from swarmlet.model.workload_requests import SubmitRequest
+
+
+@contextlib.contextmanager
+def created(api: Api, ref: str, request: OneOffRequest, reporter: Reporter) -> Iterator[WorkloadView]:
+    """Yield a task whose container waits for a client, and stop it if the block fails.
+
+    Raises:
+        SwarmletError: There is no such service, no node takes the task, or its container cannot be created.
+    """
+    item = api.workloads.one_off(_deployed(api, ref, reporter, no_deps=request.no_deps), request)
+    try:
+        yield _until_created(api, item, reporter)
+    except BaseException:
+        with contextlib.suppress(SwarmletError):
+            api.workloads.stop(item.workload_id)
+        raise
+
+
+def _until_created(api: Api, item: WorkloadView, reporter: Reporter) -> WorkloadView:
+    said = {""}
+
+    def look() -> WorkloadView:
+        now = api.workloads.get(item.workload_id)
+        if now.state is WorkloadState.STARTING and now.reason not in said:
+            said.add(now.reason)
+            reporter.say(f"{now.name}: {now.reason}")
+        return now
+
+    item = wait_until(
+        look,
+        lambda now: now.state is not WorkloadState.STARTING,
+        timeout_s=None,
+        late=partial(wait.late, 0),
+        say=reporter.say,
+    )
+    if item.state is WorkloadState.PENDING:
+        raise error(Code.NONE_RUNS, workload=item.name, detail=f"no node takes it: {item.reason}")
+    if item.state is not WorkloadState.RUNNING:
+        raise wait.not_started(item) or error(Code.NONE_RUNS, workload=item.name, detail=item.reason)
+    return item
+
+
+def _deployed(api: Api, ref: str, reporter: Reporter, *, no_deps: bool) -> str:
+    """Return the name of a service; deploy the Compose file of this folder first if it has not started that.
+
+    Only what the service depends on gets replicas.
+    """
+    item = _found(api, ref)
+    if item is not None and item.wanted and item.state is not WorkloadState.STOPPED:
+        return item.workload_id
+    try:
+        plan = deploying.plan(api, (), DeployOptions(), reporter)
+    except SwarmletError as failure:
+        if failure.code != Code.USAGE:  # else there is no such file
+            raise
+        return ref
+    request, (app, _, name) = plan.requests[0], ref.rpartition("/")
+    service = next((one for one in request.workloads if one.name == to_node_name(name)), None)
+    if service is None or app not in {"", request.app}:
+        return ref
+    needed = set() if no_deps else _needed_by(service, request.workloads)
+    idle = tuple(one.name or "" for one in request.workloads if one.name not in needed)
+    plan = dataclasses.replace(plan, requests=(replace(request, idle=idle),))
+    starts = f"starts only {few(sorted(needed), 5)}" if needed else "starts nothing"
+    reporter.say(f"deploys {request.app} and {starts};  stratoswarm deploy  starts the rest")
+    changes = (one for one in deploying.apply(plan).items if one.change is not Change.UNCHANGED)
+    deploying.until_running(plan, (one for one in changes if one.name.rpartition("/")[2] in needed))
+    return f"{request.app}/{service.name}"
+
+
+def _found(api: Api, ref: str) -> WorkloadView | None:
+    try:
+        return api.workloads.get(ref)
+    except SwarmletError as failure:
+        if failure.code != Code.WORKLOAD_NOT_FOUND:
+            raise
+        return None
+
+
+def _needed_by(service: SubmitRequest, workloads: Sequence[SubmitRequest]) -> set[str]:
+    """Return the names of the workloads that a service depends on, also by way of others."""
+    by_name = {name: one for one in workloads if one.together for name in one.together.names}
+    needed, left = set[str](), [service]
+    while left:
+        together = left.pop().together
+        others = (by_name[name] for name in (together.after if together else ()) if name in by_name)
+        left += (new := [one for one in others if one.name not in needed])
+        needed.update(one.name or "" for one in new)
+    return needed

@@ -1,0 +1,122 @@
+"""Creates a task that runs one command with the image, variables, volumes and network of a service.
+
+It is no member of the service's application, so no deployment, backup or move meets it.
+"""
+
+from __future__ import annotations
+
+import secrets
+from typing import Final
+
+import msgspec
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.access.name_checks import permitted
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.deployments.applications import pool_of
+from swarmlet.coordinator.control.secrets import with_secrets
+from swarmlet.coordinator.control.workloads.submissions import create
+from swarmlet.coordinator.scheduling.colocation import best_place, current_seat, members_of
+from swarmlet.coordinator.sealing.copied_values import FORM
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.errors import invalid_request
+from swarmlet.model.assignment_size import fits
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.requests import OneOffRequest
+from swarmlet.model.spec import Condition, ContainerOptions, Mode, Together
+from swarmlet.model.update_policy import UpdatePolicy
+from swarmlet.model.views import WorkloadView
+from swarmlet.model.workload import (
+    ONE_OFF_COMMAND,
+    Assignment,
+    OneOff,
+    OnPartition,
+    Resources,
+    RestartPolicy,
+    WorkloadSpec,
+    for_node,
+)
+
+#: What makes a service of a workload, and what a single run has in its place.
+_SINGLE_RUN: Final = {
+    "mode": Mode.BATCH, "replicas": 1, "restart": RestartPolicy.NEVER, "retries": 0, "parallel": None,
+    "deadline_s": None, "schedule": None, "on_partition": OnPartition.KEEP, "update": UpdatePolicy(),
+    "port": None, "ports": (), "health": None, "logs": None, "backup": UNSET, "before": UNSET, "pull": UNSET,
+    "app": "", "service": UNSET, "together": UNSET,
+}  # fmt: skip
+
+
+async def submit(context: Context, ref: str, request: OneOffRequest) -> WorkloadView:
+    """Create the task; its container starts when the sender attaches to it.
+
+    Raises:
+        SwarmletError: ``SWL-608``: the workload is no container, its data moves, or the task is too large.
+    """
+    row, cluster = lookup.workload(context, ref), context.services.cluster
+    name, workload_id = shown_name(cluster, row.spec), secrets.token_hex(8)
+    if not row.spec.kind.needs_engine or row.spec.one_off:
+        raise invalid_request(f"{name} is no service in a container", f"stratoswarm exec {name} -- COMMAND")
+    if hold := cluster.whole.holds.get(row.workload_id):
+        raise invalid_request(f"{name} is held: {hold}", "try again after that")
+    (service,) = await permitted(context, [cluster.whole_spec(row.workload_id)], is_repeated=True)
+    spec = replace(
+        _as_asked(await with_secrets(context.reader, service), request),
+        **_SINGLE_RUN,
+        name=f"{service.name[:50]}-run-{workload_id[:6]}",
+        constraints=(*service.constraints, *_node_constraint(cluster, row)),
+        resources=Resources(gpus=service.resources.gpus),  # the service has taken the room of its limits
+        pulled=service.pulled and replace(service.pulled, every="", since_ms=0),
+        one_off=OneOff(service.name, service.app, _place(cluster, row, request), request.terminal),
+    )
+    if not fits(Assignment(workload_id * 2, workload_id, 0, 1, for_node(spec))):
+        raise invalid_request(f"the command is too long beside the variables of {name}", "pipe it into  sh")
+    if context.services.group is not None:
+        await context.services.group.prepare(FORM, ())  # an older coordinator would start it unattached
+    return await create(context, workload_id, spec, context.intent(request, secret=True))
+
+
+def _as_asked(service: WorkloadSpec, request: OneOffRequest) -> WorkloadSpec:
+    """Return a service with what a request replaces; the arguments are sealed with the variables."""
+    options = service.container or ContainerOptions()
+    command = request.command if request.command or request.entrypoint else service.command
+    inherited = {
+        name: secret for name, secret in (service.secret_env or {}).items() if name not in request.env
+    }
+    return replace(
+        service,
+        command=command[:1],
+        env={**service.env, **request.env, ONE_OFF_COMMAND: msgspec.json.encode(command).decode()},
+        secret_env=inherited or UNSET,
+        user=request.user or service.user,
+        container=replace(options, entrypoint=request.entrypoint or options.entrypoint, numbered=False),
+    )
+
+
+def _place(cluster: ClusterState, row: WorkloadRecord, request: OneOffRequest) -> Together | None:
+    """Return a place without a name in the application of a service, after the services that it needs."""
+    together = row.spec.together
+    if not together:
+        return None
+    needed = () if request.no_deps else Dependencies(cluster, row.spec.app).through_tasks(row)
+    after: dict[str, Condition] = {
+        name: condition
+        for name, condition, other in needed
+        if condition is not Condition.SUCCEEDED and other.wanted and not is_over(cluster, other)
+    }
+    return Together(after=after, network_of=together.network_of or together.sidecar_of)
+
+
+def _node_constraint(cluster: ClusterState, row: WorkloadRecord) -> tuple[str, ...]:
+    """Return the constraint for the node that has the application of a service, or would get it."""
+    if not row.spec.together:
+        return ()
+    members = list(members_of(cluster, row.spec.app)) or [row]
+    seat = current_seat(cluster, row.spec.app, members)
+    node = (seat and seat.node) or best_place(
+        cluster, pool_of(cluster), [(one.spec, 1) for one in members]
+    ).pick
+    return (f"name=={node.name}",) if node else ()
