@@ -5,7 +5,7 @@ VENV := .venv/bin
 export PYTHON
 
 .DEFAULT_GOAL := all
-.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-today proof-packages proof-life proof-ports proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
+.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-life proof-ports proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
 
 all: lint test ## Everything CI runs: lint, then all tests
 
@@ -58,6 +58,9 @@ storm-coordinators: setup ## Cut, end and restore coordinators, fill their disks
 
 proof-programs: setup ## Deploy databases and web servers from Compose files, and look for their data after all that may happen (root)
 	PROOF_PROGRAMS=1 $(VENV)/python -m pytest -q -s tests/integration/test_real_programs.py
+
+proof-compose: setup ## Deploy published Compose files with stand-in images, and count those that work (root) CASES=DIR [ONLY=name]
+	PROOF_COMPOSE='$(or $(CASES),$(error name a folder of projects: CASES=DIR))' scripts/engines.sh $(VENV)/python -m pytest -q -s --tb=line tests/integration/test_public_compose.py -k '$(ONLY)'
 
 proof-boot: setup ## Install nodes and clusters in virtual machines with systemd, OpenRC and cron, and cut their power (root)
 	PROOF_BOOT=1 $(VENV)/python -m pytest -q -s tests/integration/test_at_boot.py

@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import command_list
+import compose_table
 import deploy_schema
 import manifest_tables
 
@@ -109,6 +110,7 @@ DOCUMENTS = {
     "docs/adr/README.md": decisions,
     "docs/api.md": api,
     "docs/commands.md": command_list.page,
+    "docs/compose.md": lambda: compose_table.page((ROOT / "docs/compose.md").read_text()),
     "docs/deploy.schema.json": lambda: deploy_schema.text((ROOT / "docs/deploying.md").read_text()),
     "docs/errors.md": errors,
     "docs/kubectl.md": lambda: manifest_tables.page((ROOT / "docs/kubectl.md").read_text()),

@@ -17,12 +17,15 @@ _EXPORT: Final = re.compile(r"\A(?:export\s+|\$env:|set\s+)", re.IGNORECASE)
 #: A name that may stand without a value.
 NAME: Final = r"[A-Za-z_][A-Za-z0-9_.-]*"
 #: Escaped characters between straight double marks.
+_WITH_COLON: Final = rf"\s*+{NAME}:(\s|[^=]*\Z)"
 _ESCAPED: Final = re.compile(r"""\\([nrt"\\$])""")
 _MEANT: Final = {"n": "\n", "r": "\r", "t": "\t"}
 
 
-def variables_of(text: str, environment: Mapping[str, str]) -> dict[str, str]:
+def variables_of(text: str, environment: Mapping[str, str], *, of_compose: bool = False) -> dict[str, str]:
     """Return the variables in a file, one ``NAME=VALUE`` a line; the last of several with one name counts.
+
+    A file ``of_compose`` may have ``NAME: VALUE`` too.
 
     Raises:
         UnclearError: A line has another form, or is ambiguous.
@@ -32,7 +35,7 @@ def variables_of(text: str, environment: Mapping[str, str]) -> dict[str, str]:
     for number, line in lines:
         if not trimmed(line) or trimmed(line).startswith("#"):
             continue
-        name, equals, value = line.partition("=")
+        name, equals, value = line.partition(":" if of_compose and re.match(_WITH_COLON, line) else "=")
         alone = _EXPORT.sub("", uncommented(line))
         name = unbent(_EXPORT.sub("", trimmed(name)))
         if re.fullmatch(NAME, alone):

@@ -383,8 +383,7 @@ def _mode(request: SubmitRequest) -> Iterator[FieldFault]:
                 f"{name} is for tasks that end, and a {mode} goes on",
                 f"leave {name} out, or mode: batch",
             )
-    ends_well = mode is Mode.SERVICE and request.restart is RestartPolicy.ON_FAILURE
-    if mode not in _TASKS and request.restart not in {None, RestartPolicy.ALWAYS} and not ends_well:
+    if mode not in {*_TASKS, Mode.SERVICE} and request.restart not in {None, RestartPolicy.ALWAYS}:
         yield FieldFault(
             "restart",
             f"restart is {request.restart}, and a {mode} is always started again",

@@ -50,11 +50,12 @@ _TOKEN: Final = re.compile(
 _MOST_TOKENS: Final = 5 * MOST_VALUES
 _TOO_DEEP: Final = f"it is nested too deep: a file may have {MOST_DEPTH} levels"
 _STRAY: Final = "this line does not belong to what is above it: look at the spaces before it"
+SEVERAL_DOCUMENTS: Final = "there are several documents (---): deploy each from a file of its own"
 #: What the reader of YAML says, and what helps whoever wrote the file.
 _HINTS: Final = (
     ("mapping values are not allowed", _STRAY),
     ("could not find expected ':'", "this line has no  NAME: VALUE"),
-    ("another document", "there are several documents (---): deploy each from a file of its own"),
+    ("another document", SEVERAL_DOCUMENTS),
     ("did not find expected <document start>", _STRAY),
     ("did not find expected key", _STRAY),
     ("did not find expected '-'", _STRAY),
@@ -188,6 +189,12 @@ def read_all(data: bytes, name: str, budget: Budget | None = None) -> tuple[list
         values, faults = _Tree((), budget).documents(_json_as_yaml(text) if is_json else _restored(text))
     named = [fault._replace(line=Line(fault.line, name)) for fault in faults]
     return [_in_file(value, name, {}) for value in values if value.content], named
+
+
+def read_documents(data: bytes, tags: Container[str], budget: Budget) -> tuple[list[Value], list[Fault]]:
+    """Return as :func:`read` the documents of YAML that are not empty."""
+    values, faults = _Tree(tags, budget).documents(_restored(_decoded(data)))
+    return [value for value in values if value.content], faults
 
 
 @contextlib.contextmanager
@@ -347,6 +354,7 @@ class _Tree:
                 line, path, [self._value(item, _line(item), join(path, number)) for number, item in items]
             )
         quoted = isinstance(node, ScalarNode) and node.style in {"'", '"', "|", ">"}
+        quoted |= _has_text_tag(node)
         return Value(line, path, None if node.value in _NULLS and not quoted else node.value, quoted)
 
     def _map(self, node: MappingNode, path: str) -> dict[str, Value]:
@@ -511,6 +519,12 @@ def scalars(text: str) -> Iterator[pasted_text.Scalar]:
                 start, end = token.start_mark, token.end_mark
                 lines = range(start.line + 1, end.line + bool(end.column))
                 yield pasted_text.Scalar(token.plain, start.index, end.index, lines)
+
+
+def _has_text_tag(node: Node) -> bool:
+    """Return whether a scalar stands behind ``!!str``."""
+    length = int(node.end_mark.index - node.start_mark.index)
+    return node.tag == "tag:yaml.org,2002:str" and length == len(f"!!str {node.value}")
 
 
 def _line(node: Node) -> int:

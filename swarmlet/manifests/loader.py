@@ -13,12 +13,10 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.errors import usage_error
-from swarmlet.manifests import document
 from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.bundle import Bundle, Droppable, Format
 from swarmlet.manifests.compose import to_deploy_file
-from swarmlet.manifests.compose.merge import TAGS
-from swarmlet.manifests.compose.project import Project
+from swarmlet.manifests.compose.project import Project, read_first
 from swarmlet.manifests.deploy_file import scripts, sources
 from swarmlet.manifests.deploy_file.workloads import count_workloads, parse_workloads
 from swarmlet.manifests.document import Fault, FaultyError, Value
@@ -65,7 +63,7 @@ def _from_first_file(
         raise usage_error(f"--{option} is for manifests of Kubernetes, and none is named", "leave it out")
     path, budget = files.paths[0], Budget()
     name = files.shown(path)
-    root, faults = _read(files.contents[path], "" if path == "-" else path, budget)
+    root, faults = read_first(files.contents[path], "" if path == "-" else path, budget)
     if to_deploy_file.is_compose(root):
         project = Project(files, (root, faults), budget, environment, facts, adopts=options.adopt)
         return _from_compose(project, files, options)
@@ -80,12 +78,6 @@ def _from_first_file(
         detail = f"--prune ends what belongs to the same app, and {name} names none"
         raise usage_error(detail, "write  app: NAME  at the top of the file")
     return bundle
-
-
-def _read(data: bytes, name: str, budget: Budget) -> tuple[Value, list[Fault]]:
-    """Return what a deploy file or a Compose file holds, and its faults; only Compose has tags."""
-    root, faults = document.read(data, name, budget=budget)
-    return document.read(data, name, TAGS) if faults and to_deploy_file.is_compose(root) else (root, faults)
 
 
 def _from_deploy_file(root: Value, faults: list[Fault], folder: Folder, *, prune: bool) -> Bundle:
@@ -107,7 +99,14 @@ def _from_compose(project: Project, files: Files, options: LoadOptions) -> Bundl
     name = files.shown(files.paths[0])
     return bundle._replace(
         format=Format.COMPOSE,
-        requests=(replace(bundle.requests[0], app_volumes=converted.volumes or UNSET, compose=placing),),
+        requests=(
+            replace(
+                bundle.requests[0],
+                app_volumes=converted.volumes or UNSET,
+                compose=placing,
+                unquoted=dict(converted.unquoted) or UNSET,
+            ),
+        ),
         secrets=secrets,
         builds=converted.builds,
         warnings=[f"{notice.place(name)} {notice.text}" for notice in to_deploy_file.grouped(converted.lost)],

@@ -16,7 +16,7 @@ from swarmlet.manifests.budget import MOST_DEPTH, Budget, TooLargeError
 _SIGN: Final = re.compile(r"\$(?:(\$)|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(:?[-?+]|\}))", re.ASCII)
 _BRACE: Final = re.compile(r"\$\{|\}")
 #: The name of a value that single marks keep as it is.
-_LITERAL: Final = re.compile(r"^[^\S\n]*+(?:export\s+)?([\w.-]+)\s*=\s*'", re.MULTILINE)
+_LITERAL: Final = re.compile(r"^[^\S\n]*+(?:export\s+)?([\w.-]+)\s*[=:]\s*'", re.MULTILINE)
 
 
 class NotSetError(ValueError):
@@ -114,7 +114,7 @@ def variables_in(
     variables: dict[str, str] = {}
     known, budget = ChainMap(dict(context), variables), budget or Budget()
     literal = set(_LITERAL.findall(text))
-    for name, value in variables_of(text, context).items():
+    for name, value in variables_of(text, context, of_compose=True).items():
         try:
             is_literal = name in literal or value == context.get(name)
             variables[name] = value if is_literal else filled(value, known, unset, budget)

@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.model.spec import ContainerOptions, Isolation, Mode, Network, is_root
-from swarmlet.model.workload import Kind, WorkloadSpec, host_ports
+from swarmlet.model.spec import SAFE_SYSCTLS, ContainerOptions, Isolation, Mode, Network, is_root
+from swarmlet.model.workload import Kind, WorkloadSpec, host_ports, stays_failed
 
 
 class Feature(NamedTuple):
@@ -81,6 +81,9 @@ TOGETHER: Final = "together"
 #: Keeps the order of an application at every start and stop (``Assignment.order``).
 ORDER: Final = "order"
 
+#: Heeds ``cap_drop``, ``soft_ulimits`` and ``no_entrypoint``, and has services with ``restart: never``.
+EXACT_STARTS: Final = "exact-starts"
+
 #: Stores volumes, and reports them.
 VOLUMES: Final = "volumes"
 
@@ -132,11 +135,16 @@ def _starts_otherwise(spec: WorkloadSpec) -> bool:
     return replace(spec.container, init=None, read_only=False, pids=None, stdin=False) != ContainerOptions()
 
 
+def _starts_exactly(spec: WorkloadSpec) -> bool:
+    options = spec.container or ContainerOptions()
+    return bool(options.cap_drop or options.soft_ulimits or options.no_entrypoint) or stays_failed(spec)
+
+
 def network_rights(spec: WorkloadSpec) -> tuple[str, ...]:
     """Return the capabilities of a node that a workload needs for its network (``tokens/claims.py``)."""
     rights = ("host-network",) if spec.network is Network.HOST else ()
     options = spec.container or ContainerOptions()
-    return (*rights, "net-admin") if options.net_admin or options.sysctls else rights
+    return (*rights, "net-admin") if options.net_admin or options.sysctls.keys() - SAFE_SYSCTLS else rights
 
 
 def begins_as_root(spec: WorkloadSpec) -> bool:
@@ -221,6 +229,9 @@ FEATURES: tuple[Feature, ...] = (
         "pids",
         "numbers of processes by choice for containers",
         _limits_processes,
+    ),
+    Feature(
+        EXACT_STARTS, "cap_drop, soft_ulimits, no_entrypoint or services that stay failed", _starts_exactly
     ),
     Feature("numbered", "host names with the number of a replica", _numbers_hosts),
     Feature("never-root", "way to keep a container from beginning as root", _refuses_root),

@@ -157,7 +157,8 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     they keep their data when the workloads that mount them are renamed or removed.
 
     ``compose`` says that the workloads come from a Compose file. What an earlier release made of the same
-    file then counts as unchanged, and old agents get what they know.
+    file then counts as unchanged, and old agents get what they know. ``unquoted`` names, by workload, the
+    variables that the file has as numbers or truth values: new ones get Compose's spelling.
 
     The workloads that ``idle`` names get no replicas; those that have some already stay as they are.
     """
@@ -173,6 +174,13 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     found: Annotated[tuple[Finding, ...], limits(max_length=6400)] | UnsetType = UNSET
     app_volumes: Annotated[tuple[Called, ...], limits(max_length=6400)] | UnsetType = UNSET
     compose: Placing | UnsetType = UNSET
+    unquoted: (
+        Annotated[
+            dict[Name, Annotated[tuple[Variable, ...], limits(max_length=2000)]],
+            limits(max_length=MOST_WORKLOADS),
+        ]
+        | UnsetType
+    ) = UNSET
     idle: Annotated[tuple[Name, ...], limits(max_length=MOST_WORKLOADS)] | UnsetType = UNSET
 
 

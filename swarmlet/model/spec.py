@@ -2,6 +2,7 @@
 
 # Annotations stay values here, not texts: programs would compile each text when they first decode a workload.
 import enum
+import re
 from collections.abc import Iterable
 from functools import partial
 from typing import Annotated, Any, Final
@@ -345,6 +346,25 @@ ROOT_CAPABILITIES: Final = (
     "CHOWN", "DAC_OVERRIDE", "FOWNER", "SETUID", "SETGID", "KILL", "NET_BIND_SERVICE", "SYS_CHROOT",
     "SETFCAP",
 )  # fmt: skip
+#: Settings of a container's own network that concern nobody else, and so need no permission.
+SAFE_SYSCTLS: Final = frozenset({
+    "net.core.somaxconn", "net.ipv4.ip_local_port_range", "net.ipv4.ip_unprivileged_port_start",
+    "net.ipv4.ping_group_range", "net.ipv4.tcp_fin_timeout", "net.ipv4.tcp_keepalive_intvl",
+    "net.ipv4.tcp_keepalive_probes", "net.ipv4.tcp_keepalive_time", "net.ipv4.tcp_syncookies",
+})  # fmt: skip
+_DROPPABLE: Final = ("ALL", *ROOT_CAPABILITIES, *NETWORK_CAPABILITIES)
+
+
+def capability_name(written: str) -> str:
+    """Return ``CHOWN`` for ``cap_chown``."""
+    return written.upper().removeprefix("CAP_")
+
+
+def dropped_capabilities(drop: Iterable[str], add: Iterable[str]) -> tuple[str, ...]:
+    """Return the ``cap_drop`` for the two lists of Compose or Kubernetes: what is added stays."""
+    dropped, added = set(map(capability_name, drop)), set(map(capability_name, add))
+    granted = ROOT_CAPABILITIES + (() if added.isdisjoint(NETWORK_CAPABILITIES) else NETWORK_CAPABILITIES)
+    return tuple(name for name in granted if dropped & {name, "ALL"} and name not in added)
 
 
 #: The most processes and threads that Linux can have.
@@ -367,6 +387,11 @@ class Ulimit(enum.StrEnum):
     NPROC = "nproc"
     STACK = "stack"
 
+
+Ulimits = Annotated[
+    dict[Ulimit, Annotated[int, limits(ge=-1, le=2**53, takes="a whole number, and -1 for no limit")]],
+    limits(max_length=len(Ulimit)),
+]
 
 #: The bytes of a scratch directory in memory.
 TMP_BYTES: Final = 64 * 1024 * 1024
@@ -395,6 +420,9 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         pids: The most processes and threads, if a fixed number does not suit it.
         scratch_mb: The most megabytes in each scratch directory in memory; in all, if steps put them on disk.
         stdin: Whether its standard input stays open, so that a shell or a console waits instead of ending.
+        cap_drop: Capabilities that it does without, also as root; ``ALL`` leaves it none.
+        soft_ulimits: Lower values of ``ulimits`` with which processes begin.
+        no_entrypoint: Whether its command runs without the image's entrypoint.
     """
 
     entrypoint: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
@@ -426,15 +454,36 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         ],
         limits(max_length=32),
     ] = msgspec.field(default_factory=dict)
-    ulimits: Annotated[
-        dict[Ulimit, Annotated[int, limits(ge=-1, le=2**53, takes="a whole number, and -1 for no limit")]],
-        limits(max_length=len(Ulimit)),
-    ] = msgspec.field(default_factory=dict)
+    ulimits: Ulimits = msgspec.field(default_factory=dict)
     pids: Annotated[int | None, limits(ge=1, le=MOST_PIDS)] = None
     scratch_mb: Annotated[
         int | None, limits(ge=1, le=64_000_000, takes="1 to 64000000 megabytes (1m to 64000g)")
     ] = None
     stdin: bool = False
+    cap_drop: Annotated[
+        tuple[
+            Annotated[
+                str, limits(pattern=rf"\A({'|'.join(_DROPPABLE)})\Z", takes=f"one of {', '.join(_DROPPABLE)}")
+            ],
+            ...,
+        ],
+        limits(max_length=len(_DROPPABLE)),
+    ] = ()
+    soft_ulimits: Ulimits = msgspec.field(default_factory=dict)
+    no_entrypoint: bool = False
+
+
+def as_hashed(packed: bytes) -> bytes:
+    """Return MessagePack with each ``container`` in the bytes of ``32b09f17``, on which hashes depend.
+
+    msgspec gives a structure of more than 15 fields a longer header, also when it leaves them out.
+    """
+    short = re.sub(rb"(\xa9container)\xde\0([\0-\x0f])", lambda at: at[1] + bytes([0x80 | at[2][0]]), packed)
+    try:
+        is_same = short == packed or msgspec.msgpack.decode(short) == msgspec.msgpack.decode(packed)
+    except msgspec.DecodeError:  # the bytes were part of a binary value
+        is_same = False
+    return short if is_same else packed
 
 
 class Step(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -59,7 +59,9 @@ def _as_container(spec: WorkloadSpec, step: Step) -> WorkloadSpec:
     if step.image is not None:
         spec = replace(spec, image=step.image, pushed=step.pushed, user=None, stop_signal=None)
         options = replace(options, directory=None, never_root=False)
-    options = replace(options, never_root=options.never_root or step.never_root, stdin=False)
+    options = replace(
+        options, never_root=options.never_root or step.never_root, stdin=False, no_entrypoint=False
+    )
     return replace(
         spec,
         user=step.user or spec.user,

@@ -54,6 +54,8 @@ MOST_VOLUMES: Final = 32
 LEAST_CONTAINER_MB: Final = 7
 #: Shared by all workloads without ports of their own.
 NO_PORTS: Final[frozenset[int]] = frozenset()
+#: The most ports of a workload.
+MOST_PORTS: Final = 256
 
 
 class Kind(enum.StrEnum):
@@ -222,7 +224,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     files: Annotated[tuple[File, ...], limits(max_length=256, flag="--file")] = ()
     health: HealthCheck | None = None
     update: Any = None
-    ports: Annotated[tuple[Port, ...], limits(max_length=64, flag="--publish")] = ()
+    ports: Annotated[tuple[Port, ...], limits(max_length=MOST_PORTS, flag="--publish")] = ()
     pushed: Annotated[Pushed | None, SET_BY_COORDINATOR] = None
     packages: Any = ()
     logs: LogsPolicy | None = None
@@ -360,7 +362,7 @@ def _depends_on_mode(spec: WorkloadSpec) -> bool:
     """Return whether a node treats replicas by the mode of their workload."""
     if spec.mode is Mode.DAEMON:  # has one replica on a node, whose number its volumes do not depend on
         return spec.keeps_volumes
-    return spec.mode is Mode.SERVICE and spec.restart is RestartPolicy.ON_FAILURE
+    return spec.mode is Mode.SERVICE and spec.restart is not RestartPolicy.ALWAYS
 
 
 def host_ports(spec: WorkloadSpec) -> tuple[int, ...]:
@@ -419,6 +421,11 @@ def is_service(spec: WorkloadSpec) -> bool:
     if spec.mode is None:
         return spec.restart is RestartPolicy.ALWAYS and spec.on_partition is not OnPartition.STOP
     return spec.mode is Mode.SERVICE
+
+
+def stays_failed(spec: WorkloadFields) -> bool:
+    """Return whether a workload is a service that starts again after an interruption, but not a failure."""
+    return spec.mode is Mode.SERVICE and spec.restart is RestartPolicy.NEVER
 
 
 def ends_by_itself(spec: WorkloadSpec) -> bool:

@@ -30,7 +30,7 @@ from swarmlet.model.cron import run_name
 from swarmlet.model.log_lines import beginning_of
 from swarmlet.model.spec import CHECK_PENDING, File, HealthCheck
 from swarmlet.model.steps import spec_of_step, steps_of
-from swarmlet.model.workload import Assignment, RestartPolicy, WorkloadSpec, ends_by_itself
+from swarmlet.model.workload import Assignment, RestartPolicy, WorkloadSpec, ends_by_itself, stays_failed
 from swarmlet.workloads.driver_protocol import PASSING, WAITING, Job, NotYetError, Run, Settings
 from swarmlet.workloads.drivers import Drivers
 from swarmlet.workloads.exit_reasons import Exit, describe
@@ -350,7 +350,9 @@ class Runner:
         key = replica.key
         if self._drivers.secrets is None or not await self._drivers.secrets.until_lost(key.assignment_id):
             return
-        if replica.assignment.spec.restart is RestartPolicy.NEVER:
+        if replica.assignment.spec.restart is RestartPolicy.NEVER and not stays_failed(
+            replica.assignment.spec
+        ):
             self._logs.open(key.assignment_id).note(LOST)
         else:
             self._feed(key, ev.GivenUp(attempt, LOST))

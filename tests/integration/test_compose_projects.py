@@ -11,7 +11,7 @@ import docker
 import docker.errors
 import pytest
 
-from tests.fakes.images import built_image
+from tests.fakes.images import built_image, shell_image
 from tests.integration.harness import World, eventually
 from tests.integration.home import Home
 
@@ -180,17 +180,53 @@ def test_an_image_is_for_all_processors_for_which_this_machine_can_build_it(
     folder.mkdir()
     (folder / "compose.yaml").write_text(f"""
 services:
-  both:
+  both: &both
     build:
       dockerfile_inline: |
         FROM scratch
         COPY compose.yaml /{label}
         CMD ["/none"]
       platforms: [linux/amd64, linux/arm64]
+  twin: *both
 """)
     done = world.stratoswarm("deploy", str(folder), "--detach")
     assert done.returncode == 0, done.stderr
-    (image,) = world.view("image", "ls")["items"]
+    image, twin = world.view("image", "ls")["items"]
+    assert (twin["digest"], done.stderr.count("builds "), done.stderr.count("reading ")) == (
+        image["digest"],
+        1,
+        2,
+    )
     assert image["platforms"] == ["linux/amd64", "linux/arm64"], done.stderr
     again = world.stratoswarm("deploy", str(folder), "--detach")
     assert "is in the cluster already" in again.stderr, again.stderr
+
+
+def test_a_service_without_restart_fails_once_and_returns_after_an_interruption(
+    world: World, tmp_path: Path
+) -> None:
+    world.start_coordinator()
+    agent = world.device("pi-1", token=world.token("--allow", "docker"))
+    node = world.wait_state("pi-1", "ready")
+    file = tmp_path / "compose.yaml"
+
+    def deploy(name: str, script: str) -> int:
+        service = f"image: '{image}', command: [sh, -c, '{script}'], stop_grace_period: 0s"
+        file.write_text(f"name: {name}\nservices: {{{name}: {{{service}}}}}")
+        return world.stratoswarm("deploy", str(file)).returncode
+
+    def running() -> list[dict[str, str]]:
+        return engine.containers(filters={"label": f"stratoswarm.node={node['node_uid']}"})
+
+    with shell_image() as image, contextlib.closing(docker.APIClient(version="auto")) as engine:
+        deploy("seed", "echo half; exit 1")
+        eventually(lambda: world.workload("seed")["state"] == "failed", "the seed failing")
+        assert deploy("web", "sleep 600") == 0
+        assert deploy("web", "exit 1") == 1
+        eventually(lambda: ["sleep" in one["Command"] for one in running()] == [True], "the way back")
+        agent.kill()
+        engine.kill(running()[0])
+        world.device("pi-1")
+        eventually(running, "the service returning")
+        assert [one["restarts"] for one in world.workload("seed")["assignments"]] == [0]
+        world.stratoswarm_ok("stop", "--app", "web")

@@ -209,3 +209,29 @@ def test_a_job_of_the_second_release_stays_done_with_either_coordinator(tmp_path
         shop.update_coordinator()
         changes, said = shop.changes("shop", JOB)
         assert (changes, "stays done" in said, "too old" in said) == ({"job": "unchanged"}, True, False)
+
+
+def test_what_the_second_release_deployed_keeps_its_values_and_restarts(tmp_path: Path) -> None:
+    text = f"services: {{db: {{{_SLEEPS}, environment: {{KEY: 010}}}}}}"
+    strict = text.replace("environment", "cap_drop: [ALL], environment")
+    with shell_image() as image, seen_off(World(tmp_path)) as world:
+        world.of_cluster = world.of_devices = programs("32b09f17", tmp_path / "released")
+        shop = Shop(world, image)
+        shop.deploy("shop", strict)
+        world.of_cluster = TODAY
+        for update in (shop.update_coordinator, shop.start_agents):
+            changes, said = shop.changes("shop", strict, "--dry-run")
+            assert changes["db"] in {"unchanged", "adjust"}
+            assert "db runs without cap_drop" in said
+            world.of_devices = TODAY
+            update()
+        eventually(
+            lambda: all(world.wait_state(name, "ready")["version"] != "0.2.0" for name in ("one", "two"))
+        )
+        changes, said = shop.changes("shop", text)
+        assert changes["db"] in {"unchanged", "adjust"}
+        assert ("KEY: still as written" in said, "db: still started again" in said) == (True, True)
+        detail = shop.deploy("shop", strict, "--dry-run")[0]["db"]["detail"]
+        assert detail == "restart on-failure to never, container cap_drop"
+        assert "env KEY" in shop.deploy("shop", text.replace("010", "'8'"), "--dry-run")[0]["db"]["detail"]
+        world.stratoswarm_ok("stop", "--app", "shop")

@@ -9,8 +9,8 @@ from pathlib import Path
 from swarmlet.client.deploy.local_folder import LocalFolder
 from swarmlet.errors import usage_error
 from swarmlet.manifests.budget import Budget, TooLargeError
+from swarmlet.manifests.compose.env_files import read_dotenv
 from swarmlet.manifests.compose.project import NAMES
-from swarmlet.manifests.env_files import read_dotenv
 
 
 def find(name: str | None, environment: Mapping[str, str]) -> tuple[list[str], bool]:

@@ -18,6 +18,7 @@ from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Uploads
 from swarmlet.errors import Code, Exit, SwarmletError
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.exact_starts import losses, with_restarts, without_options
 from swarmlet.model.file_volumes import why_not_kept, with_plain_files, written_files
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
@@ -194,8 +195,24 @@ def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> De
             if any(item.together and item.together.after for item in request.workloads):
                 reporter.warn(_OLD_ORDER)
             known = (replace(item, together=item.together and item.together.for_node()) for item in plain)
-            return replace(request, compose=UNSET, workloads=tuple(known))
+            return _with_old_starts(api, replace(request, compose=UNSET, workloads=tuple(known)), reporter)
     return request
+
+
+def _with_old_starts(api: Api, request: DeployRequest, reporter: Reporter) -> DeployRequest:
+    """Return a request whose services start as ``32b09f17`` can, where all ``sysctls`` need a permission."""
+    workloads = [with_restarts(without_options(item)) for item in request.workloads]
+    has_sysctls = any(item.container and item.container.sysctls for item in workloads)
+    if has_sysctls and not any("net-admin" in node.capabilities for node in api.nodes.list().items):
+        workloads = [
+            replace(item, container=item.container and replace(item.container, sysctls={}))
+            for item in workloads
+        ]
+    for warning in losses(zip(request.workloads, workloads, strict=True)):
+        reporter.warn(warning)
+    if names := sorted({name for names in (request.unquoted or {}).values() for name in names}):
+        reporter.warn(f"{few(names, 5)}: as written with this coordinator, though Compose reads True as true")
+    return replace(request, workloads=tuple(workloads), unquoted=UNSET)
 
 
 def _bring(plan: Plan, request: DeployRequest) -> DeployRequest:

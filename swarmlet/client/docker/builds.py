@@ -25,7 +25,7 @@ from swarmlet.model.digest import sha256_hex
 from swarmlet.model.engines import PLATFORMS
 from swarmlet.model.names import to_node_name
 from swarmlet.model.profile import container_architecture
-from swarmlet.model.requests import DeployRequest
+from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.uploads import ImageView
 from swarmlet.system import portable
 
@@ -112,6 +112,7 @@ def with_images(
     """
     pushed = api.images.list().items
     workloads = []
+    made: dict[tuple[object, ...], ImageView] = {}
     for workload in request.workloads:
         if build := builds.get(workload.name):
             name = "-".join(filter(None, (to_node_name(request.app), workload.name)))
@@ -122,13 +123,20 @@ def with_images(
                 newest = max(earlier.values(), key=lambda image: image.pushed_ms, default=None)
                 image = newest.name if newest else f"{name}:new"
             else:
-                reporter.say(f"builds {name} from {build.context}")
-                builder, ids = _build_for_all(reporter, name, build, folder, _platforms(api))
-                image = f"{name}:{_tag(ids)}"
-                if image in earlier:
-                    reporter.say(f"{image} is in the cluster already")
+                if same := made.get(build.recipe):
+                    image = f"{name}:{same.name.rpartition(':')[2]}"
+                    reporter.say(f"{image} is the same image as {same.name}")
+                    if image not in earlier:
+                        api.images.push(ImageRequest(name=image, digest=same.digest))
                 else:
-                    upload(api, reporter, builder.socket, ids, image)
+                    reporter.say(f"builds {name} from {build.context}")
+                    builder, ids = _build_for_all(reporter, name, build, folder, _platforms(api))
+                    image = f"{name}:{_tag(ids)}"
+                    if image in earlier:
+                        reporter.say(f"{image} is in the cluster already")
+                    made[build.recipe] = earlier.get(image) or upload(
+                        api, reporter, builder.socket, ids, image
+                    )
                 _remove(api, (other for other in earlier.values() if other.name != image))
             workload = replace(workload, image=image)  # noqa: PLW2901 - the same with its image
         workloads.append(workload)

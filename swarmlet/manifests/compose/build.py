@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
@@ -33,6 +34,12 @@ class Build(NamedTuple):
     dockerfile: str = ""
     inline: str = ""
     platforms: tuple[str, ...] = ()
+
+    @property
+    def recipe(self) -> tuple[object, ...]:
+        """What builds that give the same image have in common."""
+        context = posixpath.normpath(self.context)
+        return context, self.options, self.dockerfile or "Dockerfile", self.inline, self.platforms
 
 
 def build_of(value: Value, variables: Mapping[str, str], lose: Callable[[Value], None]) -> Build:

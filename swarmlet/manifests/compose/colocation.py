@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
+from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import parts_of, text_of
@@ -19,7 +20,7 @@ def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:
         return True
     networks = [value for name, value in parts_of(top.get("networks")).items() if name != "default"]
     if len(networks) > 1:
-        lost.append(networks[0].fault("and the other networks are one here: all services reach each other"))
+        lost.append(Difference.ONE_NETWORK.at(networks[0]))
     return False
 
 

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.config.parse import in_units
 from swarmlet.manifests.budget import Budget
+from swarmlet.manifests.compose.differences import Difference, unkept
 from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.short_forms import DOCKER_BYTES
@@ -66,8 +67,9 @@ class Fields:
         """Return a value with its variables filled in."""
         return fill(value, self._variables, self._missing, self._budget)
 
-    def _lose(self, value: Value, why: str = "") -> None:
-        self._lost.append(value.fault("is not kept" + (f": {why}" if why else "")))
+    def _lose(self, value: Value, row: Difference | None = None) -> None:
+        """Warn of a value with a row of the table; by default with that of its key."""
+        self._lost.append(row.at(value) if row else unkept(value))
 
     def _ask(self, value: Value, right: str, what: str) -> None:
         """Record that the owner of a device has to allow something."""

@@ -106,4 +106,5 @@ def fill(value: Value, variables: Mapping[str, str], missing: Missing, budget: B
         )
     for name in sorted(unset):
         missing.unset(value, name)
-    return value._replace(content=text)
+    # In a variable it stays a text, also if it looks like a number.
+    return value._replace(content=text, quoted=value.quoted or ".environment." in value.path)

@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.keys import is_external
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import items_of, parts_of, text_of
 
 _BINDING: Final = "com.docker.network.bridge.host_binding_ipv4"
-#: Keys with which a service asks for an address of its own in a network.
-_ADDRESSES: Final = ("ipv4_address", "ipv6_address", "mac_address")
 
 
 def networks_of(service: Mapping[str, Value], networks: Mapping[str, Value]) -> list[Value | None]:
@@ -35,16 +34,14 @@ def binding_address(networks: Sequence[Value | None]) -> str:
 def unkept(service: Mapping[str, Value], networks: Sequence[Value | None]) -> Iterator[Fault]:
     """Yield a notice for each thing that a service has in its networks under Docker, and lacks here."""
     for entry in parts_of(service.get("networks")).values():
-        for value in filter(None, map(parts_of(entry).get, _ADDRESSES)):
-            yield value.fault("is not kept: services find each other by name, at addresses that change")
+        for value in filter(None, map(parts_of(entry).get, Difference.ADDRESS.keys)):
+            yield Difference.ADDRESS.at(value)
     is_cut_off = all(map(is_internal, networks))
     for network in networks:
         parts = parts_of(network)
         if is_cut_off:
-            yield parts["internal"].fault("is not kept: its services can reach the internet")
+            yield Difference.INTERNAL.at(parts["internal"])
         if text_of(parts.get("driver")) in {"macvlan", "ipvlan"}:
-            yield parts["driver"].fault(
-                "is not kept: services get no address in your LAN; publish their ports"
-            )
+            yield Difference.LAN.at(parts["driver"])
         elif is_external(network):
-            yield parts["external"].fault("is not kept: other applications reach only published ports")
+            yield Difference.EXTERNAL.at(parts["external"])

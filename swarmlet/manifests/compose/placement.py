@@ -6,20 +6,20 @@ import re
 from collections.abc import Callable, Mapping
 from typing import ClassVar, Final
 
+from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.fields import Fields
 from swarmlet.manifests.document import Value
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.spec import MOST_PIDS
 from swarmlet.model.update_policy import MOST_UNAVAILABLE
 
-_ALL_GPUS: Final = "nodes have different numbers of GPUs: say how many each replica needs,  count: 1"
+_GPU_COUNT: Final = "nodes have different numbers of GPUs: say how many each replica needs,  count: 1"
 #: Keys in ``deploy`` that change nothing here: Swarm's network, its pace, and what it sets aside.
 _SILENT_DEPLOY: Final = frozenset({
     "delay", "endpoint_mode", "labels", "max_failure_ratio", "preferences", "rollback_config", "window",
 })  # fmt: skip
 #: A delay between two starts up to which the growing pauses here do the same.
 _SHORT_DELAY_S: Final = 10
-_ENDLESS: Final = "a service starts again however often it fails"
 _RESTARTS: Final = {
     "no": "never",
     "false": "never",
@@ -35,15 +35,20 @@ class Placement(Fields):
 
     #: Whether the file says that it starts again however it ends.
     _goes_on = False
+    #: Whether it says so of a failure.
+    _tries_again = False
 
     def _settle_restart(self) -> None:
-        """Let a service start again only after a failure, unless the file says otherwise."""
+        """Let a service stay ended, as under Compose, unless the file says when it starts again."""
         if not self._goes_on and "mode" not in self._fields:
-            self._fields["restart"] = self._where._replace(content="on-failure", quoted=True)
+            self._fields["restart"] = self._where._replace(
+                content="on-failure" if self._tries_again else "never"
+            )
 
     def _on_restart(self, value: Value) -> None:
         policy, _, times = text_of(value).partition(":")
         policy = _RESTARTS.get(policy.lower(), policy.lower())
+        self._tries_again = True
         if policy == "always":
             self._goes_on = True
             return
@@ -56,14 +61,15 @@ class Placement(Fields):
                 value, f"{policy[:40]!r} is not known: it may be no, always, on-failure, unless-stopped"
             )
         elif times:
-            self._lost.append(value.fault(f"sets no limit here: {_ENDLESS}"))
+            self._lose(value, Difference.RESTART_LIMIT)
 
     def _on_stop_grace_period(self, value: Value) -> None:
         self._fields["stop_grace_s"] = self._time(value)
 
     def _on_platform(self, value: Value) -> None:
         arch = text_of(value).split("/")[1:2] or [text_of(value)]
-        self._constrain(value, f"arch=={arch[0]}")
+        if arch != ["linux"]:
+            self._constrain(value, f"arch=={arch[0]}")
 
     def _lose_deploy(self, name: str, value: Value) -> None:
         """Warn of a key in ``deploy``, unless it changes nothing here."""
@@ -100,12 +106,13 @@ class Placement(Fields):
             )
             if re.match(r"[0-9]{1,4}\Z", count):
                 total += int(count)
+            elif count in {"all", "-1"}:
+                total += 1
+                self._lose(parts.get("count", entry), Difference.ALL_GPUS)
             else:
-                self._refuse(parts.get("count", entry), _ALL_GPUS)
+                self._refuse(parts.get("count", entry), _GPU_COUNT)
             for name, lost in parts.items():
-                if name == "device_ids":
-                    self._lose(lost, "each node chooses free ones")
-                elif name == "options":
+                if name in {"device_ids", "options"}:
                     self._lose(lost)
         if total:
             self._part("resources", value, gpus=str(total))
@@ -136,15 +143,16 @@ class Placement(Fields):
 
     def _deploy_restart_policy(self, value: Value) -> None:
         parts = dict(parts_of(value))
+        self._tries_again = True
         condition, times = parts.pop("condition", None), parts.pop("max_attempts", None)
         if times is not None and text_of(condition) == "on-failure":
             self._on_restart(times._replace(content=f"on-failure:{text_of(times)}"))
         elif condition is not None:
             self._on_restart(condition)
         if times is not None and text_of(condition) in {"", "any"}:
-            self._lose(times, _ENDLESS)
+            self._lose(times)
         if (delay := parts.pop("delay", None)) and float(text_of(self._time(delay))) > _SHORT_DELAY_S:
-            self._lose(delay, "the pauses between two starts begin at a second, and grow")
+            self._lose(delay, Difference.DELAY)
         for name, entry in parts.items():
             self._lose_deploy(name, entry)
 
@@ -156,7 +164,7 @@ class Placement(Fields):
         for name, entry in parts_of(parts.get("reservations")).items():
             if name == "devices":
                 self._on_gpus(entry)
-            elif name not in {"cpus", "memory"}:  # limits are what is set aside
+            else:
                 self._lose(entry)
 
     def _deploy_placement(self, value: Value) -> None:
@@ -166,7 +174,7 @@ class Placement(Fields):
             for theirs, ours in (("labels.", ""), ("hostname", "name"), ("platform.arch", "arch")):
                 text = ours + text.removeprefix(theirs) if text.startswith(theirs) else text
             if text.startswith(("role", "platform.os")):
-                self._lose(entry, "every node takes work")
+                self._lose(entry, Difference.ROLES)
             else:
                 self._constrain(entry, text)
         for name, entry in parts.items():

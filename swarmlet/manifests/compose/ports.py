@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.short_forms import published
-from swarmlet.manifests.values import items_of, parts_of
+from swarmlet.manifests.values import items_of, parts_of, text_of
 
 #: The holders of published ports, by number and by whether they are for UDP.
 Taken = Mapping[tuple[int, bool], str]
@@ -56,6 +57,18 @@ def with_free_ports(
         why = f"{holder} has port {port}. For another one, write  PORT:{port}"
         lost.append(entry.fault(f"{verb} not published: {why}"))
     return settled
+
+
+def in_short(entry: Value) -> Value:
+    """Return an entry of ``ports`` as ``[ADDRESS:][PUBLISHED:]TARGET``, without empty parts or a port 0."""
+    text = text_of(entry)
+    if parts := parts_of(entry):
+        address, port, target, kind = (
+            text_of(parts.get(key)) for key in ("host_ip", "published", "target", "protocol")
+        )
+        text = f"{address and f'[{address}]'}:{port}:{target}/{kind or 'tcp'}"
+    text = re.sub(r"(\A|:)0(?=:[^:]*\Z)", r"\1", text)
+    return entry._replace(content=text.removeprefix(":") if text.count(":") == 2 else text) if text else entry
 
 
 def distinct(entries: Iterable[Value]) -> list[Value]:

@@ -8,12 +8,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import PurePath
 from typing import Final
 
-from swarmlet.manifests import document, env_files
+from swarmlet.manifests import document
 from swarmlet.manifests.budget import Budget
-from swarmlet.manifests.compose import assembly, leniency, refusals, to_deploy_file
+from swarmlet.manifests.compose import assembly, env_files, leniency, refusals, to_deploy_file
 from swarmlet.manifests.compose.interpolation import Missing
 from swarmlet.manifests.compose.known_paths import KnownPaths
-from swarmlet.manifests.compose.merge import TAGS
+from swarmlet.manifests.compose.merge import TAGS, merge_files
 from swarmlet.manifests.compose.ports import Taken
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.facts import Facts
@@ -36,6 +36,26 @@ _NOT_BUILT: Final = (
     "no container engine here can build it: build it elsewhere,  stratoswarm image push  it, and name it as"
     "  image;  or start Docker, or Podman's  podman.socket"
 )
+
+
+def read_first(data: bytes, name: str, budget: Budget) -> tuple[Value, list[Fault]]:
+    """Return what a deploy file or a Compose file holds, and its faults.
+
+    Only Compose has tags, and documents that lie over each other.
+    """
+    try:
+        root, faults = document.read(data, name, budget=budget)
+    except document.FaultyError as error:
+        if str(error) != document.SEVERAL_DOCUMENTS:
+            raise
+        documents, faults = document.read_documents(data, TAGS, budget)
+        if len(documents) > assembly.MOST_FILES or not all(map(parts_of, documents)):
+            raise
+        root = Value(1, "", functools.reduce(merge_files, map(parts_of, documents), dict[str, Value]()))
+        if not to_deploy_file.is_compose(root):
+            raise
+        return root, faults
+    return document.read(data, name, TAGS) if faults and to_deploy_file.is_compose(root) else (root, faults)
 
 
 class Project:
@@ -103,7 +123,7 @@ class Project:
             ValueError: Why it cannot be read.
         """
         self.named.append(path)
-        return env_files.read_variables(self._folder, path, known, self.budget, is_raw=is_raw)
+        return env_files.read_variables(self._folder, path, known, self.budget, self._lost, is_raw=is_raw)
 
     def read(self, path: str) -> tuple[Value, list[Fault]]:
         """Return what a Compose file holds, and its faults.
@@ -130,7 +150,7 @@ class Project:
 
     def converted(self) -> to_deploy_file.Converted:
         """Return the deploy file that the project stands for."""
-        lost, faults = [*self._lost], [*self._faults]
+        lost, faults = list[Fault](), [*self._faults]
         missing = Missing(lost, faults, self._advice)
         name = self._environment.get("COMPOSE_PROJECT_NAME", PurePath(self._folder.absolute(".")).name)
         converted = to_deploy_file.convert(
@@ -158,7 +178,7 @@ class Project:
             several = f"and others are lent by no node ({paths}):  --without devices  leaves them out"
             notice = several if self.unlent[1:] else "is lent by no node:  --without devices  leaves it out"
             lost.append(self.unlent[0]._replace(text=notice))
-        return converted._replace(lost=lost + converted.lost, faults=faults + converted.faults)
+        return converted._replace(lost=self._lost + lost + converted.lost, faults=faults + converted.faults)
 
     def _load(self, path: str, is_raw: bool) -> Mapping[str, str]:
         """Return the variables of an ``env_file``, which is read once for all services."""

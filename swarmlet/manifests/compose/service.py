@@ -14,24 +14,41 @@ from functools import partial
 from typing import ClassVar, Final
 
 from swarmlet.manifests.compose import networks as compose_networks
+from swarmlet.manifests.compose.defaults import without_defaults
 from swarmlet.manifests.compose.devices import device_of, is_read_only
+from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.fields import ProjectContext
+from swarmlet.manifests.compose.hints import hints
 from swarmlet.manifests.compose.placement import Placement
-from swarmlet.manifests.compose.ports import at_address, distinct
+from swarmlet.manifests.compose.ports import at_address, distinct, in_short
 from swarmlet.manifests.compose.secrets import secrets_of
 from swarmlet.manifests.document import Value, spend_on
-from swarmlet.manifests.short_forms import OPEN_SCRATCH, scratch_megabytes, scratch_of
+from swarmlet.manifests.short_forms import scratch_megabytes, scratch_of
 from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
+from swarmlet.model.compose_scalars import respelled
 from swarmlet.model.names import few
 from swarmlet.model.pulls import PULL
-from swarmlet.model.spec import HOSTNAME, NETWORK_CAPABILITIES, ROOT_CAPABILITIES, Ulimit
+from swarmlet.model.spec import (
+    HOSTNAME,
+    NETWORK_CAPABILITIES,
+    ROOT_CAPABILITIES,
+    SAFE_SYSCTLS,
+    Ulimit,
+    capability_name,
+    dropped_capabilities,
+)
+from swarmlet.model.workload import MOST_PORTS
 
 _NO_DEVICE: Final = "it has to be below /dev, or named as its owner lends it:  devices: [zigbee]"
 _NO_HOST: Final = "work never shares the device's own: most programs run without it"
 #: Capabilities that an owner may allow for a container's own network.
 _NETWORK: Final = frozenset(NETWORK_CAPABILITIES)
-#: Capabilities that change nothing: the kernel loads its own parts, and programs have the usual priority.
-_NEEDLESS: Final = frozenset({"SYS_MODULE", "SYS_NICE"})
+#: Capabilities that no container gets, and that programs do without.
+_SPARE: Final = {
+    **dict.fromkeys(("AUDIT_WRITE", "FSETID", "MKNOD", "SETPCAP", "SYS_NICE"), Difference.RARE_CAPABILITY),
+    "SYS_MODULE": Difference.MODULES,
+    "SYS_TIME": Difference.CLOCK,
+}
 _NO_SETTING: Final = "this setting of the kernel belongs to the device's owner: most programs run without it"
 #: Keys of a service that would make it more than work may be, or less than it needs.
 _REFUSED: Final[Mapping[str, str]] = {
@@ -41,11 +58,7 @@ _REFUSED: Final[Mapping[str, str]] = {
 }
 #: Keys that change nothing here, or are kept anyway.
 _SILENT: Final = frozenset({
-    "annotations", "attach", "cap_drop", "develop", "extends", "labels",
-    "profiles", "version",
-    # Shares, priorities and reserves beside the limits, and notes for engines:
-    "blkio_config", "cgroup_parent", "cpu_shares", "isolation", "label_file", "mem_reservation",
-    "mem_swappiness", "memswap_limit", "oom_kill_disable", "oom_score_adj", "storage_opt",
+    "annotations", "attach", "cap_drop", "develop", "extends", "label_file", "labels", "profiles", "version",
 })  # fmt: skip
 _CONDITIONS: Final = {
     "": "started",
@@ -61,9 +74,8 @@ _PORT_RANGES: Final = (
 _ANY_PORT: Final = r"(?:(\S+:)?:)?([0-9]{1,5})(/[a-z]+)?\Z"
 #: A template that Swarm fills in for each replica.
 _TEMPLATE: Final = r"\{\{ *\.(Node|Service|Task)\."
-_NO_TEMPLATE: Final = "has a template of Swarm, which is not filled in; see $SWARM_NODE_NAME and $SWARM_INDEX"
-#: Most ports of a workload, which its field allows.
-_MOST_PORTS: Final = 64
+#: A range of which one port leads to the target, as ``[ADDRESS:]FIRST-LAST:TARGET[/PROTOCOL]``.
+_PORT_CHOICE: Final = r"((?:\S+:)?[0-9]{1,5})-[0-9]{1,5}(:[0-9]{1,5}(?:/[a-z]+)?)\Z"
 
 
 class Service(Placement):
@@ -89,6 +101,8 @@ class Service(Placement):
         self.network_of: Value | None = None
         #: The ports for which the file names no port of the coordinator (``ports.py``).
         self.free_ports: list[Value] = []
+        #: The variables that Compose spells otherwise than the file.
+        self.unquoted: tuple[str, ...] = ()
         # Compose starts programs as process 1, which some have to be.
         self._part("container", service, init="false")
 
@@ -100,14 +114,15 @@ class Service(Placement):
             name: value if name == "build" and is_pulled else self._filled(value)
             for name, value in keys.items()
         }
+        keys_filled = without_defaults(keys_filled)
         if "env_file" in keys_filled or "environment" in keys_filled:
             self._environment(keys_filled.pop("env_file", None), keys_filled.pop("environment", None))
         for name, value in keys_filled.items():
-            if value.content is None or name in _SILENT or (name.startswith("x-") and name not in _AS_IT_IS):
+            if name in _SILENT or (name.startswith("x-") and name not in _AS_IT_IS):
                 continue
             if name == "build" and is_pulled:
-                self._lose(value, "the image that it names is pulled. To build it here, leave  image  out")
-            elif name in _REFUSED and text_of(value) != "false":
+                self._lose(value, Difference.PULLED)
+            elif name in _REFUSED:
                 self._refuse(value, _REFUSED[name])
             elif name in _AS_IT_IS:
                 self._fields[_AS_IT_IS[name]] = value
@@ -117,7 +132,8 @@ class Service(Placement):
                 self._lose(value)
         self._settle_restart()
         self._settle_network(keys_filled)
-        self._check_dropped_rights(keys_filled)
+        self._drop_capabilities(keys_filled)
+        self._lost += hints(keys_filled, items_of(self._fields.get("ports")))
         return self._fields
 
     def _settle_network(self, keys: Mapping[str, Value]) -> None:
@@ -134,20 +150,18 @@ class Service(Placement):
         if why:
             self.free_ports.clear()
             if ports := self._fields.pop("ports", None):
-                self._lose(ports, why)
+                self._lost.append(ports.fault(f"is not kept: {why}"))
         elif address := compose_networks.binding_address(networks):
             self.free_ports[:] = at_address(self.free_ports, address)
             if ports := self._fields.get("ports"):
                 self._fields["ports"] = ports._replace(content=at_address(items_of(ports), address))
 
-    def _check_dropped_rights(self, keys: Mapping[str, Value]) -> None:
-        """Warn if a service that may begin as root keeps a capability that the file drops."""
-        dropped, added = (set(map(_capability, items_of(keys.get(key)))) for key in ("cap_drop", "cap_add"))
-        kept = {name for name in ROOT_CAPABILITIES if dropped & {name, "ALL"}} - added
-        if kept and text_of(keys.get("user")).partition(":")[0] in {"", "0", "root"}:
-            self._lose(
-                keys["cap_drop"], "an image that begins as root has its usual rights; with  user  it has none"
-            )
+    def _drop_capabilities(self, keys: Mapping[str, Value]) -> None:
+        drop, add = (map(text_of, items_of(keys.get(key))) for key in ("cap_drop", "cap_add"))
+        if names := dropped_capabilities(drop, add):
+            value = keys["cap_drop"]
+            entries = [value._replace(content=name) for name in names]
+            self._part("container", value, cap_drop=value._replace(content=entries))
 
     # ---- what it runs and with what
 
@@ -165,7 +179,7 @@ class Service(Placement):
         if re.search(PULL, text_of(value)):
             self._fields["pull"] = value
         elif text_of(value) not in {"", "missing", "if_not_present", "build"}:
-            self._lose(value, "it may be always, daily, weekly, every_12h, missing, never or build")
+            self._lose(value, Difference.PULL_POLICY)
 
     def _environment(self, files: Value | None, environment: Value | None) -> None:
         variables: dict[str, Value] = {}
@@ -182,6 +196,8 @@ class Service(Placement):
             variables |= {
                 name: Value(path.line, path.path, text, quoted=True) for name, text in loaded.items()
             }
+        plain = {name: text_of(value) for name, value in pairs_of(environment) if not value.quoted}
+        self.unquoted = tuple(name for name, text in plain.items() if respelled(text) != text)
         source = environment or files or self._where
         self._fields["env"] = source._replace(content=variables | self._variables_of(environment))
 
@@ -191,7 +207,7 @@ class Service(Placement):
             if value.content is not None:
                 variables[name] = value
                 if re.search(_TEMPLATE, text_of(value)):
-                    self._lost.append(value.fault(_NO_TEMPLATE))
+                    self._lose(value, Difference.VARIABLE_TEMPLATE)
             elif name in self._variables:  # a name alone stands for the variable around the program
                 variables[name] = value._replace(content=self._variables[name])
                 spend_on(variables[name], self._budget)
@@ -221,7 +237,7 @@ class Service(Placement):
             if size:
                 self._add_scratch_size(entry._replace(content=size))
             if unkept:
-                self._lost.append(entry.fault(f"is without {few(unkept, 4)}: {OPEN_SCRATCH}"))
+                self._lost.append(Difference.SCRATCH_OPTIONS.at(entry, few(unkept, 4)))
         scratch = self._fields.get("scratch", value._replace(content=[]))
         self._fields["scratch"] = scratch._replace(content=[*items_of(scratch), *paths])
 
@@ -260,9 +276,7 @@ class Service(Placement):
                 file["executable"] = entry._replace(content="true")
             is_private = text_of(parts.get("mode")).endswith("0")
             for key in parts.keys() & {"uid", "gid", *["mode"] * is_private}:
-                self._lose(
-                    parts[key], "the file belongs to root, and every user of the container can read it"
-                )
+                self._lose(parts[key], Difference.CONFIG_OWNER)
             files[text_of(parts.get("target")) or name] = entry._replace(content=file)
         self._fields["files"] = value._replace(content=files)
 
@@ -274,7 +288,7 @@ class Service(Placement):
         spend_on(self._configs[name], self._budget)
         parts = parts_of(self._filled(self._configs[name]))
         if "template_driver" in parts:
-            self._lose(parts["template_driver"], "templates of Swarm are not filled in")
+            self._lose(parts["template_driver"], Difference.TEMPLATE)
         variable = text_of(parts.get("environment"))
         if variable in self._variables:
             self._budget.spend(size=len(self._variables[variable]))
@@ -285,7 +299,7 @@ class Service(Placement):
         return content or {"content": entry._replace(content="")}
 
     def _on_secrets(self, value: Value) -> None:
-        lose = partial(self._lose, why="the program can read the file, and nobody can write it")
+        lose = partial(self._lose, row=Difference.SECRET_OWNER)
         self._fields |= secrets_of(value, self._secrets, self._faults, lose)
 
     def _on_expose(self, value: Value) -> None:
@@ -296,17 +310,13 @@ class Service(Placement):
     def _on_ports(self, value: Value) -> None:
         """Take both forms: ``8080:80``, and a map of ``target`` and ``published``."""
         ports: list[Value] = []
-        for entry in items_of(value):
-            parts = parts_of(entry)
+        for entry in map(in_short, items_of(value)):
             if match := re.match(_PORT_RANGES, text_of(entry)):
                 (ports if match[2] else self.free_ports).extend(self._each_port(entry, match))
-                continue
-            if parts:
-                target, published = text_of(parts.get("target")), text_of(parts.get("published"))
-                kind = text_of(parts.get("protocol")) or "tcp"
-                address = f"[{text_of(parts['host_ip'])}]:" if parts.get("host_ip") else ""
-                entry = entry._replace(content=f"{address}{published}:{target}/{kind}")  # noqa: PLW2901 - the other form
-            if match := re.match(_ANY_PORT, text_of(entry)):
+            elif match := re.match(_PORT_CHOICE, text_of(entry)):
+                ports.append(entry._replace(content=match[1] + match[2]))
+                self._lose(entry, Difference.PORT_CHOICE)
+            elif match := re.match(_ANY_PORT, text_of(entry)):
                 address, target, kind = (text or "" for text in match.groups())
                 self.free_ports.append(entry._replace(content=f"{address}{target}:{target}{kind}"))
             else:
@@ -319,8 +329,8 @@ class Service(Placement):
         address, published, target, kind = (text or "" for text in ranges.groups())
         first, last = (int(port) for port in target.split("-"))
         begin, end = (int(port) for port in (published or target).split("-"))
-        if not 0 <= last - first == end - begin < _MOST_PORTS:
-            self._refuse(entry, f"both ranges have to be of one length, of at most {_MOST_PORTS} ports")
+        if not 0 <= last - first == end - begin < MOST_PORTS:
+            self._refuse(entry, f"both ranges have to be of one length, of at most {MOST_PORTS} ports")
             return []
         self._budget.spend(values=end - begin)
         pairs = zip(range(begin, end + 1), range(first, last + 1), strict=True)
@@ -362,7 +372,7 @@ class Service(Placement):
         if re.search(HOSTNAME, name):
             self.names[service].append(name)
         else:
-            self._lose(value, "a host name has letters, digits, and inner . _ -")
+            self._lose(value, Difference.HOST_NAME)
 
     # ---- how long it lives
 
@@ -394,7 +404,11 @@ class Service(Placement):
         )
         for name, entry in parts.items():
             if name in times:
-                self._part("health", value, **{times[name]: self._time(entry)})
+                seconds = self._time(entry)
+                if name == "interval" and float(text_of(seconds)) < 1:
+                    self._lose(entry, Difference.QUICK_CHECK)
+                    seconds = seconds._replace(content="1")
+                self._part("health", value, **{times[name]: seconds})
             elif name != "start_interval":
                 self._lose(entry)
 
@@ -412,17 +426,17 @@ class Service(Placement):
     # ---- how it starts
 
     def _on_entrypoint(self, value: Value) -> None:
-        self._part("container", value, entrypoint=value)
+        self._part("container", value, entrypoint=value, no_entrypoint=None if value.content else "true")
 
     def _on_init(self, value: Value) -> None:
         self._part("container", value, init=value)
 
     def _on_stdin_open(self, value: Value) -> None:
-        if text_of(value).lower() not in {"false", "no", "n", "off"}:
-            self._part("container", value, stdin=value)
+        self._part("container", value, stdin=value)
 
     def _on_tty(self, value: Value) -> None:
         self._on_stdin_open(value)  # a terminal keeps a shell from ending, and so does an open input
+        self._lose(value)
 
     def _on_working_dir(self, value: Value) -> None:
         self._part("container", value, directory=value)
@@ -432,7 +446,7 @@ class Service(Placement):
 
     def _on_hostname(self, value: Value) -> None:
         if re.search(_TEMPLATE, text_of(value)):
-            self._lose(value, "templates of Swarm are not filled in")
+            self._lose(value, Difference.TEMPLATE)
         else:
             self._part("container", value, hostname=value)
 
@@ -441,13 +455,18 @@ class Service(Placement):
             self._part("container", value, shm_mb=size)
 
     def _on_extra_hosts(self, value: Value) -> None:
-        """Accept ``[name:address]``, ``[name=address]`` and ``{name: address}``."""
-        hosts = dict(parts_of(value))
-        for entry in [] if hosts else items_of(value):
+        """Accept ``[name:address]``, ``[name=address]`` and ``{name: address}``, also with a list."""
+        pairs = [(name, entry) for name, listed in parts_of(value).items() for entry in items_of(listed)]
+        for entry in [] if pairs else items_of(value):
             name, address = re.split("[:=]", f"{text_of(entry)}:", maxsplit=1)
             if not address.rstrip(":"):
                 self._refuse(entry, "it has to be a name and an address, such as nas:192.168.1.2")
-            hosts[name] = entry._replace(content=address.removesuffix(":").strip("[]"))
+            pairs.append((name, entry._replace(content=address.removesuffix(":"))))
+        hosts: dict[str, Value] = {}
+        for name, entry in pairs:
+            if name in hosts:
+                self._lose(hosts[name], Difference.SECOND_ADDRESS)
+            hosts[name] = entry._replace(content=text_of(entry).strip("[]") or entry.content)
         self._part("container", value, hosts=value._replace(content=hosts))
 
     # ---- what is shared with the device
@@ -462,38 +481,46 @@ class Service(Placement):
             else:
                 devices[device] = entry._replace(content=device, quoted=True)
                 if is_read_only(entry):
-                    self._lost.append(entry.fault("can be written too: a device is lent with both rights"))
+                    self._lose(entry, Difference.DEVICE_RIGHTS)
         self._fields["devices"] = value._replace(content=list(devices.values()))
 
     def _on_cap_add(self, value: Value) -> None:
         """Accept the capabilities that a container has anyway if it begins as root; judge each by itself."""
         for entry in items_of(value):
-            name = _capability(entry)
+            name = capability_name(text_of(entry))
             if name in _NETWORK:
                 self._ask(entry, "net-admin", "changes the settings of its network")
                 self._part("container", value, net_admin="true")
-            elif name == "SYS_TIME":
-                self._lose(entry, "the device sets its own clock")
-            elif name not in {*ROOT_CAPABILITIES, *_NEEDLESS}:
+            elif name in _SPARE:
+                self._lose(entry, _SPARE[name])
+            elif name not in ROOT_CAPABILITIES:
                 self._refuse(entry, "work has no privileges: most programs run without it")
 
     def _on_sysctls(self, value: Value) -> None:
         settings = dict(pairs_of(value))
         for name in [name for name in settings if not name.startswith("net.")]:
             self._refuse(settings.pop(name), _NO_SETTING)
-        if settings:
+        if settings.keys() - SAFE_SYSCTLS:
             self._ask(value, "net-admin", "changes the settings of its network")
+        if settings:
             self._part("container", value, sysctls=value._replace(content=settings))
 
     def _on_ulimits(self, value: Value) -> None:
-        """Accept limits of processes; where one has two numbers, the higher one counts."""
-        known: dict[str, Value] = {}
+        """Accept limits of processes, each one number or ``soft`` and ``hard``."""
+        hard, soft = dict[str, Value](), dict[str, Value]()
         for name, limit in parts_of(value).items():
-            if name in {*Ulimit}:
-                known[name] = parts_of(limit).get("hard", limit)
-            else:
-                self._lose(limit)
-        self._part("container", value, ulimits=value._replace(content=known))
+            if name not in {*Ulimit}:
+                self._lose(limit, Difference.ULIMITS)
+                continue
+            hard[name] = parts_of(limit).get("hard", limit)
+            if (lower := parts_of(limit).get("soft")) and lower.content != hard[name].content:
+                soft[name] = lower
+        self._part(
+            "container",
+            value,
+            ulimits=value._replace(content=hard),
+            soft_ulimits=value._replace(content=soft),
+        )
 
     def _on_network_mode(self, value: Value) -> None:
         if text_of(value) == "none":
@@ -517,7 +544,7 @@ class Service(Placement):
     def _on_logging(self, value: Value) -> None:
         driver = parts_of(value).get("driver")
         if driver is not None and text_of(driver) not in {"json-file", "local", "journald"}:
-            self._lose(driver, "its output is in  stratoswarm logs,  and only there")
+            self._lose(driver, Difference.LOG_DRIVER)
 
     def _on_group_add(self, value: Value) -> None:
         """Warn, unless the service has devices: it gets their groups anyway."""
@@ -527,7 +554,7 @@ class Service(Placement):
     def _on_security_opt(self, value: Value) -> None:
         for entry in items_of(value):
             if not text_of(entry).startswith("no-new-privileges"):
-                self._lose(entry, "the sandbox is the same for all work, and most programs run in it")
+                self._lose(entry, Difference.SANDBOX)
 
     #: The method for each key of a service.
     _CONVERTERS: ClassVar[Mapping[str, Callable[[Service, Value], None]]] = {
@@ -569,10 +596,6 @@ class Service(Placement):
         "volumes": _on_volumes,
         "working_dir": _on_working_dir,
     }
-
-
-def _capability(entry: Value) -> str:
-    return text_of(entry).upper().removeprefix("CAP_")
 
 
 #: Keys of a step of ``pre_start``, with their names here.

@@ -36,7 +36,7 @@ class Converted(NamedTuple):
     ``secrets`` has, by their names in the cluster, the secrets whose values come from here; ``builds``, by
     workload, the images that are built here; ``asks`` what owners of devices have to allow;
     ``volumes`` the names of the volumes that belong to the whole project; ``spare`` as in
-    ``volumes.Placed``.
+    ``volumes.Placed``; ``unquoted`` as in ``DeployRequest``.
     """
 
     root: Value
@@ -47,6 +47,7 @@ class Converted(NamedTuple):
     asks: Sequence[Ask] = ()
     volumes: tuple[str, ...] = ()
     spare: Mapping[Fault, bool] = MappingProxyType({})
+    unquoted: Mapping[str, tuple[str, ...]] = MappingProxyType({})
 
 
 def is_compose(root: Value) -> bool:
@@ -152,6 +153,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         [ask for service in readers.values() for ask in service.asks],
         named,
         spare,
+        unquoted={to_node_name(name) or name: one.unquoted for name, one in readers.items() if one.unquoted},
     )
 
 

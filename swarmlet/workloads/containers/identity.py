@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from swarmlet.model.spec import as_hashed
 from swarmlet.model.workload import Assignment, OnPartition, WorkloadSpec
 from swarmlet.workloads.driver_protocol import Node
 
@@ -86,7 +87,7 @@ def spec_hash(spec: WorkloadSpec) -> str:
     packed = msgspec.msgpack.encode(_FirstSpec(*values), order="deterministic")
     later = (_set_later(spec, _FIRST), _set_later(spec.resources, _FIRST_RESOURCES))
     if any(later):
-        packed += msgspec.msgpack.encode(later, order="deterministic")
+        packed += as_hashed(msgspec.msgpack.encode(later, order="deterministic"))
     return hashlib.sha256(packed).hexdigest()[:32]
 
 
@@ -144,7 +145,9 @@ def aliases_of(assignment: Assignment, names: Sequence[str]) -> list[str]:
     """Return the names under which its application finds a replica of a workload with these ``names``."""
     options = assignment.spec.container
     own = [f"{hostname_of(assignment)}.{name}" for name in names] if options and options.numbered else []
-    return [*names, *own]
+    # What Docker Compose calls the container.
+    numbered = [f"{assignment.spec.app}-{name}-{assignment.replica + 1}" for name in names[:1]]
+    return [*names, *own, *(name for name in numbered if len(name) <= _LONGEST_LABEL)]
 
 
 def read_found(listed: Mapping[str, Any]) -> Found:

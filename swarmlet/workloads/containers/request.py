@@ -137,7 +137,8 @@ def _start(options: ContainerOptions, hostname: str | None) -> dict[str, Any]:
         "WorkingDir": options.directory,
         "Hostname": hostname,
     }
-    return {name: value for name, value in start.items() if value}
+    cleared: dict[str, Any] = {"Entrypoint": []} if options.no_entrypoint else {}
+    return cleared | {name: value for name, value in start.items() if value}
 
 
 def _options(options: ContainerOptions) -> dict[str, Any]:
@@ -227,7 +228,17 @@ def _added(spec: WorkloadSpec, places: Places) -> list[str]:
     """Return the capabilities that a container has beside none."""
     options = spec.container or ContainerOptions()
     added = ROOT_CAPABILITIES if places.is_root else (_FILE_CAPABILITY,)
-    return [*added, *(NETWORK_CAPABILITIES if options.net_admin else ())]
+    granted = (*added, *(NETWORK_CAPABILITIES if options.net_admin else ()))
+    return [name for name in granted if {name, "ALL"}.isdisjoint(options.cap_drop)]
+
+
+def _ulimits(options: ContainerOptions) -> list[dict[str, Any]]:
+    """Return the limits of a container's processes; no soft limit is above its hard one."""
+    pairs = ((name, options.soft_ulimits.get(name, hard), hard) for name, hard in options.ulimits.items())
+    return [
+        {"Name": name, "Soft": soft if hard < 0 or 0 <= soft <= hard else hard, "Hard": hard}
+        for name, soft, hard in pairs
+    ]
 
 
 def _host_config(job: Job, facts: EngineFeatures, places: Places, grant: Grant) -> dict[str, Any]:
@@ -261,10 +272,10 @@ def _host_config(job: Job, facts: EngineFeatures, places: Places, grant: Grant) 
     sysctls |= (spec.container or ContainerOptions()).sysctls
     if sysctls and spec.network is not Network.HOST:
         config["Sysctls"] = sysctls
-    ulimits = (spec.container or ContainerOptions()).ulimits
+    ulimits = _ulimits(spec.container or ContainerOptions())
     if ulimits and not facts.maps_root:
         # An engine without root can raise no limit, and refuses containers that ask for it.
-        config["Ulimits"] = [{"Name": name, "Soft": most, "Hard": most} for name, most in ulimits.items()]
+        config["Ulimits"] = ulimits
     if facts.pids:
         config["PidsLimit"] = _pids(spec, facts)
     return config | limits(job.bounds, facts)

@@ -27,12 +27,12 @@ from msgspec.structs import replace
 
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.steps import steps_of, title_of
-from swarmlet.model.workload import Assignment, AssignmentState, RestartPolicy
+from swarmlet.model.workload import Assignment, AssignmentState, RestartPolicy, stays_failed
 from swarmlet.workloads.exit_reasons import describe, shell_code, span
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import schedule_runs, transitions
 from swarmlet.workloads.lifecycle.replica import RESERVE, Ending, Now, Phase, Replica
-from swarmlet.workloads.lifecycle.restarts import backoff_s, restarts_after
+from swarmlet.workloads.lifecycle.restarts import backoff_s, restarts_after, was_interrupted
 from swarmlet.workloads.lifecycle.transitions import LAPSED, Step
 
 #: Seconds within which the agent learns that an adopted container has ended.
@@ -337,6 +337,7 @@ def _failed(replica: Replica, event: ev.Failed, now: Now) -> Step:
         return transitions.wait(replica, now, LAPSED)
     # A replica that ran here before is not given up because an engine starts late after a boot.
     patient = replica.recovered or replica.assignment.spec.restart is not RestartPolicy.NEVER
+    patient |= stays_failed(replica.assignment.spec)
     patient |= event.reason.startswith(NODE_FAULTS) and replica.failures < _TRIES_UNTIL_MOVED
     reason = _with_step(replica, event.reason)
     more = replica.failed < replica.assignment.spec.retries
@@ -385,7 +386,8 @@ def _over(  # noqa: PLR0913 - what is known of the run
 ) -> Step:
     """Continue after a run that nobody asked to end: start another run, or end."""
     spec = replica.assignment.spec
-    if restarts_after(spec, success=success, failed=replica.failed, unseen=unseen):
+    returns = stays_failed(spec) and was_interrupted(replica, now, exit_code, unseen=unseen)
+    if returns or restarts_after(spec, success=success, failed=replica.failed, unseen=unseen):
         again = replace(replica, failed=replica.failed + int(not success))
         return transitions.back_off(again, now, why, exit_code=exit_code)
     return _end_run(replica, now, why, success=success, exit_code=exit_code)

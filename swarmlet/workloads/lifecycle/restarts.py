@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from swarmlet.model.spec import Mode
 from swarmlet.model.workload import RestartPolicy, WorkloadSpec
+from swarmlet.workloads.lifecycle.replica import Now, Replica
 
 #: First pause before a restart, in seconds; it doubles with every quick end.
 BACKOFF_BASE_S = 1.0
@@ -11,6 +12,9 @@ BACKOFF_BASE_S = 1.0
 BACKOFF_MAX_S = 300.0
 #: After a run of this many seconds the pauses start short again.
 STEADY_S = 60.0
+_TRIES_AFTER_INTERRUPTION = 6
+#: The exit codes of programs that a signal ended.
+_BY_SIGNAL = range(129, 193)
 
 
 def backoff_s(failures: int, jitter: float) -> float:
@@ -34,3 +38,13 @@ def restarts_after(spec: WorkloadSpec, *, success: bool, failed: int, unseen: bo
     if success:
         return unseen and spec.mode is Mode.SERVICE and spec.restart is RestartPolicy.ON_FAILURE
     return failed < spec.retries if spec.retries else spec.restart is RestartPolicy.ON_FAILURE
+
+
+def was_interrupted(replica: Replica, now: Now, exit_code: int | None, *, unseen: bool) -> bool:
+    """Return whether a run did not end by its own choice, but by a signal, a boot or its node.
+
+    The next few runs count too if they fail at once: after a boot, what they need may come late.
+    """
+    is_quick = now.boot - replica.started < STEADY_S and replica.failures < _TRIES_AFTER_INTERRUPTION
+    is_returning = replica.restarts > 0 and is_quick and exit_code != 0
+    return unseen or bool(replica.failing) or exit_code is None or exit_code in _BY_SIGNAL or is_returning

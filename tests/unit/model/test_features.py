@@ -19,7 +19,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.link.messages import Desired, encode
 from swarmlet.model import features
 from swarmlet.model.features import in_first_words, lacking, names, needs, supported
-from swarmlet.model.spec import ContainerOptions, HealthCheck
+from swarmlet.model.spec import ContainerOptions, HealthCheck, as_hashed
 from swarmlet.model.workload import Assignment, AssignmentState, Kind, OnPartition, WorkloadSpec
 from tests.fakes.records import CLUSTER, assignment, desired, node, spec, workload
 
@@ -145,3 +145,10 @@ def test_a_container_that_must_never_run_twice_goes_where_something_outlives_the
 
 def test_what_an_agent_says_that_this_version_does_not_know_is_dropped() -> None:
     assert supported(("teleport", *names(guarded=False))) == names(guarded=False)
+
+
+def test_options_of_a_container_are_hashed_in_the_bytes_of_earlier_releases() -> None:
+    packed = msgspec.msgpack.encode({"container": ContainerOptions(init=False)})
+    assert as_hashed(packed) == b"\x81\xa9container\x81\xa4init\xc2"
+    binary = msgspec.msgpack.encode([packed, 1])
+    assert as_hashed(binary) == binary

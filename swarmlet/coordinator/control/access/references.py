@@ -90,6 +90,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
         "app": Class.APPLICATION,
         "new_secrets": Class.SECRET,
         "app_volumes": Class.NEIGHBOUR,
+        "unquoted": Class.NEIGHBOUR,
     },
     requests.MigrateRequest: {"node": Class.NODE},
     requests.MintRequest: {"replace": Class.NODE},

@@ -27,6 +27,7 @@ from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import oldest_first
 from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.model.exact_starts import with_restarts
 from swarmlet.model.features import TOGETHER
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few, to_node_name
@@ -98,7 +99,7 @@ class _Nodes:
 
     def spread(self, specs: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
         """Return workloads that run on any nodes."""
-        return [self.for_agents(replace(spec, together=UNSET)) for spec in specs]
+        return [self.for_agents(replace(with_restarts(spec), together=UNSET)) for spec in specs]
 
     def _pool(self) -> NodePool:
         return NodePool(self._groups, self._cluster.nodes, self._cluster.loads, (), self._cluster.conditions)

@@ -15,6 +15,7 @@ from msgspec.structs import asdict, replace
 from swarmlet.coordinator.control.deployments.differences import differences
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, oldest_first
+from swarmlet.model import exact_starts
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.file_volumes import with_plain_files
 from swarmlet.model.spec import ContainerOptions, Network
@@ -31,9 +32,10 @@ _LEFT_OUT: Final = {
     "stdin": "stdin_open",
     "sysctls": "sysctls",
     "ulimits": "ulimits",
+    **exact_starts.KEYS,
 }
 _PLAIN: Final = asdict(ContainerOptions())
-_GOES_ON: Final = frozenset({Change.UNCHANGED, Change.ADJUST, Change.SCALE})
+GOES_ON: Final = frozenset({Change.UNCHANGED, Change.ADJUST, Change.SCALE})
 
 
 def for_first_agents(spec: WorkloadSpec) -> WorkloadSpec:
@@ -41,7 +43,9 @@ def for_first_agents(spec: WorkloadSpec) -> WorkloadSpec:
     container = spec.container and replace(spec.container, **{name: _PLAIN[name] for name in _LEFT_OUT})
     volumes = tuple(volume if volume.of else replace(volume, read_only=UNSET) for volume in spec.volumes)
     health = spec.health and replace(spec.health, restart=UNSET)
-    return replace(spec, together=UNSET, container=container, volumes=volumes, health=health)
+    return replace(
+        exact_starts.with_restarts(spec), together=UNSET, container=container, volumes=volumes, health=health
+    )
 
 
 def keys_left_out(spec: WorkloadSpec, kept: WorkloadSpec) -> Iterator[str]:
@@ -67,12 +71,12 @@ def kept_workloads(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec
     rows = oldest_first(cluster, app)
     newest = {row.spec.name: row for row in rows if not row.stopping}
     for spec, diff in zip(specs, differences(cluster, app, specs, prune=False), strict=False):
-        if diff.change not in _GOES_ON and (row := newest.get(spec.name)):
+        if diff.change not in GOES_ON and (row := newest.get(spec.name)):
             is_done = ends_by_itself(row.spec) and is_over(cluster, row)
             earlier.append(Kept(_as_made(spec, row.spec, is_done=is_done), is_done))
     changes = differences(cluster, app, [kept.spec for kept in earlier], prune=False)
     return {
-        kept.spec.name: kept for kept, diff in zip(earlier, changes, strict=False) if diff.change in _GOES_ON
+        kept.spec.name: kept for kept, diff in zip(earlier, changes, strict=False) if diff.change in GOES_ON
     }
 
 
@@ -82,6 +86,9 @@ def _as_made(spec: WorkloadSpec, before: WorkloadSpec, *, is_done: bool) -> Work
         spec = replace(spec, together=before.together)
     if is_done and not any(volume.file for volume in before.volumes):
         spec = with_plain_files(spec, before.files)
+    if is_done and spec.container and before.container:
+        unread = (name for name in (*exact_starts.KEYS, "sysctls") if not getattr(before.container, name))
+        spec = replace(spec, container=replace(spec.container, **{name: _PLAIN[name] for name in unread}))
     options = spec.container
     if before.container is not UNSET or not options or options.entrypoint or options.net_admin:
         return spec

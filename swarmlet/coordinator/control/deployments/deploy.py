@@ -22,11 +22,13 @@ from swarmlet.coordinator.control.deployments.applications import (
     why_spread,
 )
 from swarmlet.coordinator.control.deployments.compose_placement import Fitted, fitted
+from swarmlet.coordinator.control.deployments.compose_starts import settled
 from swarmlet.coordinator.control.deployments.dependents import old_agent_warning, with_dependents
 from swarmlet.coordinator.control.deployments.differences import Difference, differences
 from swarmlet.coordinator.control.deployments.stored_specs import (
     Sealer,
     for_coordinators,
+    older_coordinator,
     sealer_for,
     unsealed_warnings,
 )
@@ -251,6 +253,7 @@ async def _completed(
     named = in_application(context.services.cluster, request.app, requested, request.app_volumes or ())
     if replicas := replicas or idle.replicas_of(context.services.cluster, request):
         named = [replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)) for spec in named]
+    is_mixed = bool(request.compose and await older_coordinator(context.services))
     storable = await for_coordinators(context.services, await permitted(context, named))
     allowed = file_volumes.for_agents(context.services.cluster.whole, request.app, storable)
     volume_users.refuse_apart(context.services.cluster, allowed)
@@ -266,7 +269,9 @@ async def _completed(
     publishing.refuse_shared(specs)
     specs = list(pull_rules.carried(context.services.cluster, request.app, specs, _every(request)))
     if request.compose and request.app:
-        return fitted(context.services.cluster, request.app, specs, request.compose)
+        specs, warnings = settled(context.services.cluster, request, specs, has_old_coordinator=is_mixed)
+        specs, more = fitted(context.services.cluster, request.app, specs, request.compose)
+        return Fitted(specs, (*warnings, *more))
     return Fitted(specs)
 
 

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import has_failed, is_over
@@ -16,7 +16,7 @@ from swarmlet.model.deployment_view import Change
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Phase
-from swarmlet.model.spec import ImageHealth, Mode
+from swarmlet.model.spec import ContainerOptions, ImageHealth, Mode
 from swarmlet.model.workload import RestartPolicy, WorkloadSpec, ends_by_itself, for_node, is_service
 
 #: Lists of a specification whose order means nothing.
@@ -113,7 +113,7 @@ def _change(row: WorkloadRecord, before: WorkloadSpec, spec: WorkloadSpec, *, ov
     goes_on = goes_on and row.rollout.next is None
     if goes_on and not counts:
         return Difference(Change.ADJUST, spec, row, detail)
-    if over and not (is_service(before) and is_service(spec) and before.restart is RestartPolicy.ON_FAILURE):
+    if over and not (is_service(before) and is_service(spec) and before.restart is not RestartPolicy.ALWAYS):
         return Difference(Change.CREATE, spec, None, detail)
     if ends_by_itself(before) or ends_by_itself(spec) or _is_everywhere(before) is not _is_everywhere(spec):
         return Difference(Change.REPLACE, spec, row, detail)
@@ -193,7 +193,13 @@ def _together(before: WorkloadSpec, after: WorkloadSpec) -> str:
     return ", ".join(text for text, differs in texts.items() if differs)
 
 
+def _container(before: WorkloadSpec, after: WorkloadSpec) -> str:
+    old, new = (asdict(spec.container or ContainerOptions()) for spec in (before, after))
+    return f"container {_few([name for name in new if old[name] != new[name]])}".rstrip()
+
+
 _DESCRIBE: Final = {
+    "container": _container,
     "together": _together,
     "pulled": _pulled,
     "env": _env,

@@ -36,13 +36,18 @@ def for_agents(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -
 
 def _is_too_old(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> bool:
     """Return whether no node that workloads can run on keeps single files."""
+    able = nodes_have(cluster, app, specs, FILE_VOLUMES)
+    return bool(able) and not any(able)
+
+
+def nodes_have(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], feature: str) -> list[bool]:
+    """Return for each node that workloads can run on whether its agent has a feature."""
     demand = total_of((for_first_agents(with_plain_files(spec)), 1) for spec in specs)
     seat = current_seat(cluster, app, list(members_of(cluster, app))) if specs[0].together else None
     nodes = cluster.nodes.values() if seat is None or seat.node is None else [seat.node]
     members = ((node, cluster.groups.find(node.node_uid)) for node in nodes)
     known = ((node, with_features(member[1].facts)) for node, member in members if member is not None)
-    able = [FILE_VOLUMES in facts.features for node, facts in known if excluded(demand, node, facts) is None]
-    return bool(able) and not any(able)
+    return [feature in facts.features for node, facts in known if excluded(demand, node, facts) is None]
 
 
 def warnings(

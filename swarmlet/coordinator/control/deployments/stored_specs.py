@@ -34,7 +34,7 @@ class Sealer(NamedTuple):
         return Asked(workload_id, self.stored(spec), close(self.keys, workload_id, all_env(spec)))
 
 
-async def _older_coordinator(services: Services) -> str:
+async def older_coordinator(services: Services) -> str:
     """Return the name of a coordinator that would send marks to nodes, and mount single files as folders."""
     return "" if services.group is None else await services.group.older_than(copied_values.FORM)
 
@@ -48,7 +48,7 @@ def _with_copies(services: Services, specs: Iterable[WorkloadSpec]) -> list[str]
 
 async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Sealer:
     """Return the sealer for some workloads; it sets no marks while another coordinator is older."""
-    older = await _older_coordinator(services) if _with_copies(services, specs) else ""
+    older = await older_coordinator(services) if _with_copies(services, specs) else ""
     if older:
         logger.warning("a command is stored with the value of a variable", extra={"older": older})
     return Sealer(services.keys, has_marks=not older)
@@ -56,7 +56,7 @@ async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Seale
 
 async def unsealed_warnings(services: Services, specs: Iterable[WorkloadSpec]) -> tuple[str, ...]:
     """Return the warning about workloads for which :func:`sealer_for` sets no marks."""
-    if (names := _with_copies(services, specs)) and (older := await _older_coordinator(services)):
+    if (names := _with_copies(services, specs)) and (older := await older_coordinator(services)):
         warning = (
             f"the database holds values of variables unsealed where commands of {few(names, 3)} repeat them:"
             f" the coordinator {older} is too old. Update it (stratoswarm cluster update), and change them"
@@ -67,6 +67,6 @@ async def unsealed_warnings(services: Services, specs: Iterable[WorkloadSpec]) -
 
 async def for_coordinators(services: Services, specs: Sequence[WorkloadSpec]) -> Sequence[WorkloadSpec]:
     """Return workloads with plain files in place of single files while another coordinator is older."""
-    if any(volume.file for spec in specs for volume in spec.volumes) and await _older_coordinator(services):
+    if any(volume.file for spec in specs for volume in spec.volumes) and await older_coordinator(services):
         return [with_plain_files(spec) for spec in specs]
     return specs

@@ -50,6 +50,7 @@ from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import invalid_request
+from swarmlet.model.spec import as_hashed
 
 
 def _only_log(_db: sqlite3.Connection, _command: Command, effects: Effects) -> None:
@@ -202,7 +203,7 @@ def _append(db: sqlite3.Connection, command: AnyCommand) -> int:
         at_ms=command.at_ms,
         actor=command.actor,
         kind=kind_of(command),
-        payload=_encoder.encode(command),
+        payload=as_hashed(_encoder.encode(command)),
         audited=is_audited(command),
     )
     db.execute(
@@ -225,7 +226,7 @@ def intent_of(command: AnyCommand) -> bytes:
         parts += [
             (field, getattr(command, field)) for field in command.__struct_fields__ if field not in excluded
         ]
-    return hashlib.sha256(_encoder.encode(parts)).digest()
+    return hashlib.sha256(as_hashed(_encoder.encode(parts))).digest()
 
 
 def _stored_result(db: sqlite3.Connection, command: AnyCommand) -> Result | None:

@@ -69,7 +69,8 @@ def read_image(inspected: Mapping[str, Any], name: str) -> Image:
 def as_asked(image: Image, spec: WorkloadSpec) -> Image:
     """Return an image with what a specification has in place of its user, signal, directory and program."""
     options = spec.container or ContainerOptions()
-    wants_init = not _is_init(options.entrypoint) if options.entrypoint else image.wants_init
+    is_replaced = options.entrypoint or options.no_entrypoint
+    wants_init = not _is_init(options.entrypoint) if is_replaced else image.wants_init
     return image._replace(
         user=spec.user or image.user,
         stop_signal=spec.stop_signal or image.stop_signal,

@@ -236,6 +236,7 @@ services:
         "services.proxy.hostname",
         "services.proxy.environment.SLOT",
         "services.proxy.deploy.placement.constraints[0]",
+        "services.proxy.deploy.resources.reservations.memory",
     ]
 
 
@@ -277,7 +278,7 @@ def test_files_of_variables_are_chosen_as_compose_does(folder: Path, monkeypatch
 @pytest.mark.parametrize(
     "keys",
     [
-        "sysctls: {net.core.somaxconn: 1024, vm.swappiness: 1}",
+        "sysctls: {net.ipv4.ip_forward: 1, vm.swappiness: 1}",
         "depends_on: [debug, nobody, web]",
         "depends_on: {db: {condition: ready}}",
         "hostname: not a name, working_dir: here, shm_size: much, init: perhaps, pids_limit: many",

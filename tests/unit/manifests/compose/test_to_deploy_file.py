@@ -179,7 +179,7 @@ services:
     [
         ("restart: on-failure", RestartPolicy.ON_FAILURE),
         ("deploy: {restart_policy: {condition: on-failure, delay: 5s}}", RestartPolicy.ON_FAILURE),
-        ("tty: true", RestartPolicy.ON_FAILURE),
+        ("init: true", RestartPolicy.NEVER),
         ("restart: always", None),
         ("deploy: {restart_policy: {condition: any}}", None),
         ("deploy: {mode: global}", None),
@@ -229,11 +229,11 @@ services:
 
 
 def test_what_is_lost_of_many_services_is_told_once() -> None:
-    services = "".join(f"  s{n}: {{image: web, uts: private, tty: true}}\n" for n in range(14))
+    services = "".join(f"  s{n}: {{image: web, uts: private, init: true}}\n" for n in range(14))
     root, _ = read(f"services:\n{services}  t: {{image: web, build: .}}\n".encode())
     lost = convert(root, AROUND, load, "shop").lost
     assert [f"{notice.line} {notice.path} {notice.text}" for notice in grouped(lost)] == [
-        "2 uts of 14 services is not kept",
+        "2 uts of 14 services is not kept: each container has the engine's default",
         f"16 services.t.build is not kept: {PULLED}",
     ]
     option = "security_opt: [a=b, c=d]"
@@ -461,8 +461,8 @@ def test_which_gpus_and_all_of_them_cannot_be_asked() -> None:
         RESERVE % "{capabilities: [gpu]}",
         RESERVE % "{capabilities: [gpu], count: all}",
     ):
-        (fault,) = read_all(f"services: {{web: {{image: web, {every}}}}}")[2]
-        assert "say how many each replica needs,  count: 1" in fault
+        workloads, (notice,), wrong = read_all(f"services: {{web: {{image: web, {every}}}}}")
+        assert (workloads["web"].resources.gpus, "gets one GPU" in notice, wrong) == (1, True, [])
     (fault,) = read_all("services: {web: {image: web, %s}}" % (RESERVE % "{capabilities: [tpu]}"))[2]
     assert "devices" in fault
 
@@ -525,10 +525,10 @@ def test_ranges_of_two_lengths_or_of_too_many_ports_are_refused(port: str) -> No
 
 
 def test_what_compose_does_anyway_is_done_without_a_word() -> None:
-    service = one("network_mode: none, user: app, logging: {driver: json-file}, tty: true")
+    service = one("network_mode: none, user: app, logging: {driver: json-file}")
     assert (service.network, service.user) == (Network.NONE, "app")
     assert one("network_mode: bridge").network is Network.DEFAULT
-    assert one("expose: [80, 81], mem_reservation: 64m, cpu_shares: 512, pull_policy: always").port == 80
+    assert one("expose: [80, 81], pull_policy: always").port == 80
 
 
 def test_a_port_at_something_that_is_no_address_is_refused() -> None:
@@ -566,7 +566,9 @@ def test_a_service_starts_as_compose_starts_it() -> None:
 
 def test_a_service_that_asks_for_input_or_a_terminal_gets_an_open_input() -> None:
     for keys in ("stdin_open: true", "tty: true", "stdin_open: true, tty: false"):
-        assert one(keys).container == ContainerOptions(init=False, stdin=True)
+        assert read_all(f"services: {{web: {{image: web, {keys}}}}}")[0]["web"].container == ContainerOptions(
+            init=False, stdin=True
+        )
     assert one("stdin_open: false").container == ContainerOptions(init=False)
 
 
@@ -627,14 +629,17 @@ services:
     assert (options.net_admin, options.sysctls) == (True, {"net.ipv4.ip_forward": "1"})
     options = workloads["other"].container
     assert (options.net_admin, options.sysctls) == (True, {"net.core.somaxconn": "9"})
-    assert [line.split()[1] for line in lost] == ["services.home.ports", "services.spared.cap_add[1]"]
+    assert [line.split()[1] for line in lost] == [
+        "services.home.ports",
+        *(f"services.spared.cap_add[{n}]" for n in range(3)),
+    ]
     assert [line.split()[1] for line in wrong] == [
         "services.other.cap_add[1]", "services.other.sysctls.vm.swappiness",
     ]  # fmt: skip
     asks = convert(read(text.encode())[0], AROUND, load, "shop").asks
     assert [ask.fault.path for ask in asks] == [
         "services.home.network_mode", "services.vpn.cap_add[0]", "services.vpn.sysctls",
-        "services.other.cap_add[0]", "services.other.sysctls",
+        "services.other.cap_add[0]",
     ]  # fmt: skip
 
 
@@ -734,7 +739,9 @@ def test_ports_are_published_only_where_docker_would() -> None:
         ("logging: {driver: none}", "", "services.web.logging.driver"),
         ('cpuset: "0"', "", "services.web.cpuset"),
         ('tmpfs: "/t:noexec,mode=700"', "", "services.web.tmpfs"),
-        ("cap_drop: [ALL], cap_add: [CHOWN]", "", "services.web.cap_drop"),
+        ("labels: [traefik.enable=true]", "", "services.web.labels"),
+        ("ports: ['2525:25']", "", "services.web.ports[0]"),
+        ("healthcheck: {test: [CMD, ping, -c1, db]}", "", "services.web.healthcheck.test"),
         ('devices: ["/dev/sda:/dev/sda:r"]', "", "services.web.devices[0]"),
         ("devices: [{source: /dev/sda, permissions: rm}]", "", "services.web.devices[0]"),
     ],
@@ -746,7 +753,7 @@ def test_what_would_change_something_is_not_left_out_silently(service: str, netw
 
 def test_what_holds_anyway_gives_no_warning() -> None:
     one('cap_drop: [ALL], user: "1000", devices: ["/dev/sda:/dev/sda:rwm", /dev/sdb]')
-    one("cap_drop: [NET_RAW]")
+    one("cap_drop: [NET_RAW], labels: {traefik.enable: false}, healthcheck: {test: redis-cli ping -h db}")
 
 
 def test_a_part_of_a_volume_is_refused_and_not_mounted_whole() -> None:

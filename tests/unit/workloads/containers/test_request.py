@@ -21,6 +21,7 @@ from swarmlet.model.spec import (
     Port,
     PortProtocol,
     Ulimit,
+    dropped_capabilities,
 )
 from swarmlet.model.workload import Kind, OnPartition, Resources, RestartPolicy, WorkloadSpec
 from swarmlet.workloads.containers import features, identity, request
@@ -175,6 +176,22 @@ def test_a_container_gets_as_much_of_the_network_as_it_asks_for() -> None:
     made = host(podman=True, container=options)
     assert made["CapAdd"] == ["NET_BIND_SERVICE", "NET_ADMIN", "NET_RAW"]
     assert made["Sysctls"].keys() == {"net.ipv4.ip_forward", "net.ipv4.ip_unprivileged_port_start"}
+
+
+def test_a_container_does_without_the_capabilities_that_it_drops() -> None:
+    def added(*dropped: str) -> list[str]:
+        return body(container=ContainerOptions(net_admin=True, cap_drop=dropped))["HostConfig"]["CapAdd"]
+
+    assert (added("NET_RAW"), added("ALL")) == (["NET_BIND_SERVICE", "NET_ADMIN"], [])
+    assert added(*dropped_capabilities(["all"], ["CAP_NET_RAW"])) == ["NET_RAW"]
+
+
+@pytest.mark.parametrize(("soft", "hard", "begins"), [(1, 2, 1), (3, 2, 2), (-1, 2, 2), (3, -1, 3)])
+def test_a_soft_limit_is_never_above_its_hard_one(soft: int, hard: int, begins: int) -> None:
+    options = ContainerOptions(ulimits={Ulimit.CORE: hard}, soft_ulimits={Ulimit.CORE: soft})
+    assert body(container=options)["HostConfig"]["Ulimits"] == [
+        {"Name": "core", "Soft": begins, "Hard": hard}
+    ]
 
 
 def test_processes_have_limits_where_the_engine_can_set_them() -> None:

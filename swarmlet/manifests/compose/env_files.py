@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from pathlib import PurePath
 from typing import Final, NamedTuple
 
 from swarmlet.config.text_decoding import MOST_BYTES, UnclearError, text_of
 from swarmlet.manifests.budget import VALUES_OF_ENTRY, Budget, TooLargeError
+from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.document import Fault, Line
 from swarmlet.manifests.files import Folder
 from swarmlet.manifests.variables import raw_variables, variables_in
@@ -15,6 +17,7 @@ from swarmlet.model.names import few
 
 #: Most variables that one notice names.
 _NAMED: Final = 6
+_ESCAPED_VARIABLE: Final = r'(?m)^[\w .-]++= *+"[^\n]*\\\$[{A-Za-z_]'
 
 
 class DotEnv(NamedTuple):
@@ -43,15 +46,11 @@ def read_dotenv(folder: Folder, environment: Mapping[str, str], budget: Budget) 
         return DotEnv({}, [], [], [], is_missing=True)
     dotenv = DotEnv({}, paths, [], [])
     for path in paths:
-        unset, known = set[str](), {**dotenv.variables, **environment}
+        known = {**dotenv.variables, **environment}
         try:
-            dotenv.variables.update(read_variables(folder, path, known, budget, unset))
+            dotenv.variables.update(read_variables(folder, path, known, budget, dotenv.notices))
         except ValueError as fault:
             dotenv.faults.append(Fault(1, "", str(fault)))
-        if unset:
-            names = few([f"${name}" for name in sorted(unset)], _NAMED)
-            notice = f"has nothing for {names}, which is not set:  single quotation marks keep a $ as it is"
-            dotenv.notices.append(Fault(1, PurePath(path).name, notice))
     return dotenv
 
 
@@ -60,11 +59,11 @@ def read_variables(  # noqa: PLR0913 - a file, and what ``variables_in`` takes
     path: str,
     known: Mapping[str, str],
     budget: Budget,
-    unset: set[str] | None = None,
+    notices: list[Fault],
     *,
     is_raw: bool = False,
 ) -> dict[str, str]:
-    """Return what a file of variables sets.
+    """Return what a file of variables sets; ``notices`` gets the values that have lost a part.
 
     Raises:
         ValueError: Why it cannot be read.
@@ -75,10 +74,20 @@ def read_variables(  # noqa: PLR0913 - a file, and what ``variables_in`` takes
     try:
         text = text_of(folder.read(path, MOST_BYTES + 1))
         budget.spend(values=VALUES_OF_ENTRY * (text.count("\n") + 1), size=len(text))
-        return raw_variables(text, known) if is_raw else variables_in(text, known, unset, budget)
+        if is_raw:
+            return raw_variables(text, known)
+        unset = set[str]()
+        variables = variables_in(text, known, unset, budget)
     except TooLargeError as error:
         raise error.at(Line(1, whole.removeprefix(f"{folder.current}/"))) from None
     except UnclearError as fault:
         raise ValueError(f"the file {name} {fault}") from None
     except OSError as fault:
         raise ValueError(f"the file {name} cannot be read: {(fault.strerror or '').lower()}") from None
+    if unset:
+        names = few([f"${name}" for name in sorted(unset)], _NAMED)
+        notice = f"has nothing for {names}, which is not set:  single quotation marks keep a $ as it is"
+        notices.append(Fault(1, PurePath(path).name, notice))
+    if re.search(_ESCAPED_VARIABLE, text):
+        notices.append(Fault(1, PurePath(path).name, Difference.DOLLAR.text))
+    return variables

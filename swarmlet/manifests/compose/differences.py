@@ -1,0 +1,195 @@
+"""The table of what runs otherwise than under Docker Compose. Pure.
+
+``deploy`` warns from it, ``make docs`` writes it into ``docs/compose.md``, and
+``tests/integration/test_compose_oracle.py`` fails on a difference that is not in it.
+"""
+
+from __future__ import annotations
+
+import enum
+from typing import Final
+
+from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.short_forms import OPEN_SCRATCH
+
+_NOT: Final = "is not kept: "
+_ENDLESS: Final = "a service starts again however often it fails"
+
+
+@enum.unique
+class Difference(enum.Enum):
+    """One row. Two spaces set off what a user types.
+
+    Attributes:
+        keys: The keys that it is about; none if it holds for every service, and only the manual tells it.
+        case: The values of those keys that it is about; empty for all.
+        text: What happens here, and the way out; ``{}`` stands for a part of the value.
+    """
+
+    def __init__(self, keys: str, case: str, text: str) -> None:
+        self.keys, self.case, self.text = tuple(keys.split()), case, text
+
+    def at(self, value: Value, part: str = "") -> Fault:
+        """Return the warning about a value."""
+        return value.fault(self.text.replace("{}", part))
+
+    # fmt: off
+    # ---- every service
+
+    CLIENTS = "", "", (
+        "A program sees all clients of a published port under one address, that of its own network. Login"
+        " limits that judge clients by address notice"
+    )
+    OWN_FILES = "", "", (
+        "What a program writes outside its volumes is gone as soon as its container begins anew, also after"
+        " a crash"
+    )
+    SETUID = "", "", (
+        "No program gains rights by  sudo  or setuid. pgAdmin notices that, and listens on 8080 instead of"
+        " 80: add  PGADMIN_LISTEN_PORT=80  to its variables"
+    )
+    CAPABILITIES = "", "", (
+        "Root lacks AUDIT_WRITE, FSETID, MKNOD, NET_RAW and SETPCAP. A  ping  works by the kernel's ping"
+        " sockets; that of BusyBox, and one with a capability in its file, need  cap_add: [NET_RAW]"
+    )
+    MEMORY = "", "", (
+        "A limit of memory includes swap, and is rounded up to megabytes. When memory runs out, the kernel"
+        " ends containers before other programs"
+    )
+    PROCESSES = "", "", (
+        "A container has at most 4096 processes and threads, and with  pids_limit  at most a quarter of its"
+        " machine's"
+    )
+    OUTPUT = "", "", "The node keeps the output for  stratoswarm logs  whatever  logging.options  say"
+    NOTES = "", "", "Containers have names and labels of ours, without the file's  labels  and  annotations"
+    VARIABLES = "", "", (
+        "Containers get variables that begin with  SWARM_  too. A name without a value does not remove a"
+        " variable of the image, and values in an  env_file  cannot refer to the service's  environment"
+    )
+    SCRATCH = "", "", (
+        "A  tmpfs  without a size holds 64 MB, and programs can run from it. Every user can write to  /run "
+        " and to  /tmp  also with  read_only"
+    )
+    SECRETS = "", "", "The file of a secret belongs to the user of its container, who can only read it"
+    RETURNS = "", "", "A service without  restart  starts again after a boot, and when a signal killed it"
+
+    # ---- how it starts
+
+    PULLED = "build", "with an image", (
+        _NOT + "the image that it names is pulled. To build it here, leave  image  out"
+    )
+    PULL_POLICY = "pull_policy", "of another kind", (
+        _NOT + "it may be always, daily, weekly, every_12h, missing, never or build"
+    )
+    REFRESH = "pull_refresh_after", "", _NOT + "write  pull_policy: every_12h"
+    HOOKS = "post_start pre_stop", "", (
+        _NOT + "its commands do not run. Put them into  pre_start  or into the service's own command"
+    )
+    PLUGINS = "models provider use_api_socket", "", (
+        _NOT + "the service gets nothing of Docker's own. Run what it needs as a service"
+    )
+    TERMINAL = "tty", "", (
+        "keeps the input open, and gives no terminal: a program may hold back its output, or print no colours"
+    )
+    TEMPLATE = "hostname template_driver", "with a template", _NOT + "templates of Swarm are not filled in"
+    VARIABLE_TEMPLATE = "environment", "with a template", (
+        "has a template of Swarm, which is not filled in; see $SWARM_NODE_NAME and $SWARM_INDEX"
+    )
+    DOLLAR = ".env env_file", "with a backslash before a dollar sign", (
+        "fills in a variable behind a backslash, where Compose keeps the $: single quotation marks keep it"
+    )
+    LOG_DRIVER = "logging.driver", "for another place", (
+        _NOT + "its output is in  stratoswarm logs,  and only there"
+    )
+    PROXY_LABELS = "labels", "for Traefik or Caddy", (
+        _NOT + "no proxy finds the service by them. Name it in the proxy's own settings, or give it  ports"
+    )
+    QUICK_CHECK = "healthcheck.interval", "below a second", _NOT + "the check runs once a second"
+    RESTART_LIMIT = "restart", "with a number", f"sets no limit here: {_ENDLESS}"
+    ATTEMPTS = "max_attempts", "", _NOT + _ENDLESS
+    DELAY = "restart_policy.delay", "above 10 s", (
+        _NOT + "the pauses between two starts begin at a second, and grow"
+    )
+
+    # ---- rights
+
+    RARE_CAPABILITY = "cap_add", "with AUDIT_WRITE, FSETID, MKNOD, SETPCAP or SYS_NICE", (
+        _NOT + "no container has this capability, and most programs run without it"
+    )
+    MODULES = "cap_add", "with SYS_MODULE", _NOT + "for a missing module run  modprobe  on the device"
+    CLOCK = "cap_add", "with SYS_TIME", _NOT + "the device sets its own clock"
+    PING = "command entrypoint healthcheck image", "with ping, or a known monitor", (
+        "may use a  ping  that needs raw sockets: if that is not permitted, add  cap_add: [NET_RAW]"
+    )
+    SANDBOX = "credential_spec isolation runtime security_opt", "", (
+        _NOT + "the sandbox is the same for all work, and most programs run in it"
+    )
+    NAMESPACES = "cgroup ipc pid userns_mode uts", "", _NOT + "each container has the engine's default"
+    GROUPS = "group_add", "", _NOT + "it gets the groups of its devices. For another one write  user: UID:GID"
+    DEVICE_RIGHTS = "devices", "only to read", "can be written too: a device is lent with both rights"
+    CONFIG_OWNER = "configs", "with an owner or a private mode", (
+        _NOT + "the file belongs to root, and every user of the container can read it"
+    )
+    SECRET_OWNER = "secrets", "with an owner or a mode", (
+        _NOT + "the program can read the file, and nobody can write it"
+    )
+    SCRATCH_OPTIONS = "tmpfs", "with options", "is without {}: " + OPEN_SCRATCH
+
+    # ---- limits
+
+    PROCESSORS = (
+        "cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpuset", "",
+        _NOT + "services share all processors alike. To limit one, write  cpus: 0.5",
+    )
+    RESERVES = "mem_reservation reservations.cpus reservations.memory", "", (
+        _NOT + "a node sets aside what  mem_limit  and  cpus  say"
+    )
+    SWAP = "mem_swappiness memswap_limit oom_kill_disable oom_score_adj", "", (
+        _NOT + "a service ends when its memory and swap together exceed  mem_limit"
+    )
+    DISKS = "blkio_config cgroup_parent storage_opt", "", _NOT + "the service runs without these limits"
+    ULIMITS = "ulimits", "of another kind", _NOT + "it may be core, fsize, memlock, nofile, nproc or stack"
+    ALL_GPUS = "gpus reservations.devices", "without a number", "gets one GPU: for more, write  count: 2"
+    GPU_IDS = "device_ids", "", _NOT + "each node chooses free ones"
+    SWARM = "generic_resources max_replicas_per_node", "", _NOT + "choose nodes by  placement.constraints"
+    ROLES = "placement.constraints", "on a role or a system", _NOT + "every node takes work"
+
+    # ---- the network
+
+    RESOLVER = "dns dns_opt dns_search", "", (
+        _NOT + "it asks the name servers of its device. For single names write  extra_hosts"
+    )
+    DOMAIN = "domainname", "", _NOT + "write the whole name as  hostname"
+    HOST_NAME = "aliases container_name links", "with other characters", (
+        _NOT + "a host name has letters, digits, and inner . _ -"
+    )
+    SECOND_ADDRESS = "extra_hosts", "with several addresses for a name", (
+        _NOT + "a name has only its last address"
+    )
+    ADDRESS = "interface_name ipv4_address ipv6_address link_local_ips mac_address", "", (
+        _NOT + "services find each other by name, at addresses that change"
+    )
+    ONE_NETWORK = "networks", "if there are several", (
+        "and the other networks are one here: all services reach each other"
+    )
+    INTERNAL = "networks.internal", "", _NOT + "its services can reach the internet"
+    LAN = "networks.driver", "macvlan or ipvlan", (
+        _NOT + "services get no address in your LAN; publish their ports"
+    )
+    EXTERNAL = "external_links networks.external", "", _NOT + "other applications reach only published ports"
+    PORT_CHOICE = "ports", "with a range for one port", "is published at the first port of its range"
+    MAIL = "ports", "with port 25", (
+        "shows all senders under one address of its own network: a mail server must not trust that network,"
+        " and cannot check SPF. It sees their addresses with  network_mode: host"
+    )
+    # fmt: on
+
+
+_BY_KEY: Final = {key: row for row in Difference if not row.case for key in row.keys}
+
+
+def unkept(value: Value) -> Fault:
+    """Return the warning about a key that is left out: that of its row, if it has one."""
+    names = value.path.split(".")
+    row = _BY_KEY.get(".".join(names[-2:])) or _BY_KEY.get(names[-1])
+    return row.at(value) if row else value.fault("is not kept")

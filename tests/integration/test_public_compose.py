@@ -1,0 +1,129 @@
+"""``make proof-compose CASES=DIR``: published Compose files, each after a plain ``stratoswarm up``.
+
+``DIR`` has a folder for each project, and ``needs.tsv`` with its name and its needs (``needs.py``). A need
+``never:...`` is one that no workload gets.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import docker
+import pytest
+
+from swarmlet.manifests.compose.differences import Difference
+from tests.fakes.images import build_program
+from tests.integration import stand_ins
+from tests.integration.harness import World, eventually
+from tests.integration.needs import Application
+
+CASES = os.environ.get("PROOF_COMPOSE", "")
+_LINES = Path(CASES, "needs.tsv").read_text().splitlines() if CASES else []
+NEEDS = {name: needs for name, *needs in (line.split() for line in _LINES if line[:1].isalnum())}
+WORKS, STEP, REFUSED, WARNED, BROKEN = VERDICTS = (
+    "works", "with one printed step", "refused", "taken, and warned of what is broken", "taken and broken",
+)  # fmt: skip
+#: The warning that tells of a need which is not met.
+WARNINGS = {"clientip": Difference.MAIL.text, "device": "lent by no node"}
+
+pytestmark = [
+    pytest.mark.skipif(not CASES or "TEST_ENGINE" not in os.environ, reason="make proof-compose CASES=DIR"),
+    pytest.mark.timeout(600),
+]
+
+
+@pytest.fixture(scope="module")
+def verdicts() -> Iterator[dict[str, str]]:
+    """The verdict of each case; they are counted at the end."""
+    found: dict[str, str] = {}
+    yield found
+    for verdict in VERDICTS:
+        names = [name for name in found if found[name] == verdict]
+        print(f"\n{len(names):3} {verdict}: {' '.join(names)}", end="")
+
+
+@pytest.fixture
+def world(tmp_path: Path) -> Iterator[World]:
+    """A world that keeps its logs to itself."""
+    made = World(tmp_path)
+    yield made
+    made.end()
+
+
+@pytest.fixture
+def engine() -> Iterator[docker.APIClient]:
+    """The engine of ``scripts/engines.sh``, which is empty again after the case."""
+    with contextlib.closing(docker.APIClient(version="auto")) as client:
+        yield client
+        for container in client.containers(all=True):
+            client.remove_container(container, force=True, v=True)
+        client.prune_networks()
+
+
+class Owner:
+    """Starts a cluster, deploys a folder, and does what the answer says."""
+
+    def __init__(self, world: World, folder: Path) -> None:
+        self._world, self._folder, self._options = world, folder, list[str]()
+        self.steps: list[str] = []
+        self._up()
+
+    def _up(self, **settings: str) -> None:
+        world = self._world
+        if world.coordinator is not None:
+            world.coordinator.stop()
+        words = [*world.of_cluster.stratoswarm, "up", "--data-dir", str(world.cluster_dir)]
+        up = world.coordinator = world.start(words, f"up-{len(world.running)}.log", None, **settings)
+        eventually(lambda: "the cluster is up" in up.output, "the cluster", 90)
+
+    def deploy(self) -> subprocess.CompletedProcess[str]:
+        return self._world.stratoswarm("deploy", str(self._folder), "--detach", *self._options, timeout_s=300)
+
+    def follow(self, answer: str, *, needs_device: bool) -> None:
+        """Take the steps of one answer."""
+        for command in sorted(set(re.findall(r"stratoswarm (nodes grant \S+ --allow [\w,-]+)", answer))):
+            self._world.stratoswarm_ok(*command.split())
+            self.steps.append(command)
+        keys = re.findall(r"--without (\S+)  (?:leaves out what|once)", answer)
+        if needs_device and (setting := re.search(r"add (\S+) to SWARM_DEVICES", answer)):
+            self._up(SWARM_DEVICES=setting[1])
+            self.steps.append(setting[0])
+        elif "--without devices" in answer:
+            keys.append("devices")
+        if keys:
+            self._options = ["--without", ",".join(keys)]
+            self.steps.append(" ".join(self._options))
+
+
+@pytest.mark.parametrize("case", NEEDS)
+def test_a_published_file_is_not_broken_in_silence(
+    case: str, engine: docker.APIClient, world: World, tmp_path: Path, verdicts: dict[str, str]
+) -> None:
+    verdicts[case], needs = BROKEN, NEEDS[case]
+    folder = shutil.copytree(Path(CASES, case), tmp_path / "project" / case)
+    services = stand_ins.prepare(folder, engine, build_program(tmp_path.parent))
+    with stand_ins.devices(services if "device" in needs else {}):
+        owner = Owner(world, folder)
+        first = done = owner.deploy()
+        unmet = [need for need in needs if need.startswith("never:")]
+        if first.returncode and not unmet:
+            owner.follow(first.stderr, needs_device="device" in needs)
+            done = owner.deploy()
+        if not done.returncode:
+            unmet += Application(world, engine, folder, services, needs).unmet(owner.deploy)
+    if done.returncode:
+        verdicts[case] = REFUSED
+    elif not unmet:
+        verdicts[case] = STEP if owner.steps else WORKS
+    elif all(WARNINGS.get(need.split()[0], "\0") in first.stderr for need in unmet):
+        verdicts[case] = WARNED
+    print(f"\n{case}: {verdicts[case]}", *owner.steps, *unmet, sep="\n    ")
+    if verdicts[case] != WORKS:
+        print(*dict.fromkeys((first.stderr, done.stderr)), sep="then:\n")
+    assert verdicts[case] != BROKEN
