@@ -21,6 +21,7 @@ from swarmlet.model.spec import (
     Volume,
     is_root,
 )
+from swarmlet.model.steps import disk_scratch
 from swarmlet.model.update_policy import Order
 from swarmlet.model.workload import Kind, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest
@@ -212,7 +213,8 @@ def _files(request: SubmitRequest) -> Iterator[FieldFault]:
                 "files", f"files has the path {file.path[:80]!r}: it may lead to a file below", "etc/app.conf"
             )
         hidden = [folder for folder in ("/tmp", "/run", *request.scratch) if is_in(f"/{file.path}", folder)]  # noqa: S108 - inside the container
-        if hidden and request.kind is Kind.CONTAINER:
+        is_on_disk = bool(hidden) and max(hidden, key=len) in disk_scratch(request)
+        if hidden and not is_on_disk and request.kind is Kind.CONTAINER:
             yield FieldFault(
                 "files",
                 f"files has the path {file.path[:80]!r}: a container finds {hidden[0]} empty, in memory",
@@ -223,7 +225,22 @@ def _files(request: SubmitRequest) -> Iterator[FieldFault]:
         paths.add(file.path)
 
 
+def _scratch(request: SubmitRequest) -> Iterator[FieldFault]:
+    if not request.container:
+        return
+    for path in sorted({*request.container.scratch_on_disk} - {*request.scratch}):
+        detail = f"scratch_on_disk has {path[:80]!r}, which is no scratch directory"
+        yield FieldFault("container.scratch_on_disk", detail, f"scratch: [{path[:80]}]")
+    for target, source in request.container.scratch_from.items():
+        others = (from_root(path) for path in request.scratch if path != target)
+        is_inside = ".." not in source.split("/") and any(is_in(source, path) for path in others)
+        if not (request.before and target in request.scratch and is_inside):
+            detail = f"scratch_from of {target[:80]!r} needs steps, and a scratch directory on both sides"
+            yield FieldFault("container.scratch_from", detail, "add them to  before  and  scratch")
+
+
 def _volumes(request: SubmitRequest) -> Iterator[FieldFault]:
+    yield from _scratch(request)
     if request.volumes and not request.name:
         yield FieldFault(
             "volumes", "volumes need a name of the workload, by which a later one finds them", "--name db"
@@ -280,7 +297,8 @@ def _wrong_place(place: str, volume: Volume, kind: Kind) -> str:
 
 def _collide(place: str, path: str, request: SubmitRequest, volume: Volume) -> bool:
     """Return whether a volume at ``place`` and something else at ``path`` hide each other."""
-    if place == path or request.kind is not Kind.CONTAINER or path in map(from_root, request.scratch):
+    in_memory = {*request.scratch} - {*disk_scratch(request)}
+    if place == path or request.kind is not Kind.CONTAINER or path in map(from_root, in_memory):
         return is_in(path, place) or is_in(place, path)
     # Containers have what lies deeper over what lies above it, if it can be put there.
     return bool(volume.read_only) and is_in(path, place)

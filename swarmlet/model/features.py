@@ -15,6 +15,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.model.spec import SAFE_SYSCTLS, ContainerOptions, Isolation, Mode, Network, is_root
+from swarmlet.model.steps import scratch_with_files
 from swarmlet.model.workload import Kind, WorkloadSpec, host_ports, stays_failed
 
 
@@ -187,6 +188,15 @@ def _refuses_root(spec: WorkloadSpec) -> bool:
     )
 
 
+def _keeps_scratch(spec: WorkloadSpec) -> bool:
+    options = spec.container or ContainerOptions()
+    return bool(options.scratch_on_disk or options.scratch_from or scratch_with_files(spec))
+
+
+def _names_node(spec: WorkloadSpec) -> bool:
+    return spec.container is not UNSET and bool(spec.container.node_name_env)
+
+
 def _pairs_replicas(spec: WorkloadSpec) -> bool:
     return bool(spec.sidecar_of) or any(volume.per_replica for volume in spec.volumes)
 
@@ -234,6 +244,8 @@ FEATURES: tuple[Feature, ...] = (
         EXACT_STARTS, "cap_drop, soft_ulimits, no_entrypoint or services that stay failed", _starts_exactly
     ),
     Feature("numbered", "host names with the number of a replica", _numbers_hosts),
+    Feature("disk-scratch", "scratch directories that last, or begin with files", _keeps_scratch),
+    Feature("node-name-env", "variables by choice for the name of the node", _names_node),
     Feature("never-root", "way to keep a container from beginning as root", _refuses_root),
     Feature(TOGETHER, "networks for applications", lambda spec: spec.together is not UNSET),
     Feature(ORDER, "order of stops and of later starts", _none),

@@ -418,7 +418,10 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         sysctls: Settings of the kernel for its own network, which need the same permission.
         ulimits: Limits of each process, such as that of open files; -1 stands for none.
         pids: The most processes and threads, if a fixed number does not suit it.
-        scratch_mb: The most megabytes in each scratch directory in memory; in all, if steps put them on disk.
+        scratch_mb: The most megabytes in each scratch directory in memory; in all of those on disk.
+        scratch_on_disk: The scratch directories that lie on disk, and outlast a restart of a service.
+        scratch_from: For scratch directories, the folder in another one whose content they get after steps.
+        node_name_env: Further variables that have the name of the node.
         stdin: Whether its standard input stays open, so that a shell or a console waits instead of ending.
         cap_drop: Capabilities that it does without, also as root; ``ALL`` leaves it none.
         soft_ulimits: Lower values of ``ulimits`` with which processes begin.
@@ -460,6 +463,11 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         int | None, limits(ge=1, le=64_000_000, takes="1 to 64000000 megabytes (1m to 64000g)")
     ] = None
     stdin: bool = False
+    scratch_on_disk: Annotated[tuple[PathFromRoot, ...], limits(max_length=32)] = ()
+    scratch_from: Annotated[dict[PathFromRoot, PathFromRoot], limits(max_length=32)] = msgspec.field(
+        default_factory=dict
+    )
+    node_name_env: Annotated[tuple[Variable, ...], limits(max_length=32)] = ()
     cap_drop: Annotated[
         tuple[
             Annotated[

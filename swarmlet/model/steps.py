@@ -8,7 +8,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.model.oci import registry_names
-from swarmlet.model.paths import from_root
+from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.spec import REGISTRY, ContainerOptions, Secret, Step
 from swarmlet.model.workload import Kind, WorkloadFields, WorkloadSpec, secret_files_of
@@ -17,6 +17,18 @@ from swarmlet.model.workload import Kind, WorkloadFields, WorkloadSpec, secret_f
 def steps_of(spec: WorkloadFields) -> tuple[Step, ...]:
     """Return the steps of a workload, in their order."""
     return spec.before or ()
+
+
+def disk_scratch(spec: WorkloadFields) -> tuple[str, ...]:
+    """Return the scratch directories that lie on disk: all of a workload with steps, else the chosen ones."""
+    chosen = spec.container.scratch_on_disk if spec.container else ()
+    return tuple(path for path in spec.scratch if spec.before or path in chosen)
+
+
+def scratch_with_files(spec: WorkloadFields) -> tuple[str, ...]:
+    """Return the scratch directories on disk in which files of a workload lie."""
+    folders = map(from_root, disk_scratch(spec))
+    return tuple(path for path in folders if any(is_in(from_root(file.path), path) for file in spec.files))
 
 
 def title_of(spec: WorkloadFields, number: int) -> str:

@@ -142,6 +142,7 @@ class Drivers:
             driver = ContainerDriver(engine(), node, spawn, clock, guard, deliveries(), filling, providers)
             driver.host_ports, driver.login = settings.host_ports, secrets.login
             driver.allows_root, driver.volumes = settings.allows_root, volumes
+            driver.spool_dir = settings.data_dir
             drivers.layers, work.layers = driver.layers, driver.layers.usage
             if settings.limits.cpu_cores is not None:
                 driver.sharing.processes = lambda: tuple(processes.running.values())

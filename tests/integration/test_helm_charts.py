@@ -81,4 +81,6 @@ def test_most_charts_are_installed_upgraded_rolled_back_and_uninstalled(
         eventually(lambda: not kubectl("get", "pods,services", "-A", "-oname"), "their end", deadline_s=90)
         working += outcome.startswith("works")
     print(f"{helm('version', '--short').strip()}: {working} of {len(charts)} work")
+    cluster.world.end()
+    cluster.world.running.clear()  # their logs would bury the list, and stay in the directory
     assert working >= 0.8 * len(charts)

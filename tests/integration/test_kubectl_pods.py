@@ -74,3 +74,76 @@ def test_pods_have_their_names_and_users_and_are_ready_by_their_readiness_probe(
             eventually(lambda: log.read_text().count("waits") > 2, "later lines of the step", deadline_s=60)
         kubectl("delete", "statefulset/db", "pod/slow")
         wait_for()
+
+
+SCRATCH = """
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: cache}
+spec:
+  template:
+    spec:
+      terminationGracePeriodSeconds: 0
+      volumes: [{name: cache, emptyDir: {}}]
+      containers:
+      - name: main
+        image: IMAGE
+        securityContext: {capabilities: {drop: [ALL]}}
+        env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
+        command: [sh, -c, "echo $NODE >>/data/runs; exec sleep 600"]
+        volumeMounts: [{name: cache, mountPath: /data}]
+        livenessProbe: {exec: {command: [test, "!", -f, /tmp/ill]}, periodSeconds: 1, timeoutSeconds: 20}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: more}, data: {b: two}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: parts}
+spec:
+  terminationGracePeriodSeconds: 0
+  securityContext: {runAsUser: 1200}
+  volumes: [{name: work, emptyDir: {}}, {name: more, configMap: {name: more}}]
+  initContainers:
+  - name: fill
+    image: IMAGE
+    command: [cp, -r, /home/app, /work/conf]
+    volumeMounts: [{name: work, mountPath: /work}]
+  containers:
+  - name: main
+    image: IMAGE
+    command: [sh, -ec, "touch /new/a /conf/c; echo one >>/conf/settings; exec sleep 600"]
+    securityContext: {readOnlyRootFilesystem: true}
+    volumeMounts:
+    - {name: work, mountPath: /conf, subPath: conf}
+    - {name: work, mountPath: /new, subPath: new}
+    - {name: more, mountPath: /conf/b, subPath: b}
+"""
+
+
+def test_an_empty_dir_lasts_as_long_as_its_pod_and_init_containers_fill_its_folders(
+    cluster: KubeCluster,  # noqa: F811
+) -> None:
+    kubectl = cluster.kubectl()
+
+    def wait_for(text: str, pod: str, *files: str) -> None:
+        eventually(lambda: kubectl.run("exec", pod, "--", "cat", *files).stdout == text, text, deadline_s=60)
+
+    def container_id() -> object:
+        return kubectl.json("get", "pod/cache-0")["status"]["containerStatuses"][0]["containerID"]
+
+    with shell_image() as image:
+        kubectl("apply", "-f", "-", stdin=SCRATCH.replace("IMAGE", image))
+        wait_for("pi\n", "cache-0", "/data/runs")
+        first = container_id()
+        assert "CapEff:\t0000000000000000" in kubectl("exec", "cache-0", "--", "cat", "/proc/self/status")
+        kubectl(
+            "exec", "cache-0", "--", "sh", "-ec", "head -c 70000000 /dev/zero >/data/large; touch /tmp/ill"
+        )
+        wait_for("colour = green\none\ntwo", "parts", "/conf/settings", "/conf/b")
+        assert "use  kubectl exec" in kubectl.run("debug", "parts", "--image", image).stderr
+        wait_for("pi\npi\n", "cache-0", "/data/runs")
+        assert "the probe of main: health check failed" in kubectl("describe", "pod/cache-0")
+        assert container_id() != first
+        kubectl("delete", "pod/cache-0")
+        wait_for("pi\n", "cache-0", "/data/runs")
+        kubectl("delete", "statefulset/cache", "pod/parts")

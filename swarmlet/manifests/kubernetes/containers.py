@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.mounts import set_mounts
 from swarmlet.manifests.kubernetes.object_reader import Part
+from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.probes import set_health
 from swarmlet.manifests.kubernetes.variables import set_program
-from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES
+from swarmlet.model.names import few
+from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES, capability_name, dropped_capabilities
 
 #: Capabilities that engines give by default, and that manifests add back after they have dropped all.
 _SELDOM_USED: Final = frozenset({"AUDIT_WRITE", "FSETID", "MKNOD", "SETPCAP"})
@@ -57,11 +60,10 @@ def _set_resources(draft: Draft) -> None:
 
 
 def _set_security(draft: Draft) -> None:
-    of_pod = draft.pod.spec.at("securityContext").check(tables.SECURITY)
+    draft.pod.spec.at("securityContext").check(tables.SECURITY)
     own = draft.container.at("securityContext").check(tables.SECURITY)
     user, group, not_root = (
-        own.at(name) if own.at(name).is_given else of_pod.at(name)
-        for name in ("runAsUser", "runAsGroup", "runAsNonRoot")
+        _setting(draft.pod, draft.container, name) for name in ("runAsUser", "runAsGroup", "runAsNonRoot")
     )
     if not_root.flag() and not user.is_given:
         draft.put("container.never_root", value=True, origin=not_root)
@@ -78,7 +80,7 @@ def _set_security(draft: Draft) -> None:
 
 
 def _add_capability(draft: Draft, capability: Part) -> None:
-    name = capability.text().upper().removeprefix("CAP_")
+    name = capability_name(capability.text())
     if name in NETWORK_CAPABILITIES:
         draft.put("container.net_admin", value=True, origin=capability)
     elif name == "IPC_LOCK":
@@ -87,3 +89,39 @@ def _add_capability(draft: Draft, capability: Part) -> None:
         capability.warn(f"is left out: no container gets {name}")
     elif name not in ROOT_CAPABILITIES:
         capability.refuse(f"no container gets {name[:40]}: leave it out", "capabilities")
+
+
+def set_dropped_capabilities(draft: Draft, steps: Sequence[Part]) -> None:
+    """Drop the capabilities that a container and its steps all do without; only root has any."""
+    roots = [item for item in (draft.container, *steps) if _may_be_root(draft.pod, item)]
+    fields = [item.at("securityContext", "capabilities") for item in roots]
+    wishes = [
+        set(dropped_capabilities(item.at("drop").quiet().texts(), item.at("add").texts())) for item in fields
+    ]
+    common = set.intersection(*wishes) if wishes else set()
+    for field, wish in zip(fields, wishes, strict=True):
+        if kept := sorted(wish - common):
+            field.at("drop").warn(
+                f"root keeps {few(kept, 3)}: the first container and the init containers have the same"
+                " capabilities, so drop them in all, or set runAsUser"
+            )
+    if not common:
+        return
+    drop = fields[0].at("drop")
+    if why := draft.why_as_before(
+        drop, "root does without them", lambda spec: not (spec.container and spec.container.cap_drop)
+    ):
+        drop.warn(f"is left out: root keeps its capabilities {why}")
+    else:
+        draft.put("container.cap_drop", sorted(common), drop)
+
+
+def _may_be_root(pod: Pod, container: Part) -> bool:
+    user, not_root = (_setting(pod, container, name) for name in ("runAsUser", "runAsNonRoot"))
+    return not (pod.is_process or user.whole() or not_root.flag())
+
+
+def _setting(pod: Pod, container: Part, name: str) -> Part:
+    """Return a field of a container's ``securityContext``, or else of its pod's."""
+    own = container.at("securityContext", name)
+    return own if own.is_given else pod.spec.at("securityContext", name)

@@ -13,7 +13,7 @@ from swarmlet.manifests.kubernetes.names import Key, namespace_of
 from swarmlet.manifests.kubernetes.services import Place
 from swarmlet.model.workload import WorkloadSpec
 
-_EARLIER_VERSIONS: Final = frozenset({"0.1.0", "0.2.0"})
+EARLIER_VERSIONS: Final = frozenset({"0.1.0", "0.2.0"})
 
 
 class Deployed:
@@ -27,7 +27,7 @@ class Deployed:
         versions: Iterable[str] = (),
     ) -> None:
         """Take workloads, the oldest first, and the ``versions`` of the coordinator and the agents."""
-        self.is_updated = _EARLIER_VERSIONS.isdisjoint(versions)
+        self.is_updated = EARLIER_VERSIONS.isdisjoint(versions)
         live = _by_name(running)
         #: Those that a change would start anew.
         self.present = _by_name(ended) | live

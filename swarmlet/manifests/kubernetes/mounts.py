@@ -17,7 +17,9 @@ from swarmlet.manifests.kubernetes.variables import downward
 from swarmlet.model.paths import is_in
 from swarmlet.model.spec import TMP_BYTES
 
-#: The megabytes of an emptyDir on the disk that has no ``sizeLimit``.
+#: The folder in which a container has the volumes that only its steps mount.
+FOR_STEPS: Final = "/.steps"
+#: The megabytes of an emptyDir that has no ``sizeLimit``.
 _EMPTY_DIR_MB: Final = 10_000
 _FOR_DATA: Final = re.compile(r"data|/var/lib/")
 #: Paths that are parts of a device, and hold no data of a pod.
@@ -213,29 +215,106 @@ def _claim(mount: _Mount) -> None:
         sources.claims.add(_volume(mount, name.text(), _size_mb(claim), sub_paths))
 
 
+# ---- emptyDir
+
+
 def _empty_dir(mount: _Mount) -> None:
-    draft, limit = mount.draft, mount.source.at("sizeLimit")
+    draft = mount.draft
     steps, first = {step.path for step in draft.pod.steps}, draft.pod.containers[0].path
     users = {first if user.path in steps else user.path for user, _ in _mounts_of(draft.pod, mount.name)}
-    is_large = limit.quantity() > TMP_BYTES if limit else _FOR_DATA.search(mount.path) is not None
-    is_on_disk = bool(steps) and users == {first}
     if mount.path == "/dev/shm" and not draft.pod.is_process:  # noqa: S108 - inside the container
-        draft.put("container.shm_mb", limit.megabytes() or 1024, mount.entry)
+        draft.put("container.shm_mb", mount.source.at("sizeLimit").megabytes() or 1024, mount.entry)
         if len(users) > 1:
             mount.entry.warn("each container has its own /dev/shm")
     elif draft.pod.is_process:
         mount.source.warn("is left out: a process writes to its own directory")
-    elif len(users) > 1 or (is_large and not is_on_disk):
-        mount.source.warn("is a volume here: it keeps its content, and holds the pod on its node")
-        _volume(mount, mount.name, limit.megabytes(), _sub_paths(draft.pod, mount.name))
+    elif len(users) > 1:
+        _lasting_volume(mount, "since several containers share it")
+    elif steps and users == {first}:
+        mount.source.warn("lies on disk, and is emptied at each restart, when the init containers run again")
+        _scratch(mount)
+    else:
+        _own_empty_dir(mount)
+
+
+def _own_empty_dir(mount: _Mount) -> None:
+    """Add an emptyDir that no other container mounts; a large one was a volume in ``32b09f17``."""
+    draft, limit = mount.draft, mount.source.at("sizeLimit")
+    is_large = limit.quantity() > TMP_BYTES if limit else _FOR_DATA.search(mount.path) is not None
+    known = draft.sources.namespace.options.deployed.known.get(draft.identity)
+    if (
+        is_large
+        and known
+        and volume_name(mount.name, mount.sub_path) in (item.name for item in known.volumes)
+    ):
+        _lasting_volume(mount, "as it was deployed; with another name it ends with its pod")
+        return
+    if is_large and len(_mounts_in(mount)) > 1:
+        _lasting_volume(mount, "since it is mounted twice")
+        return
+    is_in_memory = mount.source.at("medium").text() == "Memory"
+    news = "it holds up to its sizeLimit" + ("" if is_in_memory else ", on disk, and outlasts restarts")
+    why = draft.why_as_before(
+        mount.source, news, lambda spec: not (spec.container and spec.container.scratch_mb)
+    )
+    if why and is_large:
+        _lasting_volume(mount, why)
+        return
+    _scratch(mount)
+    if why:
+        mount.source.warn(f"holds 64 MiB in memory and is emptied at each restart, {why}")
+        return
+    set_scratch_limit(draft)
+    if is_in_memory:
+        mount.source.warn("is emptied at each restart of its container; without  medium  it lasts")
+    else:
+        draft.add("container.scratch_on_disk", mount.path, mount.entry)
+
+
+def _mounts_in(mount: _Mount) -> list[Part]:
+    """Return all mounts by which a container has the folder of one of them."""
+    entries = mount.draft.container.at("volumeMounts").items()
+    return [
+        item
+        for item in entries
+        if (item.at("name").text(), sub_path_of(item)) == (mount.name, mount.sub_path)
+    ]
+
+
+def _lasting_volume(mount: _Mount, why: str) -> None:
+    mount.source.warn(f"is a volume here: it keeps its content, and holds the pod on its node, {why}")
+    _volume(
+        mount, mount.name, mount.source.at("sizeLimit").megabytes(), _sub_paths(mount.draft.pod, mount.name)
+    )
+
+
+def _scratch(mount: _Mount) -> None:
+    draft = mount.draft
+    if _is_prepared(mount):
+        source = posixpath.join(FOR_STEPS, volume_name(mount.name), mount.sub_path)
+        draft.enter("container.scratch_from", mount.path, source, mount.entry)
+        _refuse_nested(mount, _sub_paths(draft.pod, mount.name) - {""})
     else:
         _refuse_nested(mount, _sub_paths(draft.pod, mount.name))
-        draft.add("scratch", mount.path, mount.entry)
-        draft.mounted[mount.path] = mount.name, mount.sub_path
+    if len(_mounts_in(mount)) > 1:
+        mount.entry.warn("each mount of this emptyDir has other files: mount it once, or use a claim")
+    if mount.entry.at("readOnly").flag():
+        mount.entry.at("readOnly").warn("is left out: a container may write to its emptyDir")
+    draft.add("scratch", mount.path, mount.entry)
+    draft.mounted[mount.path] = mount.name, mount.sub_path
+
+
+def _is_prepared(mount: _Mount) -> bool:
+    """Return whether a mount is a folder of an emptyDir that init containers, and only they, mount whole."""
+    pod = mount.draft.pod
+    steps = {step.path for step in pod.steps}
+    uses = {(user.path in steps, sub_path_of(entry)) for user, entry in _mounts_of(pod, mount.name)}
+    is_folder = posixpath.splitext(mount.sub_path)[1] in {"", ".d"}
+    return is_folder and (True, "") in uses and uses.isdisjoint({(False, ""), (True, mount.sub_path)})
 
 
 def set_scratch_limit(draft: Draft) -> None:
-    """Limit the scratch directories of a container with steps to the sum of their ``sizeLimit``."""
+    """Limit the scratch directories of a container to the sum of their ``sizeLimit``."""
     names = {draft.mounted[path][0] for path in draft.fields.get("scratch", ())}
     volumes = (volume for volume in draft.pod.spec.at("volumes").items() if volume.at("name").text() in names)
     if sizes := [volume.at("emptyDir", "sizeLimit").megabytes() or _EMPTY_DIR_MB for volume in volumes]:

@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from swarmlet.manifests.kubernetes import tables
-from swarmlet.manifests.kubernetes.containers import set_container
+from swarmlet.manifests.kubernetes.containers import set_container, set_dropped_capabilities
 from swarmlet.manifests.kubernetes.drafts import Draft, Sources
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
@@ -35,6 +35,7 @@ def drafts_of(pod: Pod, sources: Sources) -> list[Draft]:
     for draft, name in zip(drafts, pod.workload_names, strict=True):
         draft.put("name", name, pod.top.at("metadata", "name"))
         set_container(draft)
+        set_dropped_capabilities(draft, pod.steps if draft is drafts[0] else ())
         _set_mode(draft)
         _set_constraints(draft)
         grace = pod.spec.at("terminationGracePeriodSeconds")

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any
 
 from swarmlet.manifests.kubernetes.containers import set_container
 from swarmlet.manifests.kubernetes.drafts import Draft
-from swarmlet.manifests.kubernetes.mounts import set_scratch_limit
+from swarmlet.manifests.kubernetes.mounts import FOR_STEPS, set_scratch_limit
 from swarmlet.manifests.kubernetes.names import volume_name
-
-#: The folder in which a container has the volumes that only its steps mount.
-_FOR_STEPS: Final = "/.steps"
 
 
 def set_steps(main: Draft) -> None:
@@ -26,6 +23,8 @@ def set_steps(main: Draft) -> None:
         }
         if options.get("net_admin"):
             container.at("securityContext").refuse("a step changes no network: leave it out", "capabilities")
+        for name in options.get("node_name_env", ()):
+            main.add("container.node_name_env", name, container)
         _warn_of_inherited(step, main)
         _share_files(step, main)
         mounts = {path: _shared_path(step, path, main) for path in step.mounted}
@@ -66,7 +65,7 @@ def _shared_path(step: Draft, path: str, main: Draft) -> str:
     volume = next((volume for volume in step.fields.get("volumes", ()) if volume["path"] == path), None)
     own = next((place for place, mounted in main.mounted.items() if mounted == source), None)
     if own is None:
-        own = path if main.pod.is_process else f"{_FOR_STEPS}/{volume_name(*source)}"
+        own = path if main.pod.is_process else f"{FOR_STEPS}/{volume_name(*source)}"
         main.mounted[own] = source
         main.add("volumes" if volume else "scratch", volume | {"path": own} if volume else own, origin)
     for other in main.fields.get("volumes", ()):

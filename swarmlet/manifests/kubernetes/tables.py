@@ -217,7 +217,9 @@ CONTAINER: Final[Mapping[str, Row]] = {
     "stdin": _kept("`container.stdin`"),
     "tty": _kept("`container.stdin`, without a terminal"),
     "stdinOnce": _kept("the input is closed from the start"),
-    "env": _kept("`env`: values, keys of ConfigMaps and Secrets, limits, and the pod's names and labels"),
+    "env": _kept(
+        "`env`: values, keys of ConfigMaps and Secrets, limits, the pod's names and labels, its node's name"
+    ),
     "envFrom": _kept("`env` or `secret_env`: a variable for each key of a ConfigMap or a Secret"),
     "ports": _kept("the first is `port`; a `hostPort` is `ports: [{host}]`"),
     "resources": _kept("`resources`, from the `limits` for `cpu`, `memory` and `*/gpu`"),
@@ -256,7 +258,7 @@ SECURITY: Final[Mapping[str, Row]] = {
     "readOnlyRootFilesystem": _kept("`container.read_only`"),
     "capabilities": _kept(
         "`NET_ADMIN` and `NET_RAW` are `container.net_admin`, `IPC_LOCK` is a ulimit; others that"
-        " root lacks here are refused"
+        " root lacks here are refused. `drop` is `container.cap_drop`"
     ),
     "sysctls": _kept("`container.sysctls`"),
     "privileged": _refused("no container gets all of a device: mount single devices of /dev by hostPath"),
@@ -283,11 +285,7 @@ VOLUMES: Final[Mapping[str, Row]] = {
     "projected": _kept("`files` and `secret_files`, from each of its sources"),
     "persistentVolumeClaim": _kept("a volume with the claim's size; several replicas cannot share it"),
     "ephemeral": _kept("a volume for each replica"),
-    "emptyDir": _kept(
-        "`scratch`: 64 MiB in memory, or beside `initContainers` on disk, up to its `sizeLimit` or 10 GB."
-        " It is a volume if containers share"
-        " it, or if it needs the disk: by a larger `sizeLimit`, or `data` or `/var/lib` in its path"
-    ),
+    "emptyDir": _kept("`scratch` on disk, up to its `sizeLimit` or 10 GB; a volume if containers share it"),
     "hostPath": _kept("`devices` for a path below `/dev`; the time zone is left out; all else is refused"),
 }
 OTHER_VOLUME: Final = _refused("a volume lies on the disk of its node: use a persistentVolumeClaim")

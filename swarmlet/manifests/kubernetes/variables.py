@@ -25,6 +25,7 @@ class _Variable(NamedTuple):
     text: str
     origin: Part
     is_secret: bool = False
+    is_node_name: bool = False
 
 
 def set_program(draft: Draft) -> None:
@@ -33,6 +34,8 @@ def set_program(draft: Draft) -> None:
     for name, variable in variables.items():
         if variable.is_secret:
             draft.enter("secret_env", name, variable.text, variable.origin)
+        elif variable.is_node_name:
+            draft.add("container.node_name_env", name, variable.origin)
         else:
             draft.enter(
                 "env", name, _with_target_ports(draft, variable.text, variable.origin), variable.origin
@@ -92,6 +95,10 @@ def _value_from(draft: Draft, source: Part) -> _Variable | None:
     for field, kind in (("configMapKeyRef", "ConfigMap"), ("secretKeyRef", "Secret")):
         if reference := source.at(field):
             return _key_variable(draft, kind, reference, reference.at("key"))
+    options = draft.sources.namespace.options
+    is_left_out = draft.pod.is_process or "fieldRef" in options.without
+    if source.at("fieldRef", "fieldPath").text() == "spec.nodeName" and not is_left_out:
+        return _Variable("", source, is_node_name=True)
     text = downward(draft, source)
     return None if text is None else _Variable(text, source)
 
@@ -161,6 +168,8 @@ def _expanded(draft: Draft, word: Part, variables: dict[str, _Variable]) -> str:
                 f"{match[0]} is a secret, which is put into no other text: let a shell read ${match[1]}, or"
                 " keep the whole text in the Secret"
             )
+        if variable.is_node_name:
+            word.refuse(f"{match[0]} is not known before a replica starts: let a shell read ${match[1]}")
         return variable.text
 
     text, budget = word.text(), draft.sources.namespace.budget

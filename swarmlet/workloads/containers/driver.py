@@ -17,7 +17,7 @@ from swarmlet.clock import Clock
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.features import begins_as_root, needs_network_apart
 from swarmlet.model.spec import HealthCheck, Isolation, Network, Step
-from swarmlet.model.steps import spec_of_step, steps_of
+from swarmlet.model.steps import disk_scratch, spec_of_step, steps_of
 from swarmlet.model.workload import Assignment, OnPartition, host_ports
 from swarmlet.workloads.containers import exit_states, features, identity, request
 from swarmlet.workloads.containers.end_watcher import EndWatcher, Spawn
@@ -83,6 +83,8 @@ class ContainerDriver:
         self.layers = Layers(engine, self._scratch)
         #: Returns whether the owner of this device lets containers begin as root.
         self.allows_root: Callable[[], bool] = lambda: False
+        #: The directory for large temporary files.
+        self.spool_dir: str | None = None
         #: The volumes of this node.
         self.volumes: Volumes | None = None
         #: Ranges of ports that containers may open on this device.
@@ -200,6 +202,7 @@ class ContainerDriver:
         )
         run.image_check = _image_check(job, image)
         try:
+            await self._scratch.fill(job, container_id, self.spool_dir)
             await self._give(run, assignment, image, places, grant)
             if not job.step:
                 await self._hold_volumes(assignment, held=not places.is_root)
@@ -405,7 +408,7 @@ class ContainerDriver:
             for container in await self._engine.containers(assignment.assignment_id):
                 if container.epoch == str(assignment.epoch):
                     await self._engine.remove(container.container_id)
-            if assignment.spec.before and assignment.spec.scratch:
+            if disk_scratch(assignment.spec):
                 await self._scratch.remove(lambda other: other == assignment.assignment_id)
             if assignment.spec.files and self._filling is not None:
                 await self._filling.tidy()

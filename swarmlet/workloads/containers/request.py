@@ -93,7 +93,7 @@ def create_body(
     spec = job.assignment.spec
     options = spec.container or ContainerOptions()
     env = {**offered(job.assignment, spec.port), **spec.env, **grant.secret_env, **grant.env}
-    env |= variables(job.assignment, node)
+    env |= dict.fromkeys(options.node_name_env, node.name) | variables(job.assignment, node)
     bindings = _bindings(job.assignment, facts)
     return {
         "Image": image_of(spec),

@@ -15,6 +15,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.control.context import Services
+from swarmlet.coordinator.control.deployments.stored_specs import older_coordinator
 from swarmlet.coordinator.kube.conversion import SCALED, affected, converted, digest_of, with_partners
 from swarmlet.coordinator.kube.protocol.status import Object, StatusError, sentence_of
 from swarmlet.coordinator.kube.records import Record, RecordState, state_of
@@ -27,7 +29,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, deployment
-from swarmlet.manifests.kubernetes.deployed import Deployed
+from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS, Deployed
 from swarmlet.manifests.kubernetes.differences import NO_PARTITION
 from swarmlet.manifests.kubernetes.files import unrendered
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, app_of, namespace_of, secret_name
@@ -78,18 +80,19 @@ async def options_for(
         await staging.stored_secrets(),
         running_together=[namespace] * is_together,
         volumes=volumes,
-        deployed=deployed_in(staging.context.services.cluster),
+        deployed=await deployed_in(staging.context.services),
     )
 
 
-def deployed_in(cluster: ClusterState) -> Deployed:
-    """Return the workloads of a cluster, and the versions of its agents."""
+async def deployed_in(services: Services) -> Deployed:
+    """Return the workloads of a cluster, and the versions of its agents and coordinators."""
+    cluster, older = services.cluster, EARLIER_VERSIONS if await older_coordinator(services) else ()
     rows = sorted(cluster.workloads.values(), key=lambda row: row.created_ms)
     return Deployed(
         running=(row.spec for row in rows if not (row.stopping or is_over(cluster, row))),
         ended=(row.spec for row in rows if not row.stopping),
         stopped=(row.spec for row in rows),
-        versions=(node.version for node in cluster.nodes.values() if node.state not in PAST),
+        versions=(*older, *(node.version for node in cluster.nodes.values() if node.state not in PAST)),
     )
 
 

@@ -16,11 +16,12 @@ from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.records import Record
 from swarmlet.coordinator.kube.writes.bodies import invalid
 from swarmlet.coordinator.kube.writes.edits import carried_over, touched
-from swarmlet.coordinator.kube.writes.reconciler import is_paused, is_restarted
+from swarmlet.coordinator.kube.writes.reconciler import deployed_in, is_paused, is_restarted
 from swarmlet.coordinator.kube.writes.staging import Staging
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.manifests import body
 from swarmlet.manifests.kubernetes.convert import Converted, Options, convert
+from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS, Deployed
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.object_reader import Remark, Wait
 from swarmlet.model.records import WorkloadRecord
@@ -132,7 +133,10 @@ class WorkloadEdit:
 
     async def _options(self) -> Options:
         is_together = any(row.spec.together for row in self._rows.values())
-        return Options(await self._staging.stored_secrets(), together=is_together)
+        is_updated = (await deployed_in(self._staging.context.services)).is_updated
+        # Both forms are converted as new workloads, since only their difference counts.
+        deployed = Deployed(versions=() if is_updated else EARLIER_VERSIONS)
+        return Options(await self._staging.stored_secrets(), together=is_together, deployed=deployed)
 
 
 def _missing(wait: Wait) -> Remark:

@@ -21,6 +21,7 @@ from swarmlet.errors import Code, error
 from swarmlet.model.oci import short_name
 from swarmlet.model.paths import is_in
 from swarmlet.model.spec import File
+from swarmlet.model.steps import scratch_with_files
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.file_archive import archive_of, order
@@ -189,7 +190,8 @@ def _volumes(image: Image, spec: WorkloadSpec) -> tuple[str, ...]:
 
 
 def _paths(spec: WorkloadSpec) -> Iterator[str]:
-    return (volume.path for volume in spec.volumes if not volume.file)
+    yield from (volume.path for volume in spec.volumes if not volume.file)
+    yield from scratch_with_files(spec)
 
 
 def _outside(volumes: tuple[str, ...], path: str) -> str | None:

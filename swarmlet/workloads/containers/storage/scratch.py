@@ -1,6 +1,6 @@
-"""Keeps the scratch directories of a replica with steps as volumes of the engine, until the replica ends.
+"""Keeps the scratch directories on disk as volumes of the engine, until the replica ends.
 
-A directory in memory would be gone with the container of the step that filled it. Volumes have no
+A directory in memory would be gone with the container that filled it. Volumes have no
 size, so they are measured: ``usage/storage.py`` ends a replica that has written too much.
 """
 
@@ -15,8 +15,8 @@ import msgspec
 from swarmlet.errors import Code, error
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.paths import from_root
-from swarmlet.model.spec import SCRATCH_MB, ContainerOptions
-from swarmlet.model.steps import steps_of
+from swarmlet.model.spec import SCRATCH_MB, ContainerOptions, Mode
+from swarmlet.model.steps import disk_scratch, steps_of
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.identity import LABEL_NODE
 from swarmlet.workloads.containers.storage.volumes import ask_engine, sizes_of
@@ -46,11 +46,13 @@ class SharedScratch:
         self._sizes: dict[str, int] = {}
 
     async def grant(self, job: Job) -> Grant:
-        """Return the scratch volumes of a job, emptied for its first step."""
+        """Return the scratch volumes of a job, emptied for its first step, for a task, and if too full."""
         spec, assignment_id = job.assignment.spec, job.assignment.assignment_id
-        if not spec.before:
+        if not (spec.before or disk_scratch(spec)):
             return Grant()
-        if job.step == 1:
+        space = self._spaces.get(assignment_id)
+        is_full = space is not None and self._sizes.get(assignment_id, 0) > space.limit
+        if job.step == 1 or (not spec.before and (is_full or spec.mode in {Mode.BATCH, Mode.CRON})):
             await self.remove(lambda other: other == assignment_id)
         labels = {LABEL_NODE: self._node.node_uid, LABEL_SCRATCH: assignment_id}
         names = self._names(job)
@@ -60,11 +62,25 @@ class SharedScratch:
         places = (HostPath(name, path, writable=True, is_scratch=True) for path, name in names.items())
         return Grant(places=tuple(places))
 
+    async def fill(self, job: Job, container_id: str, spool_dir: str | None) -> None:
+        """Give the scratch directories of a created container the folders that steps have made for them."""
+        options = job.assignment.spec.container
+        if job.step or not (options and options.scratch_from):
+            return
+        from swarmlet.workloads.containers.storage import scratch_copies  # noqa: PLC0415 - few workloads need it
+
+        most = (options.scratch_mb or SCRATCH_MB) * 1_000_000
+        copier = scratch_copies.FolderCopier(self._engine, container_id, spool_dir, most)
+        for target, source in sorted(options.scratch_from.items()):
+            await copier.copy(source, target)
+
     def _names(self, job: Job) -> dict[str, str]:
         """Return the volume for each scratch directory of a job's container."""
         spec, replica = job.assignment.spec, f"{self._node.node_uid}/{job.assignment.assignment_id}"
         sources = (steps_of(spec)[job.step - 1].mounts if job.step else None) or {}
-        identities = {from_root(path): replica + from_root(sources.get(path, path)) for path in spec.scratch}
+        identities = {
+            from_root(path): replica + from_root(sources.get(path, path)) for path in disk_scratch(spec)
+        }
         return {
             path: f"swarmlet-scratch-{sha256_hex(identity.encode())[:24]}"
             for path, identity in identities.items()
@@ -73,7 +89,7 @@ class SharedScratch:
     def watch(self, job: Job) -> None:
         """Measure the scratch volumes of a job from now on."""
         spec = job.assignment.spec
-        if spec.before and spec.scratch:
+        if disk_scratch(spec):
             limit = ((spec.container or ContainerOptions()).scratch_mb or SCRATCH_MB) * 1_000_000
             space = self._spaces.setdefault(job.assignment.assignment_id, _Space(set(), limit))
             space.names.update(self._names(job).values())

@@ -50,7 +50,8 @@ PLAIN = {
     "Access": "mode uid gid",
     "Schedule": "at timezone overlap shifts since asked",
     "ContainerOptions": """entrypoint init directory numbered never_root shm_mb hosts read_only net_admin
-        sysctls ulimits pids scratch_mb stdin cap_drop soft_ulimits no_entrypoint""",
+        sysctls ulimits pids scratch_mb scratch_on_disk scratch_from node_name_env
+        stdin cap_drop soft_ulimits no_entrypoint""",
     "Folder": "path read_only",
     "BackupPolicy": "command schedule timezone keep",
     "Pulled": "digest since_ms checked_ms tried trouble every timezone steps",
