@@ -111,6 +111,8 @@ def with_doubts(status: ChangeStatus, item: WorkloadView, refuses_all: Callable[
         or item.update.phase is not Phase.SETTLED
     ):
         return status
+    if item.succeeded and item.spec.ports:
+        return status._replace(well_s=_BLOCKED_S)
     if any(replica.restarts for replica in live):
         return status._replace(said=f"{status.said}, after a restart", well_s=_RESTARTED * steady_s)
     if not any(replica.healthy for replica in live) and refuses_all():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -24,6 +24,7 @@ from swarmlet.client.reporter import Reporter
 from swarmlet.client.transport import riding
 from swarmlet.errors import SwarmletError
 from swarmlet.model.deployment_view import Change, ChangeView
+from swarmlet.model.names import few
 from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.volumes import LOST
@@ -84,7 +85,7 @@ def follow(
     began = time.monotonic()
     pending = [_Followed(api, change, is_deployed=is_deployed) for change in changes]
     neighbours = Neighbours(awaited=set(), failed=set())
-    advise = wait.push_adviser(reporter)
+    advise, results = wait.push_adviser(reporter), list[Ended]()
     while pending:
         items = {
             one: riding(partial(api.workloads.get, one.told.workload_id), reporter.say)() for one in pending
@@ -101,7 +102,8 @@ def follow(
                 if status.end is not End.THROUGH and item.spec.together and not item.running:
                     neighbours.failed.update(item.spec.together.names)
                 wait.warn_of_replicas(item, reporter)
-                yield Ended(followed.told, item, status.said, failure(followed.told, item, status))
+                results.append(Ended(followed.told, item, status.said, failure(followed.told, item, status)))
+                yield results[-1]
                 if pending and status.end is End.HOMELESS and LOST in item.reason:
                     # Those that need it would wait for as long as a person takes to decide.
                     reporter.say("the rest goes on without being watched; look: stratoswarm ps")
@@ -109,6 +111,20 @@ def follow(
             elif now - began > (limit := _longest_s(item) if limit_s is None else limit_s):
                 raise wait.late(limit, item)
         time.sleep(_PAUSE_S if pending else 0)
+    _warn_of_mixed_versions(api, results, reporter)
+
+
+def _warn_of_mixed_versions(api: Api, results: Sequence[Ended], reporter: Reporter) -> None:
+    """Name the updates that stay beside a part that has failed, unless the cluster's reason does."""
+    failed = [result for result in results if result.failure is not None]
+    if not failed or any(result.item.version < result.told.version for result in failed):
+        return
+    updates = (one.told for one in results if one.failure is None and one.told.change is Change.UPDATE)
+    if new := [one.name for one in updates if api.workloads.get(one.workload_id).version == one.version]:
+        reporter.warn(
+            f"{few(new, 8)} stayed new, since that update is through without {failed[0].item.name}"
+            f" (back: stratoswarm update revert {new[0]})"
+        )
 
 
 def _longest_s(item: WorkloadView) -> float:

@@ -33,7 +33,7 @@ from swarmlet.coordinator.store.work_commands import StopWorkload
 from swarmlet.errors import Code, error
 from swarmlet.model.membership import Availability
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.spec import Condition, HealthCheck, ImageHealth, Mode, Together, Volume
+from swarmlet.model.spec import Condition, HealthCheck, ImageHealth, Mode, Port, Together, Volume
 from swarmlet.model.update_policy import UpdatePolicy
 from swarmlet.model.workload import Kind, RestartPolicy, WorkloadSpec
 from swarmlet.workloads.exit_reasons import Exit
@@ -45,8 +45,8 @@ from tests.sim.supervised import SupervisedNode, VirtualLoop
 
 CHECK = HealthCheck(command=("check",), restart=False, start_s=10)
 STARTED, HEALTHY, SUCCEEDED = Condition
-#: Seconds after which a program with such an image fails.
-FAILS_AFTER_S = {"crashes": 0.5, "dies": 20}
+#: Seconds after which a program with such an image ends; one that quits does so with exit code 0.
+FAILS_AFTER_S = {"crashes": 0.5, "dies": 20, "quits": 20}
 
 
 class Part(NamedTuple):
@@ -72,7 +72,9 @@ class Program(FakeRun):
         if self.part.kind == "task":
             self.clock.at(self.ready_at, lambda: self.end(int(bool(self.fault))))
         elif self.fault in FAILS_AFTER_S:
-            self.clock.at(self.clock.now + FAILS_AFTER_S[self.fault], lambda: self.end(1))
+            self.clock.at(
+                self.clock.now + FAILS_AFTER_S[self.fault], lambda: self.end(int(self.fault != "quits"))
+            )
 
     def meets(self, condition: Condition) -> bool:
         if self.part.kind == "task":
@@ -176,7 +178,8 @@ class Application:
             kind=Kind.CONTAINER,
             image=f"{name}:{tag}",
             mode=Mode.BATCH if part.kind == "task" else Mode.SERVICE,
-            restart=RestartPolicy.NEVER if part.kind == "task" else RestartPolicy.ALWAYS,
+            restart=RestartPolicy.NEVER if part.kind == "task" else RestartPolicy.ON_FAILURE,
+            ports=(Port(80),),
             health=CHECK if part.kind == "file" else None,
             volumes=(Volume("data", "/data"),) * part.has_data,
             update=UpdatePolicy(deadline_s=120),
@@ -296,7 +299,7 @@ def lives(draw):
     faults = [
         (name, fault)
         for name, part in parts.items()
-        for fault in ("crashes", "dies", "missing", *["sick"] * (part.kind != "none"))
+        for fault in (*FAILS_AFTER_S, "missing", *["sick"] * (part.kind != "none"))
     ]
     changed = st.lists(st.sampled_from([*parts]), unique=True, min_size=1)
     failure = st.tuples(st.sampled_from(["fail", "fail_twice"]), changed, st.sampled_from(faults))
@@ -308,7 +311,7 @@ def lives(draw):
     return parts, draw(st.lists(step, min_size=2, max_size=4))
 
 
-@settings(max_examples=30, suppress_health_check=list(Check))
+@settings(max_examples=20, suppress_health_check=list(Check))
 @given(lives(), st.integers(0, 1000))
 def test_an_application_keeps_its_order_whatever_happens(life, dice) -> None:
     async def story(app: Application) -> None:

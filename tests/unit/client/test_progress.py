@@ -7,11 +7,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from swarmlet.client.progress import End, change_status, failure
+from swarmlet.client.progress import End, Neighbours, change_status, failure, in_application, with_doubts
 from swarmlet.client.wait import late
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.rollout import Obstacle, Phase, UpdateView
-from swarmlet.model.spec import Mode
+from swarmlet.model.spec import Mode, Together
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadState, WorkloadView
 from swarmlet.model.workload import AssignmentState, Kind, WorkloadSpec
 
@@ -155,3 +155,27 @@ def test_nobody_waits_for_an_update_that_cannot_go_on_and_no_advice_ends_what_ru
         told = failure(expected, item, now)
         assert told is not None
         assert (told.exit_code, "stop" in told.next) == (6, False)
+
+
+def test_a_task_that_others_wait_for_counts_at_its_end_and_fails_them_too() -> None:
+    task = web(spec=msgspec.structs.replace(SPEC, mode=Mode.BATCH, together=Together(("prep",))))
+    waiting = web(state=WorkloadState.STARTING, assignments=(), reason="waits until prep has ended well")
+
+    def ends(neighbours: Neighbours) -> list[End | None]:
+        return [
+            in_application(change_status(change(), item), item, neighbours).end for item in (task, waiting)
+        ]
+
+    assert ends(Neighbours(set(), set())) == [End.THROUGH, None]
+    assert ends(Neighbours({"prep"}, {"prep"})) == [None, End.FAILED]
+
+
+@pytest.mark.parametrize(
+    ("replica", "refuses", "well_s"),
+    [({}, False, 0), ({}, True, 20), ({"healthy": True}, True, 0), ({"restarts": 1}, False, 60)],
+)
+def test_a_version_that_may_soon_die_is_watched_beyond_its_update(replica, refuses, well_s) -> None:
+    spec = msgspec.structs.replace(SPEC, together=Together())
+    item = msgspec.structs.replace(exchanged(Phase.SETTLED, 2), spec=spec, assignments=here(**replica))
+    status = with_doubts(change_status(change(Change.UPDATE, 2), item), item, lambda: refuses)
+    assert (status.end, status.well_s) == (End.THROUGH, well_s)

@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator, Iterable, Mapping
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.nodes.relay import GONE, BrokenStreamError
+from swarmlet.coordinator.state.names import shown_name
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.log_lines import Range
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
@@ -77,7 +78,7 @@ def earlier_one(
 def missing(context: Context, row: WorkloadRecord) -> SwarmletError:
     """Return the error of a workload that runs nowhere yet."""
     detail = context.services.planning.explained(row).pending_reason or "it has no node yet"
-    return error(Code.NO_NODE_FITS, workload=row.spec.name, reasons=detail)
+    return error(Code.NO_NODE_FITS, workload=shown_name(context.services.cluster, row.spec), reasons=detail)
 
 
 async def _output(
@@ -108,5 +109,10 @@ def unreadable(
     node = context.services.cluster.nodes.get(record.node_uid)
     name = record.node_uid if node is None else node.name
     if broken.code in GONE and record.state in TERMINAL:
-        return error(Code.OUTPUT_GONE, workload=row.spec.name, node=name)
-    return error(Code.OUTPUT_UNREACHABLE, workload=row.spec.name, node=name, detail=str(broken))
+        return error(Code.OUTPUT_GONE, workload=shown_name(context.services.cluster, row.spec), node=name)
+    return error(
+        Code.OUTPUT_UNREACHABLE,
+        workload=shown_name(context.services.cluster, row.spec),
+        node=name,
+        detail=str(broken),
+    )

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from contextlib import AbstractAsyncContextManager
+from collections.abc import AsyncIterator
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import NamedTuple
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.nodes.node_stream import Carrier
+from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_well
 from swarmlet.coordinator.store.work_commands import EnterReplica
-from swarmlet.errors import Code, error, invalid_request
-from swarmlet.link.stream_targets import CommandTarget, FilesTarget, PortTarget
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.link.stream_targets import CommandTarget, FilesTarget, PortTarget, ReplicaTarget
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.requests import AttachRequest, ExecRequest, FilesRequest
 from swarmlet.model.workload import AssignmentState
@@ -25,12 +27,27 @@ class Upgrade(NamedTuple):
     ends_with_caller: bool = False
 
 
+@asynccontextmanager
+async def _opened(
+    context: Context, row: WorkloadRecord, record: AssignmentRecord, target: ReplicaTarget
+) -> AsyncIterator[Carrier]:
+    """Open a target on a replica's node; its errors get the name under which users know the workload."""
+    try:
+        async with context.services.members.open_stream(record.node_uid, target) as node_stream:
+            yield node_stream
+    except SwarmletError as failure:
+        if failure.fields.get("workload") != row.spec.name:
+            raise
+        name = shown_name(context.services.cluster, row.spec)
+        raise error(failure.code, **{**failure.fields, "workload": name}) from None
+
+
 async def port(context: Context, ref: str, number: int | None, replica: int | None) -> Upgrade:
     """Connect to a port of a replica; by default to its own port, and to the first replica that is well."""
     row = lookup.workload(context, ref)
     record = _well_replica(context, row, replica)
     target = PortTarget(record.assignment_id, number)
-    return Upgrade(context.services.members.open_stream(record.node_uid, target))
+    return Upgrade(_opened(context, row, record, target))
 
 
 def _well_replica(context: Context, row: WorkloadRecord, number: int | None) -> AssignmentRecord:
@@ -46,7 +63,7 @@ def _well_replica(context: Context, row: WorkloadRecord, number: int | None) -> 
         if is_well(record, row.spec, cluster.nodes.get(record.node_uid)):
             return record
     subject = "no replica" if number is None else f"replica {number} is not there, or not one that"
-    raise error(Code.NONE_RUNS, workload=row.spec.name, detail=f"{subject} runs and is well")
+    raise error(Code.NONE_RUNS, workload=shown_name(cluster, row.spec), detail=f"{subject} runs and is well")
 
 
 async def execute(context: Context, ref: str, request: ExecRequest) -> Upgrade:
@@ -57,7 +74,7 @@ async def execute(context: Context, ref: str, request: ExecRequest) -> Upgrade:
     await _record_entry(context, record, row.spec.name, request.command[0], len(request.command))
     size = None if request.terminal is None else (request.terminal[0], request.terminal[1])
     target = CommandTarget(record.assignment_id, request.command, size)
-    return Upgrade(context.services.members.open_stream(record.node_uid, target), ends_with_caller=True)
+    return Upgrade(_opened(context, row, record, target), ends_with_caller=True)
 
 
 async def attach(context: Context, ref: str, request: AttachRequest) -> Upgrade:
@@ -70,7 +87,7 @@ async def attach(context: Context, ref: str, request: AttachRequest) -> Upgrade:
     await _record_entry(context, record, row.spec.name, next(iter(row.spec.command), "its own command"))
     rows, columns = request.terminal or (0, 0)
     target = CommandTarget(record.assignment_id, (), (rows, columns) if row.spec.one_off.terminal else None)
-    return Upgrade(context.services.members.open_stream(record.node_uid, target), ends_with_caller=True)
+    return Upgrade(_opened(context, row, record, target), ends_with_caller=True)
 
 
 async def files(context: Context, ref: str, request: FilesRequest) -> Upgrade:
@@ -81,7 +98,7 @@ async def files(context: Context, ref: str, request: FilesRequest) -> Upgrade:
         context, record, row.spec.name, f"cp {'to' if request.into else 'from'} {request.path}"
     )
     target = FilesTarget(record.assignment_id, request.path, request.into)
-    return Upgrade(context.services.members.open_stream(record.node_uid, target), ends_with_caller=True)
+    return Upgrade(_opened(context, row, record, target), ends_with_caller=True)
 
 
 async def _record_entry(
@@ -126,6 +143,6 @@ def running(context: Context, row: WorkloadRecord, number: int | None) -> Assign
     not_running = "no replica of it runs" if number is None else f"replica {number} does not run"
     raise error(
         Code.NONE_RUNS,
-        workload=row.spec.name,
+        workload=shown_name(cluster, row.spec),
         detail=unreachable or (not_running if number is None or number in latest else unknown),
     )

@@ -18,7 +18,7 @@ from swarmlet.coordinator.scheduling.updates.rollout import go_back
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies, has_run, is_unproven
 from swarmlet.coordinator.state.names import is_over, shown_name
-from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.work_commands import Adjust, Deploy, Steer
 from swarmlet.model.names import few
@@ -102,10 +102,9 @@ def _failed_versions(
     for row in updated:
         deployed_ms = row.rollout.deployed_ms
         is_watched = row.spec.together and not is_unproven(row) and now_ms - deployed_ms < PROBATION_MS
-        may_die = is_watched and _ends_often(cluster, row)
         if _has_failed(row):
             yield _Failure(row, row.rollout.reason, deployed_ms)
-        elif may_die and (fault := failures.fault_of(row, observe(row), row.version)):
+        elif is_watched and (fault := _early_end(cluster, row, observe)):
             yield _Failure(row, f"soon after its update, {fault}", deployed_ms)
 
 
@@ -129,11 +128,17 @@ def _failed_dependencies(
                     yield _Failure(other, fault, other.created_ms)
 
 
-def _ends_often(cluster: ClusterState, row: WorkloadRecord) -> bool:
-    """Return whether a version ends again and again; a program may end well by design, as it did before."""
-    records = [one for one in cluster.of_workload(row.workload_id) if one.restarts >= failures.MOST_RESTARTS]
-    is_usual = any(record.version == row.rollout.previous for record in records)
-    return any(is_live(record) and (record.exit_code or not is_usual) for record in records)
+def _early_end(cluster: ClusterState, row: WorkloadRecord, observe: Observe) -> str:
+    """Return how a version has died; a program may end well by design, if its earlier version did so too."""
+    records = cluster.of_workload(row.workload_id)
+    earlier = [record for record in records if record.version == row.rollout.previous]
+    is_usual = any(one.restarts >= failures.MOST_RESTARTS or one.state in ENDED_ITSELF for one in earlier)
+    for record in (record for record in records if record.version == row.version):
+        if record.state is AssignmentState.SUCCEEDED and row.spec.ports and not is_usual:
+            return f"replica {record.replica} ended, and its ports lead nowhere"
+        if record.state is AssignmentState.FAILED or (record.restarts and (record.exit_code or not is_usual)):
+            return failures.fault_of(row, observe(row), row.version)
+    return ""
 
 
 def _end_of(cluster: ClusterState, task: WorkloadRecord) -> str:
