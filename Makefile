@@ -5,7 +5,7 @@ VENV := .venv/bin
 export PYTHON
 
 .DEFAULT_GOAL := all
-.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-life proof-ports proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
+.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-life proof-month proof-ports proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
 
 all: lint test ## Everything CI runs: lint, then all tests
 
@@ -73,6 +73,12 @@ proof-packages: setup ## Import the most used packages of PyPI with the Python o
 
 proof-life: setup ## Update, move, wipe and restore an application under steady writes, and count them (root)
 	PROOF_PROGRAMS=1 $(VENV)/python -m pytest -q -s tests/integration/test_application_life.py
+
+proof-month: BASE = swarmlet-programs/base:$(shell sha256sum <tests/fixtures/programs/base.sh | cut -c 1-12)
+proof-month: setup ## Let three applications live a month, here and under Docker Compose (root, after make programs)
+	docker image inspect $(BASE) >/dev/null 2>&1 || tests/fixtures/programs/base.sh $(BASE)
+	PROOF_MONTH=$(BASE) STRATOSWARM=$(or $(STRATOSWARM),$(CURDIR)/dist/programs/stratoswarm) \
+		scripts/engines.sh --image $(BASE) $(VENV)/python -m pytest -q -s tests/integration/test_month.py
 
 proof-ports: setup ## Ask a published port while a node is silent, and after the leader died
 	PROOF_PORTS=1 $(VENV)/python -m pytest -q tests/integration/test_coordinators_ports.py
