@@ -210,11 +210,10 @@ class Application:
         if not written:
             return
         # Ending a container costs no wait for an update to prove itself.
-        ended = [
-            self._ids[name]
-            for name, service in self._services.items()
-            if self._folders(name) and service.get("restart") != "no"
-        ]
+        modes = {
+            name: self._world.workload(to_node_name(name) or "")["spec"]["mode"] for name in self._services
+        }
+        ended = [self._ids[name] for name, mode in modes.items() if self._folders(name) and mode != "batch"]
         for container in ended:
             with contextlib.suppress(docker.errors.APIError):
                 self._engine.kill(container)

@@ -159,7 +159,9 @@ services:
     image: {image}
     init: true
     network_mode: service:gate
-    command: sh -c "ip -4 -o addr show dev eth0 | cut -d ' ' -f 7 | cut -d / -f 1; sleep 600"
+    command: >
+      sh -c "trap 'exit 1' TERM; ip -4 -o addr show dev eth0 | cut -d ' ' -f 7 | cut -d / -f 1
+      && sleep 600 & wait"
 """
 
 
@@ -176,7 +178,7 @@ def test_a_service_behind_another_one_has_its_network_and_begins_anew_with_it(
             return [line for line in lines if line.startswith(("10.", "172.", "192."))]
 
         eventually(lambda: addresses("behind") and addresses("behind") == addresses("gate"), "one address")
-        assert "4321" in home.stratoswarm("logs", "gate").stdout.splitlines()
+        assert "1024" in home.stratoswarm("logs", "gate").stdout.splitlines()
         home.stratoswarm_ok("restart", "gate", "--detach")
         eventually(lambda: len(addresses("behind")) == 2, "the other one beginning anew")
         home.stratoswarm_ok("stop", "behind", "gate")

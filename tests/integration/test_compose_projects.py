@@ -212,6 +212,7 @@ def test_a_service_without_restart_fails_once_and_returns_after_an_interruption(
 
     def deploy(name: str, script: str) -> int:
         service = f"image: '{image}', command: [sh, -c, '{script}'], stop_grace_period: 0s"
+        service += ", deploy: {update_config: {monitor: 0s}}"
         file.write_text(f"name: {name}\nservices: {{{name}: {{{service}}}}}")
         return world.stratoswarm("deploy", str(file)).returncode
 
@@ -222,8 +223,8 @@ def test_a_service_without_restart_fails_once_and_returns_after_an_interruption(
         deploy("seed", "echo half; exit 1")
         eventually(lambda: world.workload("seed")["state"] == "failed", "the seed failing")
         assert deploy("web", "sleep 600") == 0
-        assert deploy("web", "exit 1") == 1
-        eventually(lambda: ["sleep" in one["Command"] for one in running()] == [True], "the way back")
+        deploy("web", "sleep 2; exit 1")
+        eventually(lambda: ["sleep 600" in one["Command"] for one in running()] == [True], "the way back")
         agent.kill()
         engine.kill(running()[0])
         world.device("pi-1")

@@ -96,9 +96,22 @@ class Owner:
             self.steps.append(setting[0])
         elif "--without devices" in answer:
             keys.append("devices")
+        if folders := re.findall(r"Set  SWARM_FOLDERS=([^=]+)=([^\s:]+)", answer):
+            self._up(
+                SWARM_FOLDERS=",".join(f"{name}={self._made(path)}" for name, path in dict(folders).items())
+            )
+            self.steps.append(f"lend {', '.join(dict(folders))}")
         if keys:
             self._options = ["--without", ",".join(keys)]
             self.steps.append(" ".join(self._options))
+
+    def _made(self, path: str) -> Path:
+        """Make a folder of the device among the test's own, and let the file name it there."""
+        made = self._folder.with_name("device") / re.sub(r"\W", "-", path)
+        made.mkdir(parents=True, exist_ok=True)
+        for file in self._folder.glob("*.y*ml"):
+            file.write_text(re.sub(rf"(?<=[ '\"]){re.escape(path)}(?![\w/-])", str(made), file.read_text()))
+        return made
 
 
 @pytest.mark.parametrize("case", NEEDS)

@@ -269,6 +269,8 @@ def _host_config(job: Job, facts: EngineFeatures, places: Places, grant: Grant) 
     }
     # Servers may listen on port 80 in a network of their own. Docker allows that by default.
     sysctls = {"net.ipv4.ip_unprivileged_port_start": "0"} if facts.podman else {}
+    if facts.podman and not facts.maps_root:  # as under Docker, every user may open ping sockets
+        sysctls["net.ipv4.ping_group_range"] = "0 65535"
     sysctls |= (spec.container or ContainerOptions()).sysctls
     if sysctls and spec.network is not Network.HOST:
         config["Sysctls"] = sysctls

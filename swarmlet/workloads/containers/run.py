@@ -67,6 +67,7 @@ class ContainerRun:
         self.is_started = False
         #: Called when the program fails soon after its start for lack of root's rights.
         self.lacked_root: Callable[[], Awaitable[None]] | None = None
+        self._is_interrupted = False
         self.paused_until = 0.0
         self.image_check: HealthCheck | None = None
         self._began_s = asyncio.get_running_loop().time()
@@ -81,6 +82,8 @@ class ContainerRun:
     async def wait(self) -> Exit:
         """Return how the container ended, once its output was read."""
         outcome = await asyncio.shield(self.ended)
+        if self._is_interrupted:  # as after a boot, its exit code says nothing
+            outcome = outcome._replace(unseen=True)
         if self.output is not None:
             await asyncio.wait([self.output], timeout=DRAIN_S)
             self.output.cancel()
@@ -199,6 +202,7 @@ class ContainerRun:
 
     async def end(self) -> None:
         """End the container, by force if it does not heed the signal."""
+        self._is_interrupted = True
         await self.terminate()
         await asyncio.wait([self.ended], timeout=GRACE_S)
         await self.kill()

@@ -175,7 +175,11 @@ def test_a_container_gets_as_much_of_the_network_as_it_asks_for() -> None:
     options = ContainerOptions(net_admin=True, sysctls={"net.ipv4.ip_forward": "1"})
     made = host(podman=True, container=options)
     assert made["CapAdd"] == ["NET_BIND_SERVICE", "NET_ADMIN", "NET_RAW"]
-    assert made["Sysctls"].keys() == {"net.ipv4.ip_forward", "net.ipv4.ip_unprivileged_port_start"}
+    assert made["Sysctls"].keys() == {
+        "net.ipv4.ip_forward",
+        "net.ipv4.ping_group_range",
+        "net.ipv4.ip_unprivileged_port_start",
+    }
 
 
 def test_a_container_does_without_the_capabilities_that_it_drops() -> None:

@@ -453,3 +453,16 @@ def test_every_event_has_a_handler_and_every_phase_a_row() -> None:
     named = {event for row in machine.TABLE.values() for event in row}
     assert named == set(machine._HANDLERS)
     assert set(machine.TABLE) == set(Phase)
+
+
+@pytest.mark.parametrize(
+    ("first", "runs"),
+    [(Exit(code=0), 1), (Exit(code=1), 1), (Exit(code=1, unseen=True), 7), (Exit(signal=9), 7)],
+)
+def test_a_service_that_stays_failed_gets_a_few_tries_after_an_interruption(first: Exit, runs: int) -> None:
+    service, _ = drive(running(restart=RestartPolicy.NEVER, mode=Mode.SERVICE), ev.Exited(-1, first))
+    for _ in range(runs - 1):
+        service, _ = drive(
+            service, ev.RestartDue(-1), ev.Prepared(-1), ev.Started(-1), ev.Exited(-1, Exit(code=1))
+        )
+    assert service.phase is Phase.ENDED
