@@ -64,7 +64,8 @@ _OF_FILE: Final[Mapping[str, Mapping[str, Schema | None]]] = {
         "requirements": _TEXTS,
         "files": {"type": ["object", "array", "string"], "items": _TEXT, "additionalProperties": _FILE},
     },
-    "Volume": {"initial": _TEXT},
+    "Volume": {"initial": _TEXT, "listing": None, "earlier": None, "overwrite": None},
+    "Folder": {"source": None},
 }
 
 

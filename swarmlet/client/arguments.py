@@ -49,7 +49,7 @@ _IS_PATH: Final = _of(str, os.PathLike)
 #: The rule of each parameter, by its name in all methods.
 _RULES: Final[dict[str, _Rule]] = {
     **dict.fromkeys(
-        ("check", "ended", "follow", "prune", "pull", "spread", "together", "wait"),
+        ("check", "ended", "follow", "in_place", "prune", "pull", "spread", "together", "wait"),
         (_of(bool, int), "True or False"),
     ),
     **dict.fromkeys(("access", "context", "every", "name", "namespace", "timezone"), (_of(str), "a text")),
@@ -59,6 +59,7 @@ _RULES: Final[dict[str, _Rule]] = {
     "environment": (_is_environment, "a dict of texts"),
     "file": (_one_or_list_of(_of(str, os.PathLike, Mapping), _IS_PATH), "a path, a list of paths, or a dict"),
     "input": (_of(bytes, bytearray, str), "bytes or a text"),
+    "overwrite": (_one_or_list_of(_of(str), _of(str)), "a list of volumes"),
     "plan": (_is_plan, "what Swarm.plan returns"),
     "timeout": (_of(int, float), "a number of seconds"),
     "without": (_one_or_list_of(_of(str), _of(str)), "a list of keys"),
@@ -67,6 +68,7 @@ _RULES: Final[dict[str, _Rule]] = {
 #: The keywords that ``**options`` stands for. The loader checks those of ``**fields``.
 _OPTIONS: Final = (
     "prune", "without", "namespace", "together", "spread", "pull", "every", "timezone", "environment",
+    "in_place", "overwrite",
 )  # fmt: skip
 
 

@@ -62,7 +62,9 @@ def connect(context: str, say: Say, data_dir: str | None = None) -> Api:
     if context == LOCAL:
         directory = data_dir or load(CLUSTER).config.data_dir
         check_directory(directory)
-        return Api(socket_of(directory), say=say)
+        api = Api(socket_of(directory), say=say)
+        api.data_dir = directory
+        return api
     from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
 
     stored = context_files.read(context)

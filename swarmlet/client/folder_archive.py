@@ -6,6 +6,7 @@ disk, but created again for each reading.
 
 from __future__ import annotations
 
+import hashlib
 import os
 import posixpath
 import stat
@@ -14,7 +15,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
+import msgspec
+
 from swarmlet.errors import SwarmletError, usage_error
+from swarmlet.model.folder_listing import MOST_ENTRIES, Entries, Form, Listed
 from swarmlet.system import portable
 
 #: Files that tools leave in a folder, and that no program needs on a node.
@@ -116,6 +120,28 @@ def archive(folder: Path, content: list[FolderEntry]) -> Iterator[bytes]:
         if header.size:
             yield from _content(folder / entry.path, header.size)
     yield bytes(2 * _BLOCK)
+
+
+def listing(folder: Path) -> bytes | None:
+    """Return the listing of a folder, ``None`` if it has too many entries; fails as :func:`entries`."""
+    content = entries(folder)
+    if len(content) > MOST_ENTRIES:
+        return None
+    folder = folder.resolve()
+    root = FolderEntry("", portable.mode_of(folder, folder.stat()))
+    listed: Entries = {
+        os.fsencode(entry.path): _listed(folder / entry.path, entry) for entry in (root, *content)
+    }
+    return msgspec.msgpack.encode(listed)
+
+
+def _listed(path: Path, entry: FolderEntry) -> Listed:
+    status, is_folder = path.lstat(), stat.S_ISDIR(entry.mode)
+    rights = entry.mode & (0o3777 if is_folder else 0o777), status.st_uid, status.st_gid
+    if is_folder or entry.leads_to:
+        return Listed(Form.FOLDER if is_folder else Form.LINK, os.fsencode(entry.leads_to), rights)
+    with path.open("rb") as file:
+        return Listed(Form.FILE, hashlib.file_digest(file, "sha256").digest(), rights)
 
 
 def _content(path: Path, size: int) -> Iterator[bytes]:

@@ -69,6 +69,8 @@ class Transport:
     ) -> None:
         self.way = Here(way) if isinstance(way, str) else way
         self.context = context
+        #: The data directory of the cluster, if it is that of this machine.
+        self.data_dir = ""
         self._idle: list[Connection] = []
         self._timeout_s = timeout_s
         self._restart_s = restart_s

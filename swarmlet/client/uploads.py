@@ -17,7 +17,7 @@ from swarmlet.client import folder_archive
 from swarmlet.client.api import Api
 from swarmlet.client.transport import riding
 from swarmlet.errors import SwarmletError, usage_error
-from swarmlet.model.spec import File
+from swarmlet.model.spec import MOST_LISTING_BYTES, File, Listing
 from swarmlet.model.uploads import ContentView
 from swarmlet.model.workload_requests import SubmitRequest
 from swarmlet.system import portable
@@ -56,6 +56,7 @@ class Uploads:
         self._in_use = in_use
         self.folder = Path(folder)
         self._files: dict[str, Local] = {}
+        self._listings: dict[Path, bytes | None] = {}
 
     def path(self, name: str, target: str) -> File:
         """Return the request for a file or folder; without a target it keeps its name.
@@ -73,6 +74,20 @@ class Uploads:
             except SwarmletError as failure:
                 raise ValueError(str(failure.fields["detail"])) from None
         return replace(local.request, path=target or own_name(full_path))
+
+    def listing(self, name: str) -> Listing | None:
+        """Return the listing of a folder; ``None`` if it has too many entries, or cannot be read."""
+        folder = self.folder / Path(name).expanduser()
+        if folder not in self._listings:
+            try:
+                self._listings[folder] = folder_archive.listing(folder)
+            except (SwarmletError, OSError):
+                self._listings[folder] = None
+        data = self._listings[folder]
+        if data is None or len(data) > MOST_LISTING_BYTES:
+            return None
+        request = self.add(from_bytes(data, name))
+        return Listing(request.digest, request.size)
 
     def add(self, local: Local) -> File:
         """Keep a file for :meth:`bring`, and return its request."""

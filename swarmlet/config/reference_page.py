@@ -123,6 +123,9 @@ Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call the
 | which restore a cluster comes from, which one outranks it, and whether it is a trial: `restores.json` | 1 | `32b09f17`; an older coordinator does not read it |
 | the disks of lent folders: `folders-known/` | 1 | 0.3.0; an older agent does not read it |
 | what was deployed to a file that a service writes to: `deployed` in its volume | 1 | 0.3.0; an older agent gets no such volume |
+| what was deployed to a folder: `deployed` beside its volume, `.swarmlet-deployed` in a backup | 1 | 0.3.0; \
+an older agent restores it as a file of the volume |
+| the paths that a node may mount in place: `in-place/` | 1 | 0.3.0; an older agent does not read it |
 | backup of an application's volumes | 1 | `32b09f17`; a newer format is refused (`SWL-574`) |
 | backup of an application's volumes, with holes and extended attributes | 2 | 0.3.0 |
 

@@ -220,6 +220,12 @@ def _files(request: SubmitRequest) -> Iterator[FieldFault]:
                 f"files has the path {file.path[:80]!r}: a container finds {hidden[0]} empty, in memory",
                 "/etc/app.conf",
             )
+        is_mountable = request.kind is Kind.CONTAINER and not of_all and bool(file.listing) == file.unpack
+        if (file.access or file.listing) and not (file.access and is_mountable):
+            detail = (
+                f"files mounts {file.path[:80]!r}: that takes a container, access, and for a folder listing"
+            )
+            yield FieldFault("files", detail, "leave access and listing out")
         if file.path in paths:
             yield FieldFault("files", f"files has the path {file.path[:80]!r} twice", "name each once")
         paths.add(file.path)
@@ -284,6 +290,9 @@ def _wrong_place(place: str, volume: Volume, kind: Kind) -> str:
     """Return why a volume cannot be at its path, or cannot be as it is in a workload of this kind."""
     if place == "/" or {".", ".."} & {*place.split("/")} or any(ord(letter) < 32 for letter in place):
         return f"the volume {volume.name} has the path {volume.path[:80]!r}: it may be a folder"
+    is_folder = volume.listing and volume.initial and volume.initial.unpack
+    if (volume.listing or volume.earlier or volume.overwrite) and not is_folder:
+        return f"the volume {volume.name} follows a folder, and needs both initial and listing for that"
     if kind is Kind.CONTAINER:
         is_whole = not volume.file or (volume.initial and not volume.initial.unpack)
         return "" if is_whole else f"the volume {volume.name} holds one file, and initial names none"

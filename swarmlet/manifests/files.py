@@ -6,7 +6,7 @@ import enum
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple, Protocol
 
-from swarmlet.model.spec import Access, File
+from swarmlet.model.spec import Access, File, Listing
 
 
 class PathKind(enum.Enum):
@@ -27,6 +27,10 @@ class LocalPaths(Protocol):
 
     def access(self, path: str) -> Access:
         """Return the mode and the owner of a file."""
+        ...
+
+    def listing(self, path: str) -> Listing | None:
+        """Return the listing of a folder; ``None`` if it has too many entries, or cannot be read."""
         ...
 
     def trouble(self, path: str) -> str:

@@ -65,10 +65,14 @@ def _from_first_file(
     name = files.shown(path)
     root, faults = read_first(files.contents[path], "" if path == "-" else path, budget)
     if to_deploy_file.is_compose(root):
-        project = Project(files, (root, faults), budget, environment, facts, adopts=options.adopt)
+        project = Project(
+            files, (root, faults), budget, environment, facts, adopts=options.adopt, in_place=options.in_place
+        )
         return _from_compose(project, files, options)
-    if options.adopt:
-        raise usage_error(f"--adopt is for Compose files, and {name} is none", f"stratoswarm deploy {path}")
+    if options.for_compose:
+        raise usage_error(
+            f"{options.for_compose} is for Compose files, and {name} is none", f"stratoswarm deploy {path}"
+        )
     if len(files.paths) > 1:
         detail = f"{path} is no Compose file, and no other file can lie over it"
         raise usage_error(detail, f"stratoswarm deploy {path}")
@@ -138,8 +142,10 @@ def _droppable(project: Project, faults: Collection[Fault]) -> Droppable:
 def _from_manifests(files: Files, facts: Facts, options: LoadOptions) -> Bundle:
     from swarmlet.manifests.kubernetes.deployments import Manifests  # noqa: PLC0415 - for manifests alone
 
-    if options.adopt:
-        raise usage_error("--adopt is for Compose files, and these are manifests", "leave it out")
+    if options.for_compose:
+        raise usage_error(
+            f"{options.for_compose} is for Compose files, and these are manifests", "leave it out"
+        )
     manifests = Manifests({files.shown(path): data for path, data in files.contents.items()}, facts, options)
     uploads, name = UploadList(files.folder), files.shown(files.paths[0])
     for content in manifests.contents:

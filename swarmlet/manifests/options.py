@@ -15,3 +15,9 @@ class LoadOptions(NamedTuple):
     together: bool = False
     spread: bool = False
     adopt: bool = False
+    in_place: bool = False
+
+    @property
+    def for_compose(self) -> str:
+        """An option that is set and needs a Compose file, as it is typed; else nothing."""
+        return "--adopt" if self.adopt else "--in-place" if self.in_place else ""

@@ -74,7 +74,7 @@ def with_owners(specs: Sequence[WorkloadSpec], before: Iterable[WorkloadSpec] = 
         own = _own(by_name[key[0]], key[1]) if key in shared else None
         if own is None:
             return volume
-        return replace(volume, of=owners[key], initial=own.initial, file=own.file, size_mb=own.size_mb)
+        return replace(_with_folder_of(own, volume), of=owners[key], file=own.file, size_mb=own.size_mb)
 
     return [
         replace(spec, volumes=tuple(complete(spec, volume) for volume in spec.volumes))
@@ -92,16 +92,31 @@ def _keys(spec: WorkloadSpec) -> set[tuple[str, str]]:
 def begun_before(before: WorkloadSpec, after: WorkloadSpec) -> WorkloadSpec:
     """Return a new version of a workload whose volumes begin as before: those that are there have begun.
 
-    A single file follows each deployment, until its node finds that a program has changed it.
+    A single file and a folder with a listing follow each deployment, where no program has changed them.
     """
-    begun = {(one.of or before.name, one.name): one.initial for one in before.volumes if not one.file}
+    begun = {(one.of or before.name, one.name): one for one in before.volumes if not one.file}
     volumes = tuple(
-        volume
-        if volume.file
-        else replace(volume, initial=begun.get((volume.of or after.name, volume.name), volume.initial))
-        for volume in after.volumes
+        _continued(begun.get((volume.of or after.name, volume.name)), volume) for volume in after.volumes
     )
     return after if volumes == after.volumes else replace(after, volumes=volumes)
+
+
+def _continued(before: Volume | None, after: Volume) -> Volume:
+    if before is None or after.file:
+        return after
+    if not after.listing:
+        return _with_folder_of(before, after)
+    if not before.listing:
+        return replace(after, earlier=before.initial)
+    if before.listing == after.listing:
+        return replace(after, earlier=before.earlier, overwrite=after.overwrite or before.overwrite)
+    return after
+
+
+def _with_folder_of(source: Volume, volume: Volume) -> Volume:
+    return replace(
+        volume, **{name: getattr(source, name) for name in ("initial", "listing", "earlier", "overwrite")}
+    )
 
 
 def _own(workload: WorkloadFields, name: str) -> Volume | None:

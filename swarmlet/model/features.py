@@ -91,6 +91,9 @@ VOLUMES: Final = "volumes"
 #: Keeps single files that containers write to.
 FILE_VOLUMES: Final = "file-volumes"
 
+#: Lets volumes follow deployed folders, and mounts files read-only with their owners and modes.
+LISTINGS: Final = "listings"
+
 #: Sends and receives volumes, and writes backups.
 TRANSFERS: Final = "transfers"
 
@@ -201,6 +204,10 @@ def _pairs_replicas(spec: WorkloadSpec) -> bool:
     return bool(spec.sidecar_of) or any(volume.per_replica for volume in spec.volumes)
 
 
+def _has_listings(spec: WorkloadSpec) -> bool:
+    return any(volume.listing for volume in spec.volumes) or any(file.access for file in spec.files)
+
+
 def _needs_mounts(spec: WorkloadSpec) -> bool:
     """Return whether a workload shares volumes, only reads them, or has them begin with a folder.
 
@@ -296,6 +303,12 @@ FEATURES: tuple[Feature, ...] = (
     Feature(EXACT_COPIES, "way to copy holes and extended attributes", _none),
     Feature("mounts", "volumes that several workloads share, or that begin with files", _needs_mounts),
     Feature(FILE_VOLUMES, "way to keep single files", lambda spec: any(one.file for one in spec.volumes)),
+    Feature(LISTINGS, "way to keep deployed files as they are on their disk", _has_listings),
+    Feature(
+        "in-place",
+        "way to mount a project's folders",
+        lambda spec: any(one.source for one in spec.folders or ()),
+    ),
     Feature(VOTES, "way to vote among coordinators", _none),
     Feature(UPDATES, "way to update itself", _none),
     Feature(SETTLES, "way to hear of other coordinators while it is connected", _none),

@@ -3,7 +3,7 @@
 # Annotations stay values here, not texts: programs would compile each text when they first decode a workload.
 import enum
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Annotated, Any, Final
 
@@ -143,6 +143,25 @@ class HealthCheck(msgspec.Struct, frozen=True, gc=False):
         return self.restart is False
 
 
+class Access(msgspec.Struct, frozen=True, gc=False):
+    """The permission bits, the owner and the group of a file."""
+
+    mode: Annotated[int, limits(ge=0, le=0o777)] = 0o644
+    uid: Annotated[int, limits(ge=0, le=2**32 - 2)] = 0
+    gid: Annotated[int, limits(ge=0, le=2**32 - 2)] = 0
+
+
+MOST_LISTING_BYTES: Final = 16_000_000
+Digest = Annotated[str, limits(pattern=r"\A[0-9a-f]{64}\Z", takes="a SHA-256 in hex")]
+
+
+class Listing(msgspec.Struct, frozen=True, gc=False):
+    """The uploaded list of a folder's entries, with their digests, owners and modes."""
+
+    digest: Digest
+    size: Annotated[int, limits(ge=0, le=MOST_LISTING_BYTES)]
+
+
 class File(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A file that the cluster sends to the node, or a folder as an archive.
 
@@ -156,16 +175,28 @@ class File(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         unpack: Whether the file is a tar archive, plain or by gzip, that is unpacked at ``path``.
         most_bytes: The most bytes that an archive may unpack to.
         most_files: The most files, folders and links in an archive.
+        access: Its owner and mode, if a container has it as a read-only mount.
+        listing: The entries of a folder that is mounted so.
     """
 
     path: Annotated[str, limits(min_length=1, max_length=1024, flag="--file")]
-    digest: Annotated[str, limits(pattern=r"\A[0-9a-f]{64}\Z", takes="a SHA-256 in hex")]
+    digest: Digest
     size: Annotated[int, limits(ge=0, le=1 << 40)]
     executable: bool = False
     unpack: bool = False
     # From a factory, defaults are not left out: all stored files have these two.
     most_bytes: Annotated[int, limits(ge=0, le=1 << 40)] = msgspec.field(default_factory=lambda: 1 << 30)
     most_files: Annotated[int, limits(ge=0, le=1_000_000)] = msgspec.field(default_factory=lambda: 10_000)
+    access: Access | UnsetType = UNSET
+    listing: Listing | UnsetType = UNSET
+
+
+def with_listings(files: Iterable[File]) -> Iterator[File]:
+    """Yield files, and their listings as further ones."""
+    for file in files:
+        yield file
+        if file.listing:
+            yield File(file.path, file.listing.digest, file.listing.size)
 
 
 def size_of(files: Iterable[File]) -> int:
@@ -243,14 +274,6 @@ class Secret(msgspec.Struct, frozen=True, gc=False):
         return b"swarmlet/secret/v1\0" + msgspec.msgpack.encode((node_uid, self.name, self.version))
 
 
-class Access(msgspec.Struct, frozen=True, gc=False):
-    """The permission bits, the owner and the group of a file."""
-
-    mode: Annotated[int, limits(ge=0, le=0o777)] = 0o644
-    uid: Annotated[int, limits(ge=0, le=2**32 - 2)] = 0
-    gid: Annotated[int, limits(ge=0, le=2**32 - 2)] = 0
-
-
 class Volume(msgspec.Struct, frozen=True, gc=False):
     """A directory that outlives its replica and stays on its node.
 
@@ -266,6 +289,9 @@ class Volume(msgspec.Struct, frozen=True, gc=False):
             of the first.
         file: The owner and the mode of the one file that the volume holds; the container has that file at
             ``path``, and ``initial`` is its deployed content.
+        listing: The entries of ``initial``, if the volume follows each deployment of that folder.
+        earlier: The folder that the volume began with before it had a listing.
+        overwrite: A word that is new whenever the folder shall replace the files that are in conflict.
     """
 
     name: Called
@@ -278,6 +304,9 @@ class Volume(msgspec.Struct, frozen=True, gc=False):
     initial: File | UnsetType = UNSET
     per_replica: bool | UnsetType = UNSET
     file: Access | UnsetType = UNSET
+    listing: Listing | UnsetType = UNSET
+    earlier: File | UnsetType = UNSET
+    overwrite: Called | UnsetType = UNSET
 
 
 class Folder(msgspec.Struct, frozen=True, gc=False):
@@ -287,11 +316,13 @@ class Folder(msgspec.Struct, frozen=True, gc=False):
         name: The name that owners give the folder.
         path: The path of the folder from the container's root.
         read_only: Whether the container may only read.
+        source: The path on the node of a folder or file that is mounted in place, which nobody lends.
     """
 
     name: Called
     path: PathFromRoot
     read_only: bool = False
+    source: PathFromRoot | UnsetType = UNSET
 
 
 class Overlap(enum.StrEnum):

@@ -40,6 +40,7 @@ def declared_volumes(spec: WorkloadSpec, paths: Iterable[str]) -> tuple[Volume, 
     """Return the volumes for the paths that an image declares, except where the workload mounts something."""
     folders = (folder.path for folder in spec.folders or ())
     mounted = {*spec.scratch, *folders, *(volume.path for volume in spec.volumes)}
+    mounted.update(file.path for file in spec.files if file.access)
     names = {volume.name for volume in spec.volumes if not volume.of}
     volumes = []
     for path in sorted({*map(from_root, paths)} - {*map(from_root, mounted)}):

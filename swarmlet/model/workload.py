@@ -43,6 +43,7 @@ from swarmlet.model.spec import (
     Variable,
     Volume,
     limits,
+    with_listings,
 )
 from swarmlet.model.update_policy import UpdatePolicy
 
@@ -413,7 +414,12 @@ def secret_files_of(spec: WorkloadSpec) -> dict[str, str]:
 
 def files_of(spec: WorkloadSpec) -> tuple[File, ...]:
     """Return the files of a workload, and the folders with which its volumes begin."""
-    return (*spec.files, *(volume.initial for volume in spec.volumes if isinstance(volume.initial, File)))
+    folders = (
+        msgspec.structs.replace(one.initial, listing=one.listing) for one in spec.volumes if one.initial
+    )
+    return tuple(
+        with_listings((*spec.files, *folders, *(one.earlier for one in spec.volumes if one.earlier)))
+    )
 
 
 def is_service(spec: WorkloadSpec) -> bool:

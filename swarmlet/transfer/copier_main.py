@@ -12,7 +12,9 @@ from typing import IO, Final
 
 import msgspec
 
+from swarmlet.model.folder_listing import Found, Listed
 from swarmlet.transfer.messages import LENGTH, MOST_BYTES, Chunk, Entry, EntryKind, Message, packed
+from swarmlet.transfer.tree_editor import examine, exchange
 from swarmlet.transfer.tree_reader import ChangedError, Item, directory_items, file_items
 from swarmlet.transfer.tree_writer import OwnerError, write_directory
 
@@ -30,6 +32,28 @@ class Write(Message, frozen=True, tag="write"):
     """Precedes the entries for an empty directory."""
 
     path: str
+
+
+class Examine(Message, frozen=True, tag="examine"):
+    """Asks for one entry of a directory."""
+
+    root: str
+    path: bytes
+
+
+class Examined(Message, frozen=True, tag="examined"):
+    """Answers :class:`Examine`."""
+
+    found: Found
+
+
+class Exchange(Message, frozen=True, tag="exchange"):
+    """Precedes the chunks of an entry that replaces another; the answer has a loss if the other stays."""
+
+    root: str
+    path: bytes
+    old: Listed | None
+    new: Listed | None
 
 
 class End(Message, frozen=True, tag="end"):
@@ -55,7 +79,7 @@ class Raised(Message, frozen=True, tag="raised"):
 
 
 _EXCEPTIONS: Final = {kind.__name__: kind for kind in (ChangedError, OwnerError, RecursionError)}
-_Any = Read | Write | Entry | Chunk | End | Raised
+_Any = Read | Write | Examine | Examined | Exchange | Entry | Chunk | End | Raised
 _DECODER: Final = msgspec.msgpack.Decoder(_Any)
 
 
@@ -103,6 +127,11 @@ def received_items(read: Callable[[int], bytes]) -> Iterator[Item]:
         raise message.exception()
 
 
+def _chunks(read: Callable[[int], bytes]) -> Iterator[bytes]:
+    while isinstance(message := receive(read), Chunk):
+        yield message.data
+
+
 def serve(source: IO[bytes], sink: IO[bytes]) -> None:
     """Answer requests until they end. The rest of a request that failed is passed over."""
     while True:
@@ -115,6 +144,11 @@ def serve(source: IO[bytes], sink: IO[bytes]) -> None:
                     send_items(sink.write, directory_items(path, in_use=in_use, covered=covered))
                 case Write(path):
                     sink.write(packed(End(write_directory(received_items(source.read), path))))
+                case Examine(root, name):
+                    sink.write(packed(Examined(examine(root, name))))
+                case Exchange(root, name, old, new):
+                    is_done = exchange(root, name, old, new, _chunks(source.read))
+                    sink.write(packed(End(() if is_done else ("the entry",))))
         except EOFError:
             return
         except OSError as failure:

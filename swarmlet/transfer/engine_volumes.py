@@ -18,10 +18,22 @@ import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.engine_http import message_of
+from swarmlet.model.folder_listing import Found, Listed
 from swarmlet.system.engine_connection import EngineConnection
 from swarmlet.transfer.copier_image import copier_image
-from swarmlet.transfer.copier_main import End, Raised, Read, Write, receive, received_items, send_items
-from swarmlet.transfer.messages import CHUNK, packed
+from swarmlet.transfer.copier_main import (
+    End,
+    Examine,
+    Examined,
+    Exchange,
+    Raised,
+    Read,
+    Write,
+    receive,
+    received_items,
+    send_items,
+)
+from swarmlet.transfer.messages import CHUNK, Chunk, packed
 from swarmlet.transfer.tree_reader import ChangedError, Item
 
 #: Each mount lies below this, by its number.
@@ -91,6 +103,24 @@ class Copier:
         send_items(gather, items)
         self._send(pending)
         return self.answer()
+
+    def examine(self, mount: int, path: bytes) -> Found:
+        """Return the entry of a mount at a path."""
+        self._send(packed(Examine(f"{_MOUNTS}/{mount}", path)))
+        message = receive(self._read)
+        if not isinstance(message, Examined):
+            raise message.exception() if isinstance(message, Raised) else self._ended()
+        return message.found
+
+    def exchange(
+        self, mount: int, path: bytes, old: Listed | None, new: Listed | None, data: Iterable[bytes]
+    ) -> bool:
+        """Replace one entry of a mount, as ``tree_editor.py`` does."""
+        self._send(packed(Exchange(f"{_MOUNTS}/{mount}", path, old, new)))
+        for piece in data:
+            self._send(packed(Chunk(piece)))
+        self._send(packed(End()))
+        return not self.answer()
 
     def answer(self) -> tuple[str, ...]:
         """Wait for the copier's answer; return the losses in it."""

@@ -32,12 +32,13 @@ def receive(
         channel: The connection to the sender.
         staged: The directory for it.
         most: The most bytes that may be stored beside those that are, whatever the disk has room for.
-        on_progress: Called with the stored bytes and the size that the sender names.
+        on_progress: Called with the bytes that are here and the size that the sender names.
 
     Raises:
         SwarmletError: ``SWL-571``: there is no room; else as :meth:`Channel.expect`.
         OSError: The disk cannot be written.
     """
+    listed = 0  # equal files are stored once, so the stored bytes may stay far below the size
     offer, check = channel.expect(Offer), ListingCheck()
     _check_room(staged, offer.size, most)
     staged.delete(listing_name(offer.source))
@@ -46,13 +47,14 @@ def receive(
         while not isinstance(message := channel.receive(), Done):
             if isinstance(message, Chunk):
                 staged.add(message.data)
-                on_progress(staged.size, offer.size)
             elif isinstance(message, Tree | Entry):
                 if fault := check.fault_of(message):
                     raise error(Code.TRANSFER_FAILED, detail=fault)
                 listing.write(packed(message if isinstance(message, Tree) else with_guessed_holes(message)))
+                listed += message.size if isinstance(message, Entry) else 0
             else:  # the next pass begins
                 channel.send(packed(staged.have()))
+            on_progress(max(staged.size, min(listed, offer.size)), offer.size)
     staged.close()
     if message.whole:
         staged.rename(_UNFINISHED, listing_name(offer.source))

@@ -61,7 +61,7 @@ def directory_items(path: str, *, in_use: bool = False, covered: Collection[byte
         ChangedError: A file changed, unless ``in_use``.
         OSError: A file cannot be read.
     """
-    with _opened(path, None, os.O_DIRECTORY) as root:
+    with opened(path, None, os.O_DIRECTORY) as root:
         yield Item(_entry(b"", os.fstat(root), root))
         yield from _Walk(in_use, covered).below(root, b"")
 
@@ -69,7 +69,7 @@ def directory_items(path: str, *, in_use: bool = False, covered: Collection[byte
 def file_items(path: str, name: bytes, *, in_use: bool = False) -> Iterator[Item]:
     """Yield a directory that has one file as ``name``; fails as :func:`directory_items`."""
     folder, file = os.path.split(os.fsencode(path))
-    with _opened(folder, None, os.O_DIRECTORY) as root:
+    with opened(folder, None, os.O_DIRECTORY) as root:
         yield Item(Entry(b"", EntryKind.DIRECTORY, 0o755, mtime=int(time.time())))
         yield from _Walk(in_use, ()).named(root, file, name)
 
@@ -103,13 +103,13 @@ class _Walk:
     def _items(self, folder: int, name: bytes, path: bytes) -> Iterator[Item]:
         status = os.stat(name, dir_fd=folder, follow_symlinks=False)
         if stat.S_ISDIR(status.st_mode):
-            with _opened(name, folder, os.O_DIRECTORY) as inner:
+            with opened(name, folder, os.O_DIRECTORY) as inner:
                 yield Item(_entry(path, status, inner))
                 yield from () if path in self._covered else self.below(inner, path + b"/")
         elif (first := self._first_name(path, status)) != path:
             yield Item(replace(_entry(path, status, None), kind=EntryKind.HARD_LINK, link=first))
         elif stat.S_ISREG(status.st_mode):
-            with _opened(name, folder) as file:
+            with opened(name, folder) as file:
                 holes = _holes(file, status.st_size)
                 entry = replace(_entry(path, status, file), size=status.st_size, holes=holes)
                 is_settled = status.st_ctime < time.time() - _SETTLED_S
@@ -134,7 +134,8 @@ class _Walk:
 
 
 @contextlib.contextmanager
-def _opened(name: str | bytes, folder: int | None, flags: int = 0) -> Iterator[int]:
+def opened(name: str | bytes, folder: int | None, flags: int = 0) -> Iterator[int]:
+    """Yield the descriptor of a file in an open folder, unless it is a link."""
     descriptor = os.open(
         name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC | flags, dir_fd=folder
     )

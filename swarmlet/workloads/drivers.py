@@ -109,6 +109,7 @@ class Drivers:
         gpus, devices = Gpus(settings.gpus, node.name, ask), DeviceProvider(settings.devices, node)
         secrets = Secrets(contents.sealed, node)
         folders = FolderProvider(settings.folders, node, settings.data_dir)
+        folders.why_unmounted = partial(_why_unmounted, settings.data_dir, engine)
         providers = ResourceProviders((gpus, devices, folders, volumes, secrets))
 
         @cache
@@ -186,3 +187,9 @@ class Drivers:
                 raise KeyError(kind)
             driver = self._made[kind] = self._make_containers()
         return driver
+
+
+async def _why_unmounted(data_dir: str, engine: Callable[[], Engine], source: str, replica: str) -> str:
+    from swarmlet.workloads.containers.storage.in_place import why_unmounted  # noqa: PLC0415 - rarely needed
+
+    return await why_unmounted(source, data_dir, engine(), replica)

@@ -83,9 +83,7 @@ services:
     volumes: ["./soups:/menu:ro"]
 """)
     deploy = ("deploy", str(tmp_path / "compose.yaml"), "--detach")
-    (told,) = home.stratoswarm(*deploy).stderr.splitlines()
-    assert "To bring later changes:  stratoswarm cp " in told
-    assert "/cook:/soups" in told
+    assert not home.stratoswarm(*deploy).stderr
     says(home, "cook", "read leek\nwrite: done\nwrite: done\n")
     says(home, "guest", "write: Read-only file system\n")
     home.stratoswarm_ok("restart", "guest")  # it may have looked before the cook wrote
@@ -93,7 +91,6 @@ services:
     (listed,) = home.ask("/v1/volumes")["items"]
     assert (listed["workload"], listed["name"]) == ("cook", "soups")
 
-    (tmp_path / "soups" / "deep" / "monday").write_text("later")
     assert home.stratoswarm_ok(*deploy).count("unchanged") == 2
     home.stratoswarm_ok("restart", "cook")
     says(home, "cook", "read x\n")

@@ -13,7 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.model.spec import Access, Volume
+from swarmlet.client.folder_archive import listing
+from swarmlet.client.uploads import look
+from swarmlet.model.spec import Access, Listing, Volume
 from swarmlet.model.volume_paths import FILE_KEPT
 from swarmlet.model.workload import AssignmentState as State
 from tests.fakes.images import shell_image
@@ -76,6 +78,43 @@ def test_a_file_follows_deployments_until_a_program_writes_to_it(tmp_path: Path,
                 await node.supervisor.volumes.remove(kept.key)
 
     with engine_with_shell(kind) as (options, image):
+        asyncio.run(run(options, image))
+
+
+def test_a_folder_follows_deployments_where_the_agent_needs_a_copier(tmp_path: Path, uid: str) -> None:
+    sent, folder = Sent(tmp_path / "data"), tmp_path / "conf"
+    folder.mkdir(0o750)
+    shutil.chown(folder, 1000, 1000)
+    words = ("sh", "-c", "echo $(cat /conf/*; stat -c %u:%a /conf; echo own >/conf/own); exec sleep 600")
+
+    async def run(options: dict[str, str], image: str) -> None:
+        async with workload_node(tmp_path / "data", uid=uid, **options) as node:
+            for epoch, says in enumerate(("1 1000:750\n", "2 own 1000:750\n"), 1):
+                (folder / "a").write_text(f"{epoch}\n")
+                local, listed, name = (
+                    look(folder, "."),
+                    sent.file(".", listing(folder) or b""),
+                    f"w.0.{epoch}",
+                )
+                sent.file(".", b"".join(local.read()))
+                volume = Volume(
+                    "conf", "/conf", initial=local.request, listing=Listing(listed.digest, listed.size)
+                )
+                await node.run(
+                    assignment(
+                        name,
+                        image=image,
+                        epoch=epoch,
+                        command=words,
+                        user="1000",
+                        volumes=(volume,),
+                        stop_grace_s=0,
+                    )
+                )
+                assert await node.until_said("\n", name) == says
+            await node.run()
+
+    with engine_with_shell("rootless podman") as (options, image):
         asyncio.run(run(options, image))
 
 

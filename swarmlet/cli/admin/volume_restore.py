@@ -22,6 +22,7 @@ from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client import transfers
 from swarmlet.client.api import Api
+from swarmlet.client.deploy.plan import own_node
 from swarmlet.client.uploads import Local, bring
 from swarmlet.client.wait import is_over
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
@@ -35,6 +36,7 @@ from swarmlet.model.backups import (
     RestorePlan,
     RestoreRequest,
 )
+from swarmlet.model.in_place import why_not_copied
 from swarmlet.model.names import few, is_node_name, to_node_name
 from swarmlet.model.oci import short_name
 from swarmlet.model.redeploy_request import as_copy, differences_of_copy, image_of_copy, unpublished
@@ -97,6 +99,7 @@ def restore(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             raise error(Code.VOLUME_BACKUP_DAMAGED, path=file, detail=f"{odd[:200]!r} is no name of a volume")
         chosen = _chosen(trees, args.only, manifest.name)
         deployment = _read(backup, DEPLOYMENT, DeployRequest, file)
+        deployment = _for_own_node(api, render, deployment)
         images = _read(backup, IMAGES, dict[str, str], file)
         is_copy = args.name not in {None, manifest.name}
         if is_copy:
@@ -140,9 +143,19 @@ def restore(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     return Exit.DONE if args.detach else follow_changes(job.changes, api, render, None)
 
 
+def _for_own_node(api: Api, render: Renderer, deployment: DeployRequest) -> DeployRequest:
+    """Return a deployment for this machine's node, if it mounts folders in place."""
+    if warning := why_not_copied(deployment.workloads):
+        deployment = own_node(api).restored(deployment)
+        render.warn(warning)
+    return deployment
+
+
 @contextlib.contextmanager
 def _opened(path: str) -> Iterator[tuple[str, Archive]]:
     try:
+        if path == "-" or Path(path).is_fifo():
+            raise usage_error("a backup is no stream: it needs a file", "write it into one, and name that")
         with Path(path).open("rb") as file:
             yield path, check_archive(file, path)
     except OSError as failure:

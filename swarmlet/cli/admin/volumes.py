@@ -10,7 +10,7 @@ from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
-from swarmlet.errors import Code, Exit, error
+from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.names import to_node_name
 from swarmlet.model.sizes import amount
 from swarmlet.model.volume_list import VolumeView
@@ -28,8 +28,12 @@ def add_rm(parser: Parser) -> None:
     add_common(parser)
     parser.add_argument(
         "volume",
+        nargs="?",
         metavar="NAME",
         help="the volume; WORKLOAD/NAME or APP/WORKLOAD/NAME if several have the name",
+    )
+    parser.add_argument(
+        "--app", metavar="APP", help="only those of this application; without NAME all of them"
     )
     parser.add_argument("--replica", type=whole, metavar="N", help="only that of this replica")
     parser.add_argument("--node", metavar="NODE", help="only what is on this node")
@@ -78,6 +82,10 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
 def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Remove volumes, once the user has agreed."""
+    if not (args.volume or args.app):
+        raise usage_error(
+            "no volume is named", "stratoswarm volume rm NAME , or  --app APP  for all of an application"
+        )
     volumes = _selected(args, api.volumes.list().items)
     for volume in volumes:
         if volume.used_by is not None:
@@ -89,7 +97,7 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             f"{_full_name(volume)}, replica {volume.replica}, on {volume.node} ({amount(volume.size)})"
             for volume in volumes
         )
-        if volumes[0].lost:
+        if all(volume.lost for volume in volumes):
             what, otherwise = (
                 f"up the lost data of {summary}",
                 "stratoswarm volume restore FILE  brings a backup",
@@ -109,20 +117,23 @@ def _full_name(volume: VolumeView) -> str:
 
 
 def _selected(args: argparse.Namespace, items: tuple[VolumeView, ...]) -> list[VolumeView]:
-    """Return the volumes that the arguments name, all of one workload; only the lost ones, if any are."""
-    owner, _, name = args.volume.rpartition("/")
+    """Return the volumes that the arguments name, of one name only the lost ones, if any are."""
+    owner, _, name = (args.volume or "").rpartition("/")
     app, _, service = owner.rpartition("/")
     service = to_node_name(service) or service  # Compose files have names such as cash_desk
     selected = [
         volume
         for volume in items
-        if volume.name == name
+        if (args.volume is None or volume.name == name)
+        and (args.app is None or volume.app in {args.app, to_node_name(args.app)} - {""})
         and ((app, service) == (volume.app, volume.service) if app else owner in {"", volume.workload})
         and args.replica in {None, volume.replica}
         and args.node in {None, volume.node, volume.node_uid}
     ]
     if not selected:
-        raise error(Code.VOLUME_NOT_FOUND, name=args.volume)
+        raise error(Code.VOLUME_NOT_FOUND, name=args.volume or f"of {args.app}")
+    if args.volume is None:
+        return selected
     names = sorted({_full_name(volume) for volume in selected})
     if len(names) > 1:
         raise error(Code.AMBIGUOUS, name=args.volume, matches=", ".join(names))

@@ -47,6 +47,16 @@ def with_options(request: DeployRequest, options: DeployOptions) -> DeployReques
     return replace(request, pull=pull or UNSET, every=times, timezone=options.timezone or _own_zone())
 
 
+def other_night(request: DeployRequest, options: DeployOptions) -> str:
+    """Return a warning if the ``night`` of backups is not that of ``--every``; else nothing."""
+    times = {(one.backup.schedule, one.backup.timezone) for one in request.workloads if one.backup}
+    if (cron.WORDS["night"], "UTC") not in times or (zone := options.timezone or _own_zone()) == "UTC":
+        return ""
+    return (
+        f"backups run at 04:00 UTC: write  timezone: {zone}  beside their schedule for your night, or Etc/UTC"
+    )
+
+
 def _own_zone() -> str:
     """Return the name of this machine's time zone; UTC if it has none by name."""
     named = portable.time_zone()

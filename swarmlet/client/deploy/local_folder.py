@@ -17,7 +17,7 @@ from swarmlet.manifests.files import PathKind
 from swarmlet.model.names import to_node_name
 from swarmlet.model.paths import is_in
 from swarmlet.model.sizes import amount
-from swarmlet.model.spec import Access, File
+from swarmlet.model.spec import Access, File, Listing
 from swarmlet.system import portable
 
 #: Most bytes of a folder that is copied: the coordinator and the node each keep it.
@@ -87,6 +87,10 @@ class LocalFolder:
             return Access(portable.mode_of(full_path, status) & 0o777, status.st_uid, status.st_gid)
         except OSError:  # it is refused when it is read
             return Access()
+
+    def listing(self, path: str) -> Listing | None:
+        """Return the listing of a folder, as :meth:`Uploads.listing`."""
+        return self.uploads.listing(path)
 
     def trouble(self, path: str) -> str:
         """Return why a folder cannot be brought to a node; empty when it can."""

@@ -9,7 +9,7 @@ from swarmlet.errors import usage_error
 
 
 class DeployOptions(NamedTuple):
-    """How files are deployed; each field but the last is an option of ``stratoswarm deploy``.
+    """How files are deployed; each field but ``environment`` is an option of ``stratoswarm deploy``.
 
     Attributes:
         prune: Stop workloads of the application that are no longer in the files.
@@ -25,6 +25,8 @@ class DeployOptions(NamedTuple):
         timezone: Whose clock ``every`` means; else this machine's.
         detach: Do not wait for nodes to fetch images, unless a pull is asked for.
         timeout_s: Seconds to wait for images, and for an adopted project.
+        in_place: Mount the folders and files of a Compose project where they are.
+        overwrite: Volumes whose files in conflict are replaced by those of their folders.
         environment: The variables of a Compose project; ``None`` for those of this process.
     """
 
@@ -42,6 +44,8 @@ class DeployOptions(NamedTuple):
     detach: bool = False
     timeout_s: float | None = None
     environment: Mapping[str, str] | None = None
+    in_place: bool = False
+    overwrite: Sequence[str] = ()
 
 
 def checked(options: DeployOptions) -> DeployOptions:
@@ -58,4 +62,5 @@ def checked(options: DeployOptions) -> DeployOptions:
         detail = "--adopt keeps the images that run, and waits to see whether they get well"
         raise usage_error(detail, f"leave {'--detach' if options.detach else '--pull'} out")
     keys = options.without if isinstance(options.without, str) else ",".join(options.without)
-    return options._replace(without=tuple(filter(None, keys.split(","))))
+    volumes = (options.overwrite,) if isinstance(options.overwrite, str) else options.overwrite
+    return options._replace(overwrite=volumes, without=tuple(filter(None, keys.split(","))))

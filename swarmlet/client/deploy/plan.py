@@ -12,19 +12,28 @@ from msgspec.structs import replace
 
 from swarmlet.client import rollout
 from swarmlet.client.api import Api
-from swarmlet.client.deploy import image_fetch, kept_secrets, lent_devices, ports
+from swarmlet.client.deploy import folder_volumes, image_fetch, kept_secrets, lent_devices, ports
 from swarmlet.client.deploy.options import DeployOptions, checked
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Uploads
-from swarmlet.errors import Code, Exit, SwarmletError
+from swarmlet.errors import Code, Exit, SwarmletError, usage_error
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.exact_starts import losses, with_restarts, without_options
-from swarmlet.model.file_volumes import why_not_kept, with_plain_files, written_files
+from swarmlet.model.file_volumes import (
+    listed_paths,
+    why_not_kept,
+    why_unlisted,
+    with_plain_files,
+    without_listings,
+    written_files,
+)
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
+from swarmlet.system import portable
 from swarmlet.system.pip_commands import missing_package
 
 if TYPE_CHECKING:
+    from swarmlet.client.deploy.in_place import OwnNode
     from swarmlet.client.deploy.manifest_store import ObjectStore
     from swarmlet.client.docker.adoption import Adoption
     from swarmlet.manifests.bundle import Bundle
@@ -55,6 +64,7 @@ class Plan:
     uploads: Uploads
     store: ObjectStore | None = None
     adoption: Adoption | None = None
+    node: OwnNode | None = None
 
     def __repr__(self) -> str:
         """Name the applications alone, since the variables of workloads may be secret."""
@@ -90,7 +100,7 @@ def plan(
         from swarmlet.client.deploy import given_files, reader  # noqa: PLC0415 - loads yaml
     except ImportError:
         raise missing_package("deploy", "yaml") from None
-    given = given_files.Given(files)
+    given, node = given_files.Given(files), own_node(api) if options.in_place else None
     image_fetch.with_options(DeployRequest(workloads=()), options)  # refuses times that are none
     bundle, uploads, stores_objects, _ = reader.read(api, given, options, reporter)
     if bundle.manifests is not None:
@@ -98,8 +108,14 @@ def plan(
 
         store = ObjectStore(api, bundle.manifests, reporter, can_store=stores_objects)
         return Plan(bundle.requests, options, api, reporter, bundle, uploads, store)
-    (request,) = bundle.requests
+    request = folder_volumes.overwriting(bundle.requests[0], options.overwrite)
     request, adoption = _for_coordinator(api, request, reporter), None
+    if warning := image_fetch.other_night(request, options):
+        reporter.warn(warning)
+    if node is not None:
+        if not request.compose:
+            raise usage_error("the coordinator is too old for --in-place", "stratoswarm cluster update")
+        request = node.checked(request, uploads.folder)
     if options.adopt:
         from swarmlet.client.docker.adoption import Adoption  # noqa: PLC0415 - once for each application
 
@@ -109,7 +125,16 @@ def plan(
         from swarmlet.client.docker import compose_data_check  # noqa: PLC0415 - for Compose files alone
 
         compose_data_check.warn(api, request, reporter)
-    return Plan((request,), options, api, reporter, bundle, uploads, adoption=adoption)
+    return Plan((request,), options, api, reporter, bundle, uploads, adoption=adoption, node=node)
+
+
+def own_node(api: Api) -> OwnNode:
+    """Return the node of this machine, which alone mounts folders in place; or raise why there is none."""
+    if not portable.IS_LINUX:
+        raise portable.needs_linux("--in-place")
+    from swarmlet.client.deploy.in_place import OwnNode  # noqa: PLC0415 - loads what reads a node's identity
+
+    return OwnNode(api)
 
 
 def apply(plan: Plan, follow: Follow | None = None) -> DeploymentView:
@@ -128,6 +153,8 @@ def _deploy(plan: Plan, follow: Follow | None, *, dry_run: bool) -> DeploymentVi
     if plan.store is not None:
         return _deploy_manifests(plan, plan.store, dry_run=dry_run)
     request = _prepared(plan, replace(plan.requests[0], dry_run=dry_run))
+    if plan.node is not None and not dry_run:
+        plan.node.permit(request, plan.uploads.folder)
     kept_secrets.keep(plan.api, {} if dry_run else plan.bundle.secrets)
     if plan.adoption is None or dry_run:
         return plan.api.deployments.apply(request)
@@ -187,11 +214,16 @@ def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> De
                 raise
             for workload in filter(written_files, request.workloads):
                 reporter.warn(why_not_kept(workload.name or "", written_files(workload)))
+            for workload in filter(listed_paths, request.workloads):
+                reporter.warn(why_unlisted(workload.name or "", listed_paths(workload)))
             stored = api.workloads.list(ended=True).items
             files = {
                 item.spec.own_name: item.spec.files for item in stored[::-1] if item.spec.app == request.app
             }
-            plain = (with_plain_files(item, files.get(item.name or "", ())) for item in request.workloads)
+            plain = (
+                with_plain_files(without_listings(item), files.get(item.name or "", ()))
+                for item in request.workloads
+            )
             if any(item.together and item.together.after for item in request.workloads):
                 reporter.warn(_OLD_ORDER)
             known = (replace(item, together=item.together and item.together.for_node()) for item in plain)

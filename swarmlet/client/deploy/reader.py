@@ -69,7 +69,13 @@ def read_unchecked(api: Api, given: Given, options: DeployOptions, reporter: Rep
     files, uploads = given.files(environment, reporter.warn, in_use=options.adopt)
     facts = ClusterFacts(api)
     for_loader = LoadOptions(
-        options.prune, options.without, options.namespace, options.together, options.spread, options.adopt
+        options.prune,
+        options.without,
+        options.namespace,
+        options.together,
+        options.spread,
+        options.adopt,
+        options.in_place,
     )
     with _without_collector():
         bundle = load(files, dict(environment), facts, for_loader)
@@ -150,7 +156,17 @@ def _without(given: Given, options: DeployOptions, keys: Iterable[str]) -> str:
         return f"without={every}"
     flags = [
         f"--{name.replace('_', '-')}"
-        for name in ("dry_run", "prune", "detach", "pull", "adopt", "replace", "together", "spread")
+        for name in (
+            "dry_run",
+            "prune",
+            "detach",
+            "pull",
+            "adopt",
+            "replace",
+            "together",
+            "spread",
+            "in_place",
+        )
         if getattr(options, name)
     ]
     flags += [

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from swarmlet.client import applications, transfers, wait
 from swarmlet.client.api import Api
+from swarmlet.client.deploy import folder_volumes
 from swarmlet.client.docker.compose_engine import ComposeEngine
 from swarmlet.client.docker.local_engine import engine_socket
 from swarmlet.client.polling import wait_until
@@ -85,7 +86,9 @@ class Adoption:
         self, request: DeployRequest, follow: Callable[[Iterable[ChangeView]], Exit]
     ) -> Sequence[ChangeView]:
         """Deploy with the project's data, and return the changes; go back unless ``follow`` ends well."""
-        restore = replace(self._request, deployment=replace(request, found=self._found))
+        folders = {
+            volume.tree.rpartition("/")[2]: volume.folder for volume in self._volumes if request.compose
+        }
         with contextlib.ExitStack() as copying:
             readers = copying.enter_context(self._engine.readers(self._app, self._volumes))
             if self._running:
@@ -97,6 +100,8 @@ class Adoption:
                     self._engine.stop(container)
                 self._send(readers, ahead=False)
                 copying.close()
+                request = folder_volumes.following(self._api, request, folders)
+                restore = replace(self._request, deployment=replace(request, found=self._found))
                 changes = transfers.finish_restore(self._api, self._reporter, restore, self._plan).changes
                 code = follow(changes)
             except (SwarmletError, KeyboardInterrupt):

@@ -10,7 +10,8 @@ from swarmlet.client.docker.compose_engine import ComposeEngine
 from swarmlet.client.docker.local_engine import engine_socket
 from swarmlet.client.reporter import Reporter
 from swarmlet.errors import SwarmletError
-from swarmlet.manifests.compose.containers import containers_of
+from swarmlet.manifests.compose.containers import PROJECT, containers_of
+from swarmlet.model.names import to_node_name
 from swarmlet.model.requests import DeployRequest
 from swarmlet.system import portable
 
@@ -29,8 +30,14 @@ def warn(api: Api, request: DeployRequest, reporter: Reporter) -> None:
 
 def _notice(api: Api, request: DeployRequest, engine: ComposeEngine) -> str:
     app = request.app
-    containers = [one for one in containers_of(app, engine.containers()) if one.mounts]
-    if not containers and not engine.has_volumes(app):
+    mounting = [one for one in engine.containers() if one.mounts]
+    containers, projects = containers_of(app, mounting), engine.projects_with_volumes()
+    projects.update(one.labels[PROJECT] for one in mounting)
+    # Compose drops the dots and blanks of a folder's name, which become hyphens here.
+    alike = sorted(
+        name for name in projects if (to_node_name(name) or "").replace("-", "") == app.replace("-", "")
+    )
+    if not alike:
         return ""
     workloads = api.workloads.list().items
     if any(item.spec.app == app and not wait.is_over(item) for item in workloads):
@@ -42,7 +49,12 @@ def _notice(api: Api, request: DeployRequest, engine: ComposeEngine) -> str:
         if volume.app == app or (not volume.app and volume.workload in names)
     ]
     if not uses_ms:
-        first = "" if containers else "docker compose up --no-start  and then  "
+        first = (
+            ""
+            if any(one.labels[PROJECT] in alike for one in mounting)
+            else "docker compose up --no-start  and then  "
+        )
+        first += "" if app in map(to_node_name, alike) else f"COMPOSE_PROJECT_NAME={alike[0]} stratoswarm "
         return (
             f"Docker Compose has data of {app} on this machine, and this deployment begins without it."
             f"  {first}deploy --adopt --replace  takes it along, in place of what is written until then"

@@ -18,7 +18,6 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.manifests.compose.containers import PROJECT, Adopted, Container, Ran, image_that_ran
 from swarmlet.model.engine_http import message_of
 from swarmlet.model.image_stores import is_containerd
-from swarmlet.model.names import to_node_name
 from swarmlet.model.paths import from_root
 from swarmlet.system.engine_connection import EngineConnection
 
@@ -42,11 +41,11 @@ class ComposeEngine:
         filters = quote(msgspec.json.encode({"label": [PROJECT]}))
         return self._get(f"/containers/json?all=1&filters={filters}", list[Container])
 
-    def has_volumes(self, app: str) -> bool:
-        """Return whether the project of an application has named volumes, which outlive its containers."""
+    def projects_with_volumes(self) -> set[str]:
+        """Return the projects that have named volumes, which outlive their containers."""
         filters = quote(msgspec.json.encode({"label": [PROJECT]}))
         volumes = self._get(f"/volumes?filters={filters}", dict[str, Any]).get("Volumes") or ()
-        return any(to_node_name(volume["Labels"][PROJECT]) == app for volume in volumes)
+        return {volume["Labels"][PROJECT] for volume in volumes}
 
     def ended_ms(self, container: Container) -> float:
         """Return the last end of a container in Unix milliseconds; before 1970 if it has never run."""

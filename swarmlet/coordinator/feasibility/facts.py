@@ -206,7 +206,7 @@ def demand_of(spec: WorkloadSpec) -> Demand:
         packages=tuple(package.interpreter for package in spec.packages),
         strict=spec.isolation is Isolation.STRICT,
         devices=spec.devices,
-        folders=spec.folders or (),
+        folders=tuple(folder for folder in spec.folders or () if not folder.source),
         stays=bool(spec.volumes),
         files=size_of(files_of(spec)),
         published=own_ports(spec) & {port_spec.publish for port_spec in spec.ports}

@@ -19,6 +19,7 @@ from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import ArchiveTarget, ExportTarget, MarkTarget, ReceiveTarget, Written
 from swarmlet.model.backups import COORDINATOR, BackupRequest, FetchRequest
 from swarmlet.model.features import EXACT_COPIES, TRANSFERS
+from swarmlet.model.in_place import why_not_copied
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -72,7 +73,7 @@ def backup_warnings(cluster: ClusterState, application: Application, *others: No
             f"the backup leaves out {few(sorted(left_out), 10)}: it has only the volumes of the replicas that"
             f" {application.name} has now; deploy the others to include theirs"
         )
-    return tuple(warnings)
+    return tuple(filter(None, (*warnings, why_not_copied(row.spec for row in application.workloads))))
 
 
 def why_incomplete(cluster: ClusterState, replicas: Iterable[tuple[WorkloadRecord, int]]) -> str:

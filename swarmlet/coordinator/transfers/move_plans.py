@@ -18,6 +18,7 @@ from swarmlet.coordinator.transfers.backups import why_incomplete, why_unreachab
 from swarmlet.coordinator.transfers.steps import Replica
 from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import Owner
+from swarmlet.model.in_place import why_not_copied
 from swarmlet.model.membership import Availability
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -117,6 +118,11 @@ def target_for(cluster: ClusterState, pool: NodePool, unit: Unit, wanted: NodeRe
         reason = f"{wanted.name} cannot take {unit.name}: {refusal and refusal.reason}"
         if wanted.availability is not Availability.ACTIVE:
             reason += f"; first  stratoswarm nodes uncordon {wanted.name}"
+    if fixed := why_not_copied(specs):
+        target, reason = (
+            "",
+            f"{fixed};  stratoswarm stop --app {specs[0].app}  and deploy it without --in-place",
+        )
     if isinstance(target, NodeRecord) and not (reason := _obstacle(cluster, unit, target)):
         return target
     volumes = few(_volume_names(unit), 5) or f"what {unit.name} has"

@@ -26,6 +26,7 @@ class Mounted(msgspec.Struct, frozen=True, rename="pascal"):
 
     type: str
     destination: str
+    source: str = ""
 
 
 class Container(msgspec.Struct, frozen=True, rename="pascal"):
@@ -66,6 +67,12 @@ class Adopted(NamedTuple):
     path: str
     below: tuple[str, ...]
     file: str = ""
+
+    @property
+    def folder(self) -> str:
+        """The folder of the machine that the container has at the path; empty for a volume or a file."""
+        binds = (mount for mount in self.container.mounts if mount.type == "bind" and not self.file)
+        return next((mount.source for mount in binds if from_root(mount.destination) == self.path), "")
 
 
 class Ran(NamedTuple):

@@ -15,9 +15,12 @@ from swarmlet.model.workload import WorkloadSpec
 class KnownPaths:
     """The ``Paths`` of ``mounts.py``: those around the Compose file, and the lent ones."""
 
-    def __init__(self, local: LocalPaths, facts: Facts, *, adopts: bool = False) -> None:
+    def __init__(
+        self, local: LocalPaths, facts: Facts, *, adopts: bool = False, in_place: bool = False
+    ) -> None:
         """Join both; with ``adopts`` all volumes get their data from Docker Compose."""
-        self._facts, self._adopts = facts, adopts
+        self._facts, self.adopts, self.listing = facts, adopts, local.listing
+        self.in_place = in_place
         self.kind, self.access, self.trouble = local.kind, local.access, local.trouble
         self.whole, self.real, self.spellings = local.whole, local.real, local.spellings
 
@@ -63,7 +66,7 @@ class KnownPaths:
 
     def has_data(self, app: str, volume: str) -> bool:
         """Return whether a volume of an application has its data otherwise than from its folder here."""
-        if self._adopts:
+        if self.adopts:
             return True
         owners = {
             spec.name

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple, Protocol
 from swarmlet.manifests.document import Value
 from swarmlet.manifests.files import LocalPaths, PathKind
 from swarmlet.manifests.values import parts_of, text_of
-from swarmlet.model.spec import Access
+from swarmlet.model.spec import Access, Listing
 
 
 class LentPath(NamedTuple):
@@ -21,6 +21,11 @@ class LentPath(NamedTuple):
 
 class Paths(LocalPaths, Protocol):
     """The paths of this machine, and those that devices lend."""
+
+    #: Whether all volumes get their data from Docker Compose.
+    adopts: bool
+    #: Whether the paths of the project are mounted where they are.
+    in_place: bool
 
     def lent(self, path: str) -> LentPath | None:
         """Return the folder that a device lends under a path from the root, if there is one."""
@@ -50,12 +55,17 @@ class Paths(LocalPaths, Protocol):
 class NoPaths:
     """A machine where nothing is there."""
 
+    adopts = in_place = False
+
     # ruff: noqa: D102 - as in ``Paths``
     def kind(self, path: str) -> PathKind:  # noqa: ARG002 - as above
         return PathKind.MISSING
 
     def access(self, path: str) -> Access:  # noqa: ARG002 - as above
         return Access()
+
+    def listing(self, path: str) -> Listing | None:  # noqa: ARG002 - as above
+        return None
 
     def trouble(self, path: str) -> str:  # noqa: ARG002 - as above
         return ""
@@ -100,6 +110,7 @@ class Mount(NamedTuple):
         target: The path in the container.
         read_only: Whether the service may only read.
         is_path: Whether the source is a path.
+        of: The service whose entry it is, if another one has it by ``volumes_from``.
     """
 
     where: Value
@@ -107,6 +118,7 @@ class Mount(NamedTuple):
     target: str
     read_only: bool = False
     is_path: bool = False
+    of: str = ""
 
     @property
     def is_beside(self) -> bool:

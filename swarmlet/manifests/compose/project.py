@@ -70,11 +70,12 @@ class Project:
         facts: Facts,
         *,
         adopts: bool = False,
+        in_place: bool = False,
     ) -> None:
         """Begin with the first file, which was read already; the rest is as for ``loader.load``."""
         self._first, self.budget = first, budget
         self._folder, self._facts = files.folder, facts
-        self._places = KnownPaths(files.folder, facts, adopts=adopts)
+        self._places = KnownPaths(files.folder, facts, adopts=adopts, in_place=in_place)
         self._contents = {self._relative(path): data for path, data in files.contents.items()}
         self._loaded: dict[tuple[str, bool], Mapping[str, str]] = {}
         self.paths = [*files.paths]

@@ -54,7 +54,6 @@ _NO_SETTING: Final = "this setting of the kernel belongs to the device's owner: 
 _REFUSED: Final[Mapping[str, str]] = {
     "device_cgroup_rules": "work may use what  devices  names: leave it out",
     "privileged": "work never has all rights on a device: most programs need no more than their  devices",
-    "volumes_from": "each service has volumes of its own: name them as  volumes",
 }
 #: Keys that change nothing here, or are kept anyway.
 _SILENT: Final = frozenset({
@@ -265,6 +264,10 @@ class Service(Placement):
             else:
                 volumes.append(entry)
         self._fields["volumes"] = value._replace(content=volumes)
+
+    def _on_volumes_from(self, value: Value) -> None:
+        """Keep the entries for ``volumes_from.py``."""
+        self._fields["volumes_from"] = value
 
     def _on_configs(self, value: Value) -> None:
         files: dict[str, Value] = {}
@@ -594,6 +597,7 @@ class Service(Placement):
         "userns_mode": _on_pid,
         "uts": _on_pid,
         "volumes": _on_volumes,
+        "volumes_from": _on_volumes_from,
         "working_dir": _on_working_dir,
     }
 

@@ -8,16 +8,20 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from msgspec import Struct
 from msgspec.structs import asdict
 
+from swarmlet.manifests.compose.in_place import obstacles
 from swarmlet.manifests.compose.mounts import LentPath, Mount, Paths, mount_of
 from swarmlet.manifests.compose.sources import in_one_spelling
 from swarmlet.manifests.compose.top_volumes import begun_empty, is_adopted, unshared
+from swarmlet.manifests.compose.volumes_from import with_volumes_from
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.files import PathKind
 from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.model.folder_listing import MOST_ENTRIES
 from swarmlet.model.names import few, to_node_name
-from swarmlet.model.paths import is_in
+from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.volume_paths import free_name, name_of
 from swarmlet.model.workload import MOST_VOLUMES
 
@@ -42,10 +46,9 @@ _ARE_UNLENT: Final = (
     "begins empty. To use {paths} of a device, set  SWARM_FOLDERS={every}  there",
     "and others begin empty. To use these folders of a device, set  SWARM_FOLDERS={every}  there",
 )
-_ARE_COPIED: Final = (
-    "begins with what is in {paths} now. To bring later changes:  {first}",
-    "and others begin with what is in {paths} now. To bring later changes of the first:  {first}",
-)
+_IS_UNLISTED: Final = f"it has more than {MOST_ENTRIES} files, or one that cannot be read"
+_IS_UNFOLLOWED: Final = "does not get later changes of {path}, which  {copy}  would bring: {why}"
+_IS_UNMOUNTED: Final = "loses its owners and modes, and root can write to it: {why}"
 _IS_COPIED: Final = "nocopy  is not kept: a new volume begins with what the image has in that folder"
 _IS_PLAIN: Final = (
     "does not keep what is written to it, because {why}. Write  :ro  if the file is only read, or else"
@@ -110,6 +113,8 @@ def placed(
         name: [mount_of(entry) for entry in items_of(parts_of(fields).get("volumes"))]
         for name, fields in workloads.items()
     }
+    lost, faults = list[Fault](), list[Fault]()
+    mounts = with_volumes_from(workloads, mounts, lost, faults)
     as_written = {mount.source for own in mounts.values() for mount in own}
     mounts = in_one_spelling(mounts, volumes, paths, app, _is_of_device)
     as_paths = as_written - {mount.source for own in mounts.values() for mount in own}
@@ -120,9 +125,9 @@ def placed(
         for name, value in volumes.items()
         if name not in as_paths and not is_adopted(value, name, paths, app)
     ]
-    lost = [*placing.lost, *placing.notices(), *placing.nested(), *begun_empty(empty)]
+    lost += [*placing.lost, *placing.notices(), *placing.nested(), *begun_empty(empty)]
     lost += unshared([value for name, value in volumes.items() if name_of(name) in placing.named], paths, app)
-    return Placed(changed, lost, placing.faults, tuple(sorted(placing.named)), placing.spare)
+    return Placed(changed, lost, faults + placing.faults, tuple(sorted(placing.named)), placing.spare)
 
 
 def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[Mount]]) -> dict[str, str]:
@@ -183,7 +188,7 @@ class _Placing:
         self._names = _names(every, volumes)
         self._written = {mount.source for mount in every if not mount.read_only}
         #: Volumes of which one notice tells, each with its path and what the notice has about it.
-        self._missing, self._unlent, self._copied = list[_Told](), list[_Told](), list[_Told]()
+        self._missing, self._unlent = list[_Told](), list[_Told]()
         self._has_zone = False
         self._folders: list[_Folder] = []
         #: The first service that names a volume has it, and the others use that one.
@@ -191,19 +196,25 @@ class _Placing:
             mount.source: name
             for name, of_workload in reversed([*mounts.items()])
             for mount in of_workload
-            if mount.source
+            if mount.source and not mount.of
         }
+        self._obstacles = obstacles(mounts, paths) if paths.in_place else {}
 
     def workload(self, name: str, fields: Value) -> Value:
         """Return the fields of a workload with its volumes and files."""
         content = dict(parts_of(fields))
         self._has_zone = "TZ" in parts_of(content.get("env"))
-        entries = content.pop("volumes", fields)
+        entries = content.pop("volumes", content.pop("volumes_from", fields))
         volumes: list[Value] = []
         files: dict[str, Value] = {}
         folders: list[Value] = []
         for mount in self._mounts[name]:
             lent = self._lent(mount)
+            if not lent and mount.source in self._obstacles and self._is_in_place(mount):
+                folder = self._folder(mount, LentPath(self._names[mount.source]))
+                source = _map(mount.where, source=self._paths.real(mount.source))
+                folders.append(folder._replace(content={**parts_of(folder), **parts_of(source)}))
+                continue
             becomes = "" if lent else self._becomes(mount)
             if lent is not None:
                 folders.append(self._folder(mount, lent))
@@ -213,7 +224,7 @@ class _Placing:
                 case "volume":
                     volumes.append(self._volume(mount, name))
                 case "file":
-                    files[posixpath.normpath(mount.target)] = _map(mount.where, file=mount.source)
+                    files[posixpath.normpath(mount.target)] = self._copy(mount, name, content)
         if folders:
             content["folders"] = entries._replace(content=folders)
         if volumes:
@@ -222,6 +233,37 @@ class _Placing:
             configs = content.get("files", entries)
             content["files"] = configs._replace(content={**parts_of(content.get("files")), **files})
         return fields._replace(content=content)
+
+    def _copy(self, mount: Mount, workload: str, fields: Mapping[str, Value]) -> Value:
+        """Return a file or folder that comes along with each start; with ``access`` nodes mount it."""
+        copy = _map(mount.where, file=mount.source)
+        if not mount.read_only:
+            return copy
+        parts = {**parts_of(copy), "access": _struct(mount.where, self._paths.access(mount.source))}
+        if self._paths.kind(mount.source) is PathKind.FOLDER:
+            written = (
+                one for one in self._mounts[workload] if one.source in self._plain and not one.read_only
+            )
+            plain = (one.target for one in written if self._paths.kind(one.source) is PathKind.FILE)
+            others = (*parts_of(fields.get("files")), *map(text_of, items_of(fields.get("scratch"))), *plain)
+            inside = [path for path in others if is_in(from_root(path), from_root(mount.target))]
+            listing = None if inside else self._paths.listing(mount.source)
+            if listing is None:
+                why = f"{inside[0]} is put into it" if inside else _IS_UNLISTED
+                self.lost.append(mount.where.fault(_IS_UNMOUNTED.format(why=why)))
+                return copy
+            parts["listing"] = _struct(mount.where, listing)
+        return copy._replace(content=parts)
+
+    def _is_in_place(self, mount: Mount) -> bool:
+        """Return whether a path is mounted where it is; one that cannot be is copied if it is only read."""
+        why, is_missing = self._obstacles[mount.source], self._paths.kind(mount.source) is PathKind.MISSING
+        if why and mount.source in self._written:
+            self._refuse(mount, f"it cannot be mounted in place: {why}, or deploy without --in-place")
+            return True
+        if why:
+            self.lost.append(mount.where.fault(f"is a copy, and not mounted in place: {why}"))
+        return not why and not (is_missing and (_FILE_NAME.search(mount.source) or self._is_missed(mount)))
 
     def _lent(self, mount: Mount) -> LentPath | None:
         """Return the folder of a device that a service means."""
@@ -284,11 +326,18 @@ class _Placing:
         """Return whether a folder that a service writes to is a volume already, whatever is in it here."""
         return mount.source in self._written and self._paths.has_data(self._app, self._names[mount.source])
 
+    def _has_begun(self, mount: Mount) -> bool:
+        """Return whether a folder that a service writes to needs no first content."""
+        is_written = mount.source in self._written
+        return self._has_data(mount) or (
+            is_written and self._paths.has_volume(self._app, self._names[mount.source])
+        )
+
     def _beside(self, mount: Mount) -> str:
         """Return what becomes of a path from the folder of the Compose file."""
         path, kind = mount.source, self._paths.kind(mount.source)
         is_written = path in self._written
-        if kind is PathKind.FOLDER and self._has_data(mount):
+        if kind is PathKind.FOLDER and self._has_begun(mount):
             return "volume"
         if kind is PathKind.FOLDER and (trouble := self._paths.trouble(path)):
             self._refuse(mount, trouble)
@@ -342,13 +391,12 @@ class _Placing:
         for told, alone, several in (
             (self._missing, *_ARE_MISSING),
             (self._unlent, *_ARE_UNLENT),
-            (self._copied, *_ARE_COPIED),
         ):
             paths = [*dict.fromkeys(entry.path for entry in told)]
             if told:
                 text = alone if len(paths) == 1 else several
                 every = ",".join(dict.fromkeys(entry.advice for entry in told))
-                notice = text.format(paths=few(paths, _NAMED), every=every, first=told[0].advice)
+                notice = text.format(paths=few(paths, _NAMED), every=every)
                 yield told[0].where.fault(notice)
 
     def nested(self) -> Iterator[Fault]:
@@ -390,29 +438,34 @@ class _Placing:
         fields = {"name": self._names.get(mount.source) or name_of(mount.target), "path": mount.target}
         if mount.source:
             self.named.add(fields["name"])
-        owner = self._owners.get(mount.source, workload)
+        owner = self._owners.get(mount.source, mount.of or workload)
         access: dict[str, Value] = {}
         if owner != workload:
             fields["of"] = owner
         if mount.is_path and self._paths.kind(mount.source) is PathKind.FILE:
             fields["initial"] = mount.source
-            parts = asdict(self._paths.access(mount.source))
-            access["file"] = _map(mount.where, **{key: str(number) for key, number in parts.items()})
-        elif (
-            owner == workload
-            and mount.is_beside
-            and self._paths.kind(mount.source) is PathKind.FOLDER
-            and not self._has_data(mount)
-        ):
-            fields["initial"] = mount.source
-            source = f"{self._paths.whole(mount.source)}/."
-            copy = shlex.join(
-                ["stratoswarm", "cp", source, f"{self._app}/{workload}:{mount.target}".lstrip("/")]
-            )
-            self._copied.append(_Told(mount.where, mount.source, copy))
+            access["file"] = _struct(mount.where, self._paths.access(mount.source))
+        elif owner == workload and mount.is_beside and mount.source in self._written:
+            access = self._followed(mount, workload)
         if mount.read_only:
             fields["read_only"] = "true"
         return mount.where._replace(content=parts_of(_map(mount.where, **fields)) | access)
+
+    def _followed(self, mount: Mount, workload: str) -> dict[str, Value]:
+        """Return the fields with which a volume follows its folder; a missing folder changes nothing."""
+        path = mount.source
+        if self._paths.adopts or self._paths.kind(path) is PathKind.MISSING:
+            return {}
+        initial = dict(parts_of(_map(mount.where, initial=path)))
+        trouble = self._paths.trouble(path)
+        if listing := None if trouble else self._paths.listing(path):
+            return initial | {"listing": _struct(mount.where, listing)}
+        target = f"{self._app}/{workload}:{mount.target}".lstrip("/")
+        copy = shlex.join(["stratoswarm", "cp", f"{self._paths.whole(path)}/FILE", target])
+        self.lost.append(
+            mount.where.fault(_IS_UNFOLLOWED.format(path=path, copy=copy, why=trouble or _IS_UNLISTED))
+        )
+        return {} if self._has_begun(mount) else initial
 
 
 def _place_of(inner: _Folder, outer: _Folder) -> str:
@@ -444,6 +497,10 @@ def _map(where: Value, **fields: str) -> Value:
     return where._replace(
         content={key: where._replace(content=text, quoted=True) for key, text in fields.items()}
     )
+
+
+def _struct(where: Value, value: Struct) -> Value:
+    return _map(where, **{key: str(part) for key, part in asdict(value).items()})
 
 
 def _names(mounts: Sequence[Mount], volumes: Mapping[str, Value]) -> dict[str, str]:

@@ -12,10 +12,13 @@ from typing import Final, Protocol
 import msgspec
 
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.values import parts_of
 from swarmlet.model.spec import File
 
 _SHAPES: Final = "write  files: {TARGET: PATH}, or  {TARGET: {content: text}}"
 _PARTS: Final = frozenset({"file", "content", "executable"})
+#: Parts that a Compose file adds for what is mounted read-only; they reach the request as they are.
+_MOUNTED: Final = frozenset({"access", "listing"})
 #: Where a folder's content lies that is the program itself.
 _ITSELF: Final = "."
 
@@ -151,7 +154,7 @@ def _file(entry: Value, target: str, local_files: FileSource, faults: list[Fault
         return local_files.path(entry.content, target)
     parts: Mapping[str, Value] = entry.content if isinstance(entry.content, dict) else {}
     file, content = (parts[name].content if name in parts else None for name in ("file", "content"))
-    if parts.keys() - _PARTS or isinstance(file, str) == isinstance(content, str):
+    if parts.keys() - _PARTS - _MOUNTED or isinstance(file, str) == isinstance(content, str):
         faults.append(entry.fault(f"it has to be a file or a text: {_SHAPES}"))
         return None
     request = (
@@ -168,4 +171,7 @@ def _told(where: Value, file: File) -> Value:
     def said(one: object) -> Value:
         return Value(where.line, where.path, str(one).lower() if isinstance(one, bool) else str(one))
 
-    return Value(where.line, where.path, {key: said(one) for key, one in msgspec.to_builtins(file).items()})
+    parts = {key: said(one) for key, one in msgspec.to_builtins(file).items()}
+    return Value(
+        where.line, where.path, parts | {key: one for key, one in parts_of(where).items() if key in _MOUNTED}
+    )

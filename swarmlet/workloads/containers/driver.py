@@ -122,6 +122,7 @@ class ContainerDriver:
             await self._engine.pull(image, None if self.login is None else await self.login(job))
         if self._filling is None or not job.assignment.spec.files:
             return
+        await self._filling.fetch(job.assignment.spec)
         filled = await self._engine.image(request.image_of(job.assignment.spec))
         if filled is not None:
             await self._filling.filled(filled, job.assignment.spec)
@@ -172,7 +173,7 @@ class ContainerDriver:
         async with self.sharing.room(job) as bounds:
             engine = facts._replace(init=facts.init and image.wants_init)
             body = request.create_body(job._replace(bounds=bounds), self._node, engine, places, grant)
-            if assignment.spec.files:
+            if any(not file.access for file in assignment.spec.files):
                 body["Image"] = image.identity
             run_class, body = _for_client(assignment, body)
             try:
@@ -241,6 +242,8 @@ class ContainerDriver:
         grant = grant.plus(await self._scratch.grant(job))
         held = not step.image and any(place.held for place in grant.places)
         places = with_root(assignment.spec, image, places, allowed=self._allows_root(facts), held=held)
+        if self._filling is not None:
+            grant = grant.plus(await self._filling.mounts(assignment, image, places.owner, grant))
         return places, grant
 
     async def _create(self, assignment: Assignment, body: dict[str, Any]) -> tuple[str, tuple[str, ...]]:
@@ -408,7 +411,8 @@ class ContainerDriver:
             for container in await self._engine.containers(assignment.assignment_id):
                 if container.epoch == str(assignment.epoch):
                     await self._engine.remove(container.container_id)
-            if disk_scratch(assignment.spec):
+            has_mounts = any(file.access for file in assignment.spec.files)
+            if has_mounts or disk_scratch(assignment.spec):
                 await self._scratch.remove(lambda other: other == assignment.assignment_id)
             if assignment.spec.files and self._filling is not None:
                 await self._filling.tidy()

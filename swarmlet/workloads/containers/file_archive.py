@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import IO, Final, NamedTuple
 
+from swarmlet.model.folder_listing import Rights
 from swarmlet.model.spec import File
 from swarmlet.workloads.archives import READ_BYTES, Content, members
 from swarmlet.workloads.containers.stream import Feed
@@ -43,6 +44,8 @@ class _Form(NamedTuple):
     owner: tuple[int, int] | None
     folders: bool
     time_s: int
+    #: The modes and owners of the entries that have their own, by their paths in the archive.
+    rights: Mapping[str, Rights]
 
     def header(self, path: str, member: tarfile.TarInfo, *, executable: bool = False) -> bytes:
         """Return the header of an entry; without an owner by number all users may write to it."""
@@ -54,6 +57,8 @@ class _Form(NamedTuple):
         info.mode = 0o755 if executable else 0o644
         if self.owner is None:
             info.mode |= 0o022
+        if path in self.rights:
+            info.mode, info.uid, info.gid = self.rights[path]
         return info.tobuf(tarfile.GNU_FORMAT, "utf-8", "surrogateescape")
 
 
@@ -73,14 +78,35 @@ async def archive_of(
         folders: Whether folders get that owner too. Else the engine creates those that are missing, and keeps
             the others as they are.
     """
-    form = _Form(rename, owner, folders, int(time.time()))
+    form = _Form(rename, owner, folders, int(time.time()), {})
+    # Docker skips the entry of the root, and Podman changes the owner of what it unpacks into.
+    return await _feed(lambda: _entries(files, form, {".": True} if folders else {}))
 
+
+async def archive_of_listed(
+    files: Mapping[File, Path], rights: Mapping[str, Rights], empty: Mapping[str, bool], below: str
+) -> Feed | None:
+    """Return an archive that has files in the folder ``below``, with the ``rights`` of each path.
+
+    ``empty`` has the paths of further entries without content, each with whether it is a folder.
+    """
+
+    def moved(path: str) -> str:
+        return posixpath.normpath(posixpath.join(below, path))
+
+    own = {moved(path): given for path, given in rights.items()}
+    form = _Form(moved, (0, 0), folders=True, time_s=int(time.time()), rights=own)
+    first = {file.path: True for file in files if file.unpack} | dict(sorted(empty.items()))
+    return await _feed(lambda: _entries(files, form, {moved(path): kind for path, kind in first.items()}))
+
+
+async def _feed(entries: Callable[[], Iterator[_ArchiveEntry]]) -> Feed | None:
     async def sent() -> AsyncIterator[bytes]:
-        pieces = _pieces(files, form)
+        pieces = _pieces(entries())
         while part := await asyncio.to_thread(_gathered, pieces):
             yield part
 
-    size = await asyncio.to_thread(lambda: sum(entry.length for entry in _entries(files, form)))
+    size = await asyncio.to_thread(lambda: sum(entry.length for entry in entries()))
     return Feed(size + len(_END), sent) if size else None
 
 
@@ -102,11 +128,11 @@ def order(file: File) -> tuple[bool, str]:
     return not file.unpack, file.path
 
 
-def _entries(files: Mapping[File, Path], form: _Form) -> Iterator[_ArchiveEntry]:
-    if form.folders:  # Docker skips this entry, and Podman changes the owner of what it unpacks into
-        root = tarfile.TarInfo()
-        root.type = tarfile.DIRTYPE
-        yield _ArchiveEntry(form.header(".", root, executable=True))
+def _entries(files: Mapping[File, Path], form: _Form, empty: Mapping[str, bool]) -> Iterator[_ArchiveEntry]:
+    for name, is_folder in empty.items():
+        info = tarfile.TarInfo()
+        info.type = tarfile.DIRTYPE if is_folder else tarfile.REGTYPE
+        yield _ArchiveEntry(form.header(name, info, executable=is_folder))
     for file in sorted(files, key=order):
         if file.unpack:
             yield from _moved(files[file], file, form)
@@ -132,8 +158,8 @@ def _moved(archive: Path, file: File, form: _Form) -> Iterator[_ArchiveEntry]:
         yield _ArchiveEntry(header, member.content, info.size if info.isreg() else 0)
 
 
-def _pieces(files: Mapping[File, Path], form: _Form) -> Iterator[bytes]:
-    for entry in _entries(files, form):
+def _pieces(entries: Iterable[_ArchiveEntry]) -> Iterator[bytes]:
+    for entry in entries:
         yield entry.header
         while entry.content is not None and (part := entry.content.read(READ_BYTES)):
             yield part

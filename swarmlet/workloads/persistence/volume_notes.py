@@ -19,6 +19,7 @@ from swarmlet.model.volumes import Key
 from swarmlet.system import private_files
 
 _ABOUT: Final = "about"
+_DEPLOYED: Final = "deployed"
 
 
 class About(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -66,8 +67,20 @@ class Notes:
         Raises:
             OSError: The directory of the volume cannot be written.
         """
-        _replace(self._root / directory_name(key) / _ABOUT, about, sync=sync)
+        _replace(self._root / directory_name(key) / _ABOUT, msgspec.json.encode(about), sync=sync)
         self._write_apart(key, about)
+
+    def deployed(self, key: Key) -> bytes:
+        """Return the note of a volume that follows a folder (``resources/folder_merge.py``), if any."""
+        try:
+            return (self._root / directory_name(key) / _DEPLOYED).read_bytes()
+        except OSError:
+            return b""
+
+    def write_deployed(self, key: Key, note: bytes) -> None:
+        """Replace that note; fails as :meth:`write`."""
+        if note != self.deployed(key):
+            _replace(self._root / directory_name(key) / _DEPLOYED, note, sync=True)
 
     def forget(self, key: Key) -> None:
         """Remove the description that lies apart; the other one goes with the directory of its volume."""
@@ -78,7 +91,7 @@ class Notes:
         with contextlib.suppress(OSError):  # a full disk must not stop a replica that has its volume
             self._apart.parent.mkdir(mode=0o700, exist_ok=True)
             self._apart.mkdir(exist_ok=True)
-            _replace(self._apart / directory_name(key), about, sync=False)
+            _replace(self._apart / directory_name(key), msgspec.json.encode(about), sync=False)
 
 
 def directory_name(key: Key) -> str:
@@ -107,10 +120,10 @@ def _read(path: Path) -> About | None:
         return None
 
 
-def _replace(path: Path, about: About, *, sync: bool) -> None:
+def _replace(path: Path, data: bytes, *, sync: bool) -> None:
     new = path.with_name(f".{path.name}.new")
     with new.open("wb") as file:
-        file.write(msgspec.json.encode(about))
+        file.write(data)
         if sync:
             file.flush()
             os.fsync(file.fileno())

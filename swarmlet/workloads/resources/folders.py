@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from swarmlet.config.folders import find_folder
 from swarmlet.errors import Code, error
@@ -21,6 +21,8 @@ class FolderProvider:
         self._listed = {folder.name: folder for folder in listed}
         self._node = node
         self._data_dir = data_dir
+        #: Returns why the replica with an id does not get a path in place; without it none does.
+        self.why_unmounted: Callable[[str, str], Awaitable[str]] | None = None
 
     async def grant(self, job: Job) -> Grant:
         """Return the folders that a job asks for.
@@ -29,7 +31,20 @@ class FolderProvider:
             SwarmletError: ``SWL-555``, a folder is not lent, or it or its disk is missing.
         """
         wanted = job.assignment.spec.folders or ()
-        return Grant(places=tuple([await asyncio.to_thread(self.place, folder) for folder in wanted]))
+        return Grant(places=tuple([await self._mount(folder, job) for folder in wanted]))
+
+    async def _mount(self, wanted: Folder, job: Job) -> HostPath:
+        if not wanted.source:
+            return await asyncio.to_thread(self.place, wanted)
+        why = "this node mounts nothing in place"
+        if self.why_unmounted is None or (
+            why := await self.why_unmounted(wanted.source, job.assignment.assignment_id)
+        ):
+            hint = "look at that path, then run  stratoswarm deploy --in-place  in its project"
+            raise error(
+                Code.DEVICE_MISSING, device=wanted.source, node=self._node.name, detail=why, hint=hint
+            )
+        return HostPath(wanted.source, "/" + wanted.path.strip("/"), writable=not wanted.read_only)
 
     def place(self, wanted: Folder) -> HostPath:
         """Return a lent folder, or raise as :meth:`grant` does. Blocks on the disk."""

@@ -18,6 +18,8 @@ from swarmlet.model.workload import WorkloadSpec
 #: The name of the note in the volume.
 NOTE: Final = "deployed"
 _READ_WRITE: Final = 0o6
+#: The highest user of containers that an engine without root usually has.
+_MAPPED_USERS: Final = 65_535
 
 
 class FileState(enum.Enum):
@@ -69,6 +71,18 @@ def read_note(text: bytes) -> Note | None:
         return msgspec.json.decode(text, type=Note)
     except (msgspec.MsgspecError, UnicodeDecodeError):
         return None
+
+
+def compared(*, is_deployed: bool, is_untouched: bool) -> FileState | None:
+    """Return why a file stays although another content was deployed; ``None`` if it can be replaced."""
+    if is_deployed:
+        return FileState.CURRENT
+    return None if is_untouched else FileState.WRITTEN
+
+
+def mapped(access: Access, *, maps_root: bool) -> Access:
+    """Return an access with root in place of an owner that an engine without root does not have."""
+    return Access(access.mode) if maps_root and max(access.uid, access.gid) > _MAPPED_USERS else access
 
 
 def access_for(user: User, access: Access, *, has_others: bool = False) -> Access:

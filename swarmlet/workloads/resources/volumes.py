@@ -45,6 +45,30 @@ FREE: Final = "volume "
 _HELD_AT: Final = "/dev/.swarmlet-volume-"
 
 
+class FolderStart(NamedTuple):
+    """The start of a container with a volume that follows a folder.
+
+    Attributes:
+        name: The engine's name of the volume.
+        is_new: Whether the volume is empty, and was never used.
+        note: What was deployed to it so far.
+        volume: The volume as the workload has it.
+        archive: The deployed folder.
+        spec: The workload.
+        image: The image of the container.
+        owner: Its user, as ``UID:GID``.
+    """
+
+    name: str
+    is_new: bool
+    note: bytes
+    volume: Volume
+    archive: File
+    spec: WorkloadSpec
+    image: str
+    owner: str
+
+
 class EngineVolumes(Protocol):
     """The volumes of a container engine (``storage/volumes.py``)."""
 
@@ -79,6 +103,10 @@ class EngineVolumes(Protocol):
         self, name: str, content: File, access: Access, image: str, user: User
     ) -> FileState:
         """Give the one file of a volume its deployed content, unless a program has changed it."""
+        ...
+
+    async def settle_folder(self, start: FolderStart) -> tuple[bytes, str]:
+        """Bring what has changed in the folder that a volume follows; return its note, and a warning."""
         ...
 
     async def directory_of(self, name: str) -> str:
@@ -180,6 +208,8 @@ class Volumes:
                 source, f"/{target}", writable, begin=functools.partial(self._settle, spec, key, volume)
             )
         begin = functools.partial(self._begin, key, volume) if self._known[key].empty else None
+        if volume.initial and (volume.listing or not begin):
+            begin = functools.partial(self._follow, spec, key, volume)
         # Services that share a volume have users of their own.
         held = self._known[key].held and not volume.of
         return HostPath(name, f"/{target}", writable, held=held, shared=bool(volume.of), begin=begin)
@@ -196,6 +226,24 @@ class Volumes:
         if state is FileState.MISSING:
             raise _lost(key)
         return warning_of(state, spec, volume.path, f"{key[0]}/{key[2]}")
+
+    async def _follow(self, spec: WorkloadSpec, key: Key, volume: Volume, image: str, owner: str) -> str:
+        """Bring the deployed state of a folder into its volume; return the warning of conflicts, if any."""
+        async with self._beginning[key]:
+            about, note = self._known[key], await asyncio.to_thread(self.deployed, key)
+            if not (volume.initial and (volume.listing or note)):
+                return ""
+            if is_new := about.empty and not about.read:
+                await self._engine.renew(key, about.engine)
+            start = FolderStart(about.engine, is_new, note, volume, volume.initial, spec, image, owner)
+            note, warning = await self._engine.settle_folder(start)
+            try:
+                await asyncio.to_thread(self._notes.write_deployed, key, note)
+            except OSError as failure:
+                raise self._unwritable(self._place(key), failure) from failure
+            if about.empty:
+                await asyncio.to_thread(self._make, key, about.engine, empty=False, read=False)
+        return warning
 
     async def _begin(self, key: Key, volume: Volume, image: str, owner: str) -> str:
         """Put the first content into a new volume, all or nothing: what an earlier try left there goes.
@@ -392,7 +440,11 @@ class Volumes:
             return None
         return Stored(about.engine, self._place(key) / _DATA, about.held)
 
-    def replace(self, key: Key, copy: Stored, used_ms: int) -> None:
+    def deployed(self, key: Key) -> bytes:
+        """Return the note of a volume that follows a folder, if it has one. Blocks on the disk."""
+        return self._notes.deployed(key)
+
+    def replace(self, key: Key, copy: Stored, used_ms: int, deployed: bytes = b"") -> None:
         """Make a whole copy the data of a volume, whether the volume exists or not. Blocks on the disk.
 
         An earlier directory is removed; the caller removes an earlier volume of the engine.
@@ -411,7 +463,10 @@ class Volumes:
                 with contextlib.suppress(FileNotFoundError):
                     (place / _DATA).rename(place / _EARLIER)
                 copy.directory.rename(place / _DATA)
+            self._notes.write_deployed(key, b"")  # no power cut may leave a note with the wrong data
             self._notes.write(key, about, sync=True)
+            with contextlib.suppress(OSError):  # without it all files count as data
+                self._notes.write_deployed(key, deployed)
         except OSError as failure:
             raise self._unwritable(place, failure) from failure
         self._known[key] = about

@@ -30,6 +30,7 @@ from swarmlet.workloads.driver_protocol import Run
 from swarmlet.workloads.exit_reasons import Exit, describe
 from swarmlet.workloads.logs.output import LogBuffer
 from swarmlet.workloads.resources.volumes import Volumes
+from swarmlet.workloads.streams.folder_notes import with_note
 
 #: The most passes while replicas run, and the bytes of a pass after which no further one is worth its time.
 _MOST_PASSES, _LITTLE = 4, 32 * 1024 * 1024
@@ -135,6 +136,8 @@ class Exporter:
                         Code.TRANSFER_FAILED, detail=f"the volume {key[2]} of {key[0]} is not there any more"
                     )
                 read = passes.get(stored.engine) or partial(directory_items, str(stored.directory))
+                if note := await asyncio.to_thread(self._volumes.deployed, key):
+                    read = partial(with_note, read, note)
                 volumes.append(
                     _Volume(key, Tree(f"{owner.tree}/{key[2]}", bool(stored.engine), stored.held), read)
                 )

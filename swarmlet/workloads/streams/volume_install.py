@@ -23,7 +23,9 @@ from swarmlet.transfer.tree_reader import Item
 from swarmlet.transfer.tree_writer import write_directory
 from swarmlet.workloads.containers.storage.volume_copies import Incoming, VolumeCopies
 from swarmlet.workloads.driver_protocol import Run
+from swarmlet.workloads.resources.folder_merge import restored_note
 from swarmlet.workloads.resources.volumes import Stored, Volumes
+from swarmlet.workloads.streams.folder_notes import without_note
 
 #: The owner of a process's volume until a replica gets it: no account has this number.
 _NO_USER: Final = 65533
@@ -58,10 +60,11 @@ class Installer:
         copies: dict[Key, Stored] = {}
         in_engine: dict[Key, Incoming] = {}
         losses: dict[Key, tuple[str, ...]] = {}
+        notes = {key: bytearray() for key in keys}
         async with contextlib.AsyncExitStack() as unfinished:
             for index, (key, tree) in enumerate(zip(keys, trees, strict=True)):
                 items, current = (
-                    partial(_items, staged, target.source, index, contents),
+                    partial(_items, staged, target.source, index, contents, notes[key]),
                     self._volumes.stored(key),
                 )
                 copies[key] = Stored("", Path(f"{staged.path}.{index}"), tree.held)
@@ -82,13 +85,16 @@ class Installer:
                 raise error(Code.COPY_NOT_EXACT, losses="; ".join(lost[:_SHOWN]))
             self._refuse_used(keys)
             unfinished.pop_all()
-        await asyncio.shield(self._exchange(copies, target.used_ms))
+        await asyncio.shield(self._exchange(copies, notes, target.used_ms))
         return lost
 
-    async def _exchange(self, copies: Mapping[Key, Stored], used_ms: int) -> None:
+    async def _exchange(
+        self, copies: Mapping[Key, Stored], notes: Mapping[Key, bytearray], used_ms: int
+    ) -> None:
         earlier = [stored.engine for key in copies if (stored := self._volumes.stored(key)) and stored.engine]
         for key, copy in copies.items():
-            await asyncio.to_thread(self._volumes.replace, key, copy, used_ms)
+            note = restored_note(bytes(notes[key]), await asyncio.to_thread(self._volumes.deployed, key))
+            await asyncio.to_thread(self._volumes.replace, key, copy, used_ms, note)
         for name in earlier:
             await self._copies().remove(name)
 
@@ -98,10 +104,10 @@ class Installer:
                 raise error(Code.VOLUME_IN_USE, name=key[2], workload=key[0], replica=str(key[1]))
 
 
-def _items(staged: Staging, source: str, index: int, contents: Contents) -> Iterator[Item]:
-    """Yield the entries of the tree with this number in a listing."""
+def _items(staged: Staging, source: str, index: int, contents: Contents, note: bytearray) -> Iterator[Item]:
+    """Yield the entries of the tree with this number in a listing; ``note`` gets its note."""
     for _, entries in islice(trees_of(staged.listing([source])), index, index + 1):
-        yield from (Item(entry, partial(contents.of, entry)) for entry in entries)
+        yield from without_note((Item(entry, partial(contents.of, entry)) for entry in entries), note)
 
 
 def _key_of(tree: Tree, target: InstallTarget) -> Key:

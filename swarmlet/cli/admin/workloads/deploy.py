@@ -75,6 +75,18 @@ def add_deploy(parser: Parser) -> None:
         "--replace", action="store_true", help="with --adopt: destroy the data that it has here"
     )
     parser.add_argument(
+        "--in-place",
+        action="store_true",
+        help="mount the folders and files of a Compose project where they are, on this machine's own node",
+    )
+    parser.add_argument(
+        "--overwrite",
+        action="append",
+        default=[],
+        metavar="VOLUME",
+        help="replace the files that both you and a service have changed in this folder's volume by yours",
+    )
+    parser.add_argument(
         "--pull", action="store_true", help="fetch what the tags of images mean now, and update what changed"
     )
     parser.add_argument(

@@ -12,10 +12,12 @@ from collections.abc import Collection, Iterable
 from swarmlet.coordinator.control.access import references
 from swarmlet.coordinator.control.access.reference_rules import RULES, Part
 from swarmlet.coordinator.control.access.references import Class, Reference
+from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.state.backup_folders import scheduled_folders
 from swarmlet.coordinator.store import backup_records
 from swarmlet.errors import invalid_request
+from swarmlet.model.in_place import sources_of
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -27,10 +29,24 @@ async def permitted(
     Raises:
         SwarmletError: ``SWL-608``: one names what the sender may not use.
     """
+    refuse_in_place(context.access, specs)
     granted = {Class.APPLICATION, Class.NEIGHBOUR} if is_repeated else set()
     named = (reference for spec in specs for reference in references.in_spec(spec))
     await check_names(context, (reference for reference in named if reference.kind not in granted))
     return [context.services.allowed(spec) for spec in specs]
+
+
+def refuse_in_place(access: Access, specs: Iterable[WorkloadSpec]) -> None:
+    """Refuse workloads with folders in place, unless an administrator sends them at the local socket.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    if not (access.is_local and access.role is Role.ADMIN) and sources_of(specs):
+        raise invalid_request(
+            "only an administrator at the local socket may mount folders in place",
+            "run the command on the machine that has the folders",
+        )
 
 
 async def check_names(context: Context, named: Iterable[Reference]) -> None:

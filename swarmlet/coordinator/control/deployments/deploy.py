@@ -25,6 +25,7 @@ from swarmlet.coordinator.control.deployments.compose_placement import Fitted, f
 from swarmlet.coordinator.control.deployments.compose_starts import settled
 from swarmlet.coordinator.control.deployments.dependents import old_agent_warning, with_dependents
 from swarmlet.coordinator.control.deployments.differences import Difference, differences
+from swarmlet.coordinator.control.deployments.in_place import in_place_warnings
 from swarmlet.coordinator.control.deployments.stored_specs import (
     Sealer,
     for_coordinators,
@@ -136,6 +137,7 @@ async def planned(
     now_ms = context.now_ms()
     completed, warnings = await _completed(context, request, requested, replicas, is_trial=request.dry_run)
     warnings += await unsealed_warnings(context.services, completed)
+    warnings += tuple(dict.fromkeys(in_place_warnings(cluster, request.app, completed)))
     specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
     diffs = differences(cluster, request.app, idle.kept(cluster, request, specs), prune=request.prune)
     diffs = tuple(with_dependents(cluster, request.app, diffs))

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import cache
 
 from swarmlet.coordinator.control.deployments.absent_agents import with_features
 from swarmlet.coordinator.control.deployments.compose_releases import for_first_agents
@@ -13,41 +14,54 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.errors import usage_error
 from swarmlet.model.deployment_view import Change
-from swarmlet.model.features import FILE_VOLUMES
-from swarmlet.model.file_volumes import why_not_kept, with_plain_files, written_files
+from swarmlet.model.features import FILE_VOLUMES, LISTINGS
+from swarmlet.model.file_volumes import (
+    listed_paths,
+    why_not_kept,
+    why_unlisted,
+    with_plain_files,
+    without_listings,
+    written_files,
+)
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
 from swarmlet.model.volumes import key_of
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
 
+_GOES_ON = frozenset({Change.UNCHANGED, Change.ADJUST, Change.SCALE})
+
 
 def for_agents(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
-    """Return workloads with plain files in place of their files' volumes, if their nodes know only those."""
-    if not any(volume.file for spec in specs for volume in spec.volumes):
-        return [*specs]
+    """Return workloads without the single files and the listings that their nodes do not know."""
     together = [spec for spec in specs if spec.together]
-    is_plain = bool(together) and _is_too_old(cluster, app, together)
-    return [
-        with_plain_files(spec) if (is_plain if spec.together else _is_too_old(cluster, app, [spec])) else spec
-        for spec in specs
-    ]
+    of_together = cache(lambda: _features(cluster, app, together))
 
+    def fitted(spec: WorkloadSpec) -> WorkloadSpec:
+        if not (listed_paths(spec) or any(volume.file for volume in spec.volumes)):
+            return spec
+        nodes = of_together() if spec.together else _features(cluster, app, [spec])
+        if nodes and not any(FILE_VOLUMES in features for features in nodes):
+            spec = with_plain_files(spec)
+        # No data depends on listings, so they keep a workload from no node.
+        return spec if all(LISTINGS in features for features in nodes) else without_listings(spec)
 
-def _is_too_old(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> bool:
-    """Return whether no node that workloads can run on keeps single files."""
-    able = nodes_have(cluster, app, specs, FILE_VOLUMES)
-    return bool(able) and not any(able)
+    return [*map(fitted, specs)]
 
 
 def nodes_have(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], feature: str) -> list[bool]:
     """Return for each node that workloads can run on whether its agent has a feature."""
-    demand = total_of((for_first_agents(with_plain_files(spec)), 1) for spec in specs)
+    return [feature in features for features in _features(cluster, app, specs)]
+
+
+def _features(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> list[Collection[str]]:
+    """Return the features of each node that workloads can run on."""
+    demand = total_of((for_first_agents(with_plain_files(without_listings(spec))), 1) for spec in specs)
     seat = current_seat(cluster, app, list(members_of(cluster, app))) if specs[0].together else None
     nodes = cluster.nodes.values() if seat is None or seat.node is None else [seat.node]
     members = ((node, cluster.groups.find(node.node_uid)) for node in nodes)
     known = ((node, with_features(member[1].facts)) for node, member in members if member is not None)
-    return [feature in facts.features for node, facts in known if excluded(demand, node, facts) is None]
+    return [facts.features for node, facts in known if excluded(demand, node, facts) is None]
 
 
 def warnings(
@@ -55,6 +69,7 @@ def warnings(
 ) -> Iterator[str]:
     """Yield a warning for each workload that loses what it writes to files, or has written so far."""
     for request, diff in zip(requests, diffs, strict=False):
+        yield from _listing_warnings(cluster, request, diff)
         asked = written_files(request)
         lost = asked & _plain_paths(diff.spec)
         if lost and diff.change is Change.UNCHANGED and diff.row and is_over(cluster, diff.row):
@@ -74,6 +89,29 @@ def warnings(
                     f"what {request.name} writes to {few(sorted(new), 3)} stays from this version on, which"
                     " begins with the deployed content: what it has written there so far is not kept"
                 )
+
+
+def _listing_warnings(cluster: ClusterState, request: SubmitRequest, diff: Difference) -> Iterator[str]:
+    """Yield what a workload does without for lack of listings, or what changes with its first ones."""
+    spec = diff.spec
+    lost = listed_paths(request) - listed_paths(spec)
+    asked = {volume.name: volume.listing for volume in request.volumes if volume.listing}
+    lost.update(
+        one.path for one in spec.volumes if one.listing and asked.get(one.name, one.listing) != one.listing
+    )
+    copied = {file.path for file in diff.row.spec.files if not file.access} if diff.row else set()
+    if lost and diff.change in _GOES_ON and all(nodes_have(cluster, spec.app, [spec], LISTINGS)):
+        yield (
+            f"{request.name} goes on with {few(sorted(lost), 3)} as an earlier release brought it."
+            " With its next change :ro holds, and new files get their owners and modes"
+        )
+    elif lost:
+        yield why_unlisted(request.name or "", lost)
+    elif mounted := [from_root(file.path) for file in spec.files if file.access and file.path in copied]:
+        yield (
+            f"{request.name} has {few(mounted, 3)} as under Docker Compose from this version on: with the"
+            " owners and modes of the disk, read-only also for root, and without what its image has there"
+        )
 
 
 def refuse_plain(

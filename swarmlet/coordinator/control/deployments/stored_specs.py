@@ -11,7 +11,7 @@ from swarmlet.coordinator.sealing import copied_values
 from swarmlet.coordinator.sealing.environment import close
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store.work_commands import Asked
-from swarmlet.model.file_volumes import with_plain_files
+from swarmlet.model.file_volumes import listed_paths, with_plain_files, without_listings
 from swarmlet.model.names import few
 from swarmlet.model.steps import all_env, with_env
 from swarmlet.model.workload import WorkloadSpec
@@ -66,7 +66,8 @@ async def unsealed_warnings(services: Services, specs: Iterable[WorkloadSpec]) -
 
 
 async def for_coordinators(services: Services, specs: Sequence[WorkloadSpec]) -> Sequence[WorkloadSpec]:
-    """Return workloads with plain files in place of single files while another coordinator is older."""
-    if any(volume.file for spec in specs for volume in spec.volumes) and await older_coordinator(services):
-        return [with_plain_files(spec) for spec in specs]
+    """Return workloads without single files and listings while another coordinator is older."""
+    is_new = any(listed_paths(spec) or any(volume.file for volume in spec.volumes) for spec in specs)
+    if is_new and await older_coordinator(services):
+        return [with_plain_files(without_listings(spec)) for spec in specs]
     return specs

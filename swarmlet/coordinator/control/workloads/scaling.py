@@ -7,6 +7,7 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup, volumes
+from swarmlet.coordinator.control.access.name_checks import refuse_in_place
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.deploy import TRIES, steer_of
 from swarmlet.coordinator.control.secrets import with_secrets
@@ -140,6 +141,9 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
                     f"{row.spec.name} has no earlier version to go back to", "deploy another"
                 )
             step = go_back(row, now_ms)
+            refuse_in_place(
+                context.access, [context.services.cluster.version(row.workload_id, step.version).spec]
+            )
             return step.rollout or rollout, step.version
         under_way = rollout.phase not in {Phase.SETTLED, Phase.PAUSED}
         if action is UpdateAction.PAUSE and under_way:

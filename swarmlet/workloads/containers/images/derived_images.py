@@ -20,7 +20,7 @@ import msgspec
 from swarmlet.errors import Code, error
 from swarmlet.model.oci import short_name
 from swarmlet.model.paths import is_in
-from swarmlet.model.spec import File
+from swarmlet.model.spec import File, with_listings
 from swarmlet.model.steps import scratch_with_files
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.containers.engine import Engine
@@ -31,6 +31,7 @@ from swarmlet.workloads.containers.pull_progress import words
 from swarmlet.workloads.containers.stream import EngineStreamError, Feed
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.persistence.contents import Contents
+from swarmlet.workloads.resources.grants import Grant
 
 _REPOSITORY: Final = "swarmlet-files"
 #: Seconds that the engine may take for one step, on a slow card.
@@ -43,6 +44,7 @@ class Filling:
     def __init__(self, engine: Engine, node: Node, contents: Contents) -> None:
         """Create images with ``engine`` for ``node``, with files from ``contents``."""
         self._engine = engine
+        self._node = node
         self._node_uid = node.node_uid
         self._contents = contents
         self._image_lock = asyncio.Lock()
@@ -57,19 +59,19 @@ class Filling:
         Raises:
             SwarmletError: ``SWL-523`` a file cannot be placed at its path, ``SWL-503``, ``SWL-507``.
         """
-        if not spec.files:
+        if not (copied := _copied(spec)):
             return image
         # The image has no directories for what lies in volumes: Podman would give their owner to the volume.
         volumes = tuple(path for path in map(_from_root, _paths(spec)) if _holds_files(path, spec))
         command = spec.command or (spec.container.entrypoint if spec.container else ())
-        content = (self._node_uid, image.identity, command, sorted(spec.files, key=order), volumes)
+        content = (self._node_uid, image.identity, command, sorted(copied, key=order), volumes)
         tag = hashlib.sha256(msgspec.msgpack.encode(content)).hexdigest()[:32]
         if holder:
             self._held[holder] = f"{_REPOSITORY}:{tag}"
         existing = await self._engine.image(f"{_REPOSITORY}:{tag}")
         if existing is not None:
             return existing
-        files = {item: await self._contents.get(item.digest, item.size) for item in spec.files}
+        files = {item: await self._contents.get(item.digest, item.size) for item in copied}
         async with self._image_lock:
             existing = await self._engine.image(f"{_REPOSITORY}:{tag}")
             if existing is None:
@@ -85,6 +87,21 @@ class Filling:
             )
         return existing
 
+    async def mounts(self, assignment: Assignment, image: Image, owner: str, others: Grant) -> Grant:
+        """Return the mounts of the files that a new container of the user ``owner`` may only read."""
+        if not any(file.access for file in assignment.spec.files):
+            return Grant()
+        from swarmlet.workloads.containers.storage.mounted_files import MountedFiles  # noqa: PLC0415 - for such files alone
+
+        return await MountedFiles(self._engine, self._node, self._contents).grant(
+            assignment, image, owner, others
+        )
+
+    async def fetch(self, spec: WorkloadSpec) -> None:
+        """Wait until the files that a container mounts are on this node."""
+        for file in with_listings(file for file in spec.files if file.access):
+            await self._contents.get(file.digest, file.size)
+
     def release(self, holder: str) -> None:
         """Let :meth:`tidy` remove the image of an assignment once no container uses it."""
         self._held.pop(holder, None)
@@ -92,9 +109,10 @@ class Filling:
     def remember(self, image: Image, assignment: Assignment) -> list[File]:
         """Return the files that may lie in volumes of an assignment, and keep them for its next start."""
         volumes = _volumes(image, assignment.spec)
-        files = [file for file in assignment.spec.files if any(_may_be_in(file, path) for path in volumes)]
-        if files:
-            self._contents.in_volumes[assignment.assignment_id] = frozenset(file.digest for file in files)
+        files = [file for file in _copied(assignment.spec) if any(_may_be_in(file, path) for path in volumes)]
+        mounted = (file for file in assignment.spec.files if file.access)
+        if needed := frozenset(file.digest for file in with_listings((*files, *mounted))):
+            self._contents.in_volumes[assignment.assignment_id] = needed
         return files
 
     def forget(self, assignment_id: str) -> None:
@@ -160,6 +178,10 @@ class Filling:
         return msgspec.json.decode(text) if text.strip() else None
 
 
+def _copied(spec: WorkloadSpec) -> list[File]:
+    return [file for file in spec.files if not file.access]
+
+
 # ---- files in volumes
 
 
@@ -169,7 +191,7 @@ def volumes_with_files(image: Image, spec: WorkloadSpec) -> tuple[str, ...]:
 
 
 def _holds_files(volume: str, spec: WorkloadSpec) -> bool:
-    return any(_may_be_in(file, volume) for file in spec.files)
+    return any(_may_be_in(file, volume) for file in _copied(spec))
 
 
 def _may_be_in(file: File, volume: str) -> bool:

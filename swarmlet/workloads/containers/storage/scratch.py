@@ -19,7 +19,7 @@ from swarmlet.model.spec import SCRATCH_MB, ContainerOptions, Mode
 from swarmlet.model.steps import disk_scratch, steps_of
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.identity import LABEL_NODE
-from swarmlet.workloads.containers.storage.volumes import ask_engine, sizes_of
+from swarmlet.workloads.containers.storage.volumes import ask_engine, discard_helper, sizes_of
 from swarmlet.workloads.driver_protocol import Job, Node
 from swarmlet.workloads.resources.grants import Grant, HostPath
 from swarmlet.workloads.resources.volumes import TooFull, amount
@@ -132,4 +132,5 @@ class SharedScratch:
         volumes: Collection[Any] = listed.get("Volumes") or ()
         for volume in volumes:
             if LABEL_SCRATCH in volume["Labels"] and is_over(volume["Labels"][LABEL_SCRATCH]):
+                await discard_helper(self._engine, volume["Name"])
                 await ask_engine(self._engine, "DELETE", f"/volumes/{volume['Name']}")

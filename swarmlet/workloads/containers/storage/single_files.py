@@ -28,8 +28,10 @@ from swarmlet.workloads.resources.single_files import (
     FileState,
     Note,
     User,
+    compared,
     first_access,
     later_access,
+    mapped,
     read_note,
     users_with,
 )
@@ -41,8 +43,6 @@ _LOOKS, _LOOK_S = 90, 0.5
 _CHUNK: Final = 1024 * 1024
 _MOST_NOTE: Final = 64 * 1024
 _NOT_FOUND: Final = 404
-#: The highest user of containers that an engine without root usually has.
-_MAPPED_USERS: Final = 65_535
 _BLOCK: Final = tarfile.BLOCKSIZE
 
 
@@ -55,8 +55,7 @@ class SingleFile:
 
     async def settle(self, content: File, access: Access, user: User) -> FileState:
         """Give the file the deployed content unless a program has changed it, and let ``user`` use it."""
-        if (await self._engine.connect()).maps_root and max(access.uid, access.gid) > _MAPPED_USERS:
-            access = Access(access.mode)
+        access = mapped(access, maps_root=(await self._engine.connect()).maps_root)
         note, mode = await self._note(), await self._mode()
         if (note is None and mode is None) or (note is not None and note.is_partial):
             return await self._write(content, access, user, note)
@@ -89,9 +88,7 @@ class SingleFile:
             else:
                 return FileState.BUSY
             digest = await self._digest()
-        if digest == content.digest:
-            return FileState.CURRENT
-        return None if digest in note.digests else FileState.WRITTEN
+        return compared(is_deployed=digest == content.digest, is_untouched=digest in note.digests)
 
     async def _is_open(self) -> bool:
         filters = quote(msgspec.json.encode({"volume": [self._volume]}))

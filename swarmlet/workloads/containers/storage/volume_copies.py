@@ -7,7 +7,7 @@ import contextlib
 import os
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 from urllib.parse import quote
 
 from swarmlet.errors import Code, SwarmletError, error
@@ -63,8 +63,7 @@ class VolumeCopies:
             found = await ask_engine(self._engine, "GET", f"/volumes/{quote(name)}")
             if found is None:
                 continue
-            place = "" if found.get("Options") else str(found.get("Mountpoint") or "")
-            if not (os.geteuid() or facts.maps_root) and await asyncio.to_thread(os.path.isdir, place):
+            if place := await own_directory(self._engine, found):
                 passes[name] = partial(directory_items, place)
             else:
                 mounts[name] = mount_to_read(found, podman=facts.podman)
@@ -106,15 +105,31 @@ class VolumeCopies:
         with contextlib.suppress(SwarmletError):
             await self._volumes.remove(name)
 
-    @contextlib.asynccontextmanager
-    async def _copier(self, mounts: Mapping[str, Mount], *, writes: bool) -> AsyncIterator[Copier]:
-        """Run a copier for the mounts of some volumes during a block."""
-        running = contextlib.ExitStack()
-        start = copier(self._engine.path, _copier_name(min(mounts)), list(mounts.values()), writes=writes)
-        try:
-            yield await in_thread(partial(running.enter_context, start))
-        finally:
-            await in_thread(running.close)
+    def _copier(
+        self, mounts: Mapping[str, Mount], *, writes: bool
+    ) -> contextlib.AbstractAsyncContextManager[Copier]:
+        return running_copier(self._engine, _copier_name(min(mounts)), list(mounts.values()), writes=writes)
+
+
+async def own_directory(engine: Engine, volume: Mapping[str, Any]) -> str:
+    """Return the directory of an inspected volume if this agent sees it as containers do; else nothing."""
+    place = "" if volume.get("Options") else str(volume.get("Mountpoint") or "")
+    is_root = not (os.geteuid() or (await engine.connect()).maps_root)
+    return place if is_root and await asyncio.to_thread(os.path.isdir, place) else ""
+
+
+@contextlib.asynccontextmanager
+async def running_copier(
+    engine: Engine, name: str, mounts: Sequence[Mount], *, writes: bool
+) -> AsyncIterator[Copier]:
+    """Run a copier with some mounts during a block."""
+    running = contextlib.ExitStack()
+    try:
+        yield await in_thread(
+            partial(running.enter_context, copier(engine.path, name, mounts, writes=writes))
+        )
+    finally:
+        await in_thread(running.close)
 
 
 def _copier_name(volume: str) -> str:

@@ -29,6 +29,7 @@ from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.persistence.eviction import used_below
 from swarmlet.workloads.resources.grants import HostPath
 from swarmlet.workloads.resources.single_files import FileState, User
+from swarmlet.workloads.resources.volumes import FolderStart
 
 #: The label that identifies a volume, as ``WORKLOAD.REPLICA.NAME``.
 LABEL_VOLUME: Final = "stratoswarm.volume"
@@ -92,9 +93,13 @@ class EngineVolumes:
 
     async def renew(self, key: Key, name: str) -> None:
         """Replace a volume by an empty one."""
-        await self._discard_helper(name)
-        await self.remove(name)
+        await self.discard(name)
         await self.make(key, name)
+
+    async def discard(self, name: str) -> None:
+        """Remove a volume that may have been filled in part."""
+        await discard_helper(self._engine, name)
+        await self.remove(name)
 
     async def fill(self, name: str, folder: File, image: str, owner: str) -> None:
         """Copy the content of a folder that the cluster sent into a volume.
@@ -108,7 +113,7 @@ class EngineVolumes:
         archive = await archive_of({folder: path}, owner=ids, folders=True)
         if archive is None:
             return
-        async with self._filling(name, image, owner) as helper:
+        async with filling(self._engine, name, image, owner) as helper:
             await ask_engine(self._engine, "PUT", f"/containers/{helper}/archive?path={INSIDE}", feed=archive)
 
     async def settle_file(
@@ -117,8 +122,14 @@ class EngineVolumes:
         """Give the one file of a volume its deployed content, unless a program has changed it."""
         from swarmlet.workloads.containers.storage.single_files import SingleFile  # noqa: PLC0415 - it imports this
 
-        async with self._filling(name, image, "0:0") as helper:
+        async with filling(self._engine, name, image, "0:0") as helper:
             return await SingleFile(self._engine, self._contents, name, helper).settle(content, access, user)
+
+    async def settle_folder(self, start: FolderStart) -> tuple[bytes, str]:
+        """Bring what has changed in the folder that a volume follows; return its note, and a warning."""
+        from swarmlet.workloads.containers.storage.deployed_folders import DeployedFolder  # noqa: PLC0415 - as above
+
+        return await DeployedFolder(self._engine, self._contents, start).settle()
 
     async def directory_of(self, name: str) -> str:
         """Return the path of a volume on the engine's machine."""
@@ -128,27 +139,6 @@ class EngineVolumes:
                 Code.ENGINE_REFUSED, detail=f"the engine does not tell where it keeps the volume {name}"
             )
         return str(place)
-
-    @contextlib.asynccontextmanager
-    async def _filling(self, name: str, image: str, owner: str) -> AsyncIterator[str]:
-        """Have a container with a volume during a block; it never runs."""
-        mount = {"Type": "volume", "Source": name, "Target": INSIDE}
-        body = {
-            "Image": image,
-            "Entrypoint": ["-"],
-            "User": owner,  # to whom Podman gives the volume itself
-            "HostConfig": {"NetworkMode": "none", "Mounts": [mount]},
-        }
-        await self._discard_helper(name)
-        await ask_engine(self._engine, "POST", f"/containers/create?name={_helper(name)}", body)
-        try:
-            yield _helper(name)
-        finally:
-            await self._discard_helper(name)
-
-    async def _discard_helper(self, name: str) -> None:
-        """Remove the container that fills a volume, also that of an agent that was killed."""
-        await ask_engine(self._engine, "DELETE", f"/containers/{_helper(name)}?force=true&v=true")
 
     async def remove(self, name: str) -> None:
         """Remove a volume; it may be gone. Its last container may still be ending."""
@@ -184,6 +174,29 @@ async def sizes_of(engine: Engine, names: Collection[str]) -> Mapping[str, int]:
             if volume.get("Name") in names and size >= 0:
                 by_name.setdefault(str(volume["Name"]), int(size))
     return by_name
+
+
+@contextlib.asynccontextmanager
+async def filling(engine: Engine, name: str, image: str, owner: str) -> AsyncIterator[str]:
+    """Have a container with a volume during a block; it never runs."""
+    mount = {"Type": "volume", "Source": name, "Target": INSIDE}
+    body = {
+        "Image": image,
+        "Entrypoint": ["-"],
+        "User": owner,  # to whom Podman gives the volume itself
+        "HostConfig": {"NetworkMode": "none", "Mounts": [mount]},
+    }
+    await discard_helper(engine, name)
+    await ask_engine(engine, "POST", f"/containers/create?name={_helper(name)}", body)
+    try:
+        yield _helper(name)
+    finally:
+        await discard_helper(engine, name)
+
+
+async def discard_helper(engine: Engine, name: str) -> None:
+    """Remove the container that fills a volume, also that of an agent that was killed."""
+    await ask_engine(engine, "DELETE", f"/containers/{_helper(name)}?force=true&v=true")
 
 
 def _helper(name: str) -> str:

@@ -7,6 +7,7 @@ from swarmlet.manifests.compose.to_deploy_file import convert
 from swarmlet.manifests.document import read
 from swarmlet.manifests.files import PathKind
 from swarmlet.manifests.values import parts_of
+from swarmlet.model.spec import Listing
 
 #: What is there on this machine.
 HERE = {
@@ -16,6 +17,9 @@ HERE = {
     "./empty": PathKind.EMPTY,
     "./large": PathKind.FOLDER,
 }
+
+ACCESS = {"access": {"mode": str(0o644), "uid": "0", "gid": "0"}}
+LISTING = {"listing": {"digest": "0" * 64, "size": "1"}}
 
 #: What devices lend.
 LENT = {"/srv/films": LentPath("films", read_only=True), "/home/ana/papers": LentPath("papers")}
@@ -30,6 +34,9 @@ class Machine(NoPaths):
 
     def volumes_of_others(self, app: str) -> set[str]:
         return {"shop_old"}
+
+    def listing(self, path: str) -> Listing:
+        return Listing("0" * 64, 1)
 
     def trouble(self, path: str) -> str:
         return "it is too large" if path == "./large" else ""
@@ -104,9 +111,9 @@ def test_files_and_folders_to_read_that_are_there_are_brought() -> None:
     )
     assert web == {
         "files": {
-            "/etc/app.conf": {"file": "./app.conf"},
-            "/etc/b": {"file": "/srv/app/app.conf"},
-            "/conf": {"file": "./conf"},
+            "/etc/app.conf": {"file": "./app.conf"} | ACCESS,
+            "/etc/b": {"file": "/srv/app/app.conf"} | ACCESS,
+            "/conf": {"file": "./conf"} | ACCESS | LISTING,
         }
     }
     assert not lost + refused
@@ -118,7 +125,7 @@ services:
   web: {image: web, volumes: ["./app.conf:/a:ro"], configs: [{source: b, target: /b}]}
 configs: {b: {content: hi}}
 """)
-    assert workloads["web"] == {"files": {"/a": {"file": "./app.conf"}, "/b": {"content": "hi"}}}
+    assert workloads["web"] == {"files": {"/a": {"file": "./app.conf"} | ACCESS, "/b": {"content": "hi"}}}
     assert not refused
 
 
@@ -144,14 +151,27 @@ def test_folders_to_read_that_are_missing_are_empty_with_one_warning() -> None:
     assert not refused
 
 
-def test_a_folder_to_write_to_becomes_a_volume_that_begins_with_it() -> None:
-    web, (told,), refused = one("./conf:/etc/conf", "./empty:/empty")
-    assert web["volumes"] == [
-        {"name": "conf", "path": "/etc/conf", "initial": "./conf"},
-        {"name": "empty", "path": "/empty"},
+def test_a_folder_to_write_to_becomes_a_volume_that_follows_it() -> None:
+    volumes = [
+        {"name": name, "path": f"/{name}", "initial": f"./{name}"} | LISTING for name in ("conf", "empty")
     ]
-    assert told.endswith("To bring later changes:  stratoswarm cp ./conf/. shop/web:/etc/conf")
-    assert not refused
+    assert one("./conf:/conf", "./empty:/empty") == ({"volumes": volumes}, [], [])
+
+
+def test_volumes_from_brings_the_mounts_of_another_service() -> None:
+    text = """
+services:
+  reader: {image: a, volumes_from: ["web:ro"], volumes: [/own]}
+  web: {image: a, volumes: ["data:/data", /cache, "more:/own"]}
+"""
+    workloads, _, refused = read_all(text)
+    taken = [
+        {"name": name, "path": f"/{name}", "of": "web", "read_only": "true"} for name in ("data", "cache")
+    ]
+    assert (workloads["reader"]["volumes"], refused) == ([{"name": "own", "path": "/own"}, *taken], [])
+    for wrong in ("container:web", "nobody", "reader"):
+        (refusal,) = read_all(text.replace("web:ro", wrong))[2]
+        assert refusal.startswith("services.reader.volumes_from[0] it ")
 
 
 def test_services_share_the_volume_of_the_first_that_names_it() -> None:
@@ -163,7 +183,7 @@ volumes: {book: }
 """)
     assert workloads["writer"]["volumes"] == [
         {"name": "book", "path": "/book"},
-        {"name": "conf", "path": "/conf", "initial": "./conf"},
+        {"name": "conf", "path": "/conf", "initial": "./conf"} | LISTING,
         {"name": "own", "path": "/own"},
     ]
     assert workloads["reader"]["volumes"] == [
@@ -171,7 +191,7 @@ volumes: {book: }
         {"name": "conf", "path": "/c", "of": "writer", "read_only": "true"},
         {"name": "own", "path": "/own"},
     ]
-    assert len(lost) == 1
+    assert not lost
     assert not refused
 
 

@@ -31,7 +31,8 @@ PLAIN = {
         packages logs secrets volumes schedule isolation container folders backup pull pulled before
         one_off""",
     "Resources": "cpu memory_mb gpus",
-    "File": "path size executable unpack most_bytes most_files",
+    "File": "path size executable unpack most_bytes most_files access listing",
+    "Listing": "size",
     "HealthCheck": "http tcp command port every_s timeout_s retries start_s restart grpc service ready",
     "ReadyCheck": "http tcp grpc service command port every_s timeout_s retries",
     "UpdatePolicy": "order max_unavailable canary healthy_for_s deadline_s on_failure window",
@@ -46,7 +47,7 @@ PLAIN = {
     "Together": "image_health",
     "LogsPolicy": "keep_s",
     "Secret": "version",
-    "Volume": "path size_mb read_only initial per_replica file",
+    "Volume": "path size_mb read_only initial per_replica file listing earlier overwrite",
     "Access": "mode uid gid",
     "Schedule": "at timezone overlap shifts since asked",
     "ContainerOptions": """entrypoint init directory numbered never_root shm_mb hosts read_only net_admin
@@ -280,3 +281,12 @@ async def test_a_file_of_others_counts_for_a_limited_person_once_she_has_sent_it
         assert await use(theirs) == await use(hers) == (True, True)
         longer = f"/v1/content/{hashlib.sha256(hers).hexdigest()}?size=99&offset={len(hers)}"
         assert (await one.far.ask("PUT", longer, one.token, b"more"))[0] == 200
+
+
+async def test_no_token_mounts_a_folder_in_place(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+        token = await one.far.token("some-admin", Granted.ADMIN)
+        requests = [*_requests("own", [{"folders": [DATA | {"source": "/srv/shop/data"}]}])]
+        for path, body in (*requests, ("/v1/restores", {"deployment": requests[1][1], "trees": []})):
+            status, text = await one.say("POST", path, body, token)
+            assert (status, "at the local socket" in text) == (400, True), (path, text)

@@ -45,3 +45,25 @@ async def test_an_old_agent_gets_a_plain_file_and_a_volume_after_its_update(tmp_
         assert "has written there so far is not kept" in (await deployed(client, b"one"))[1]
         assert await deployed(client, b"one") == ("unchanged ", "")
         assert await deployed(client, b"two") == ("update files users.db", "")
+
+
+async def test_a_folder_without_a_listing_restarts_nothing_until_it_changes(tmp_path) -> None:
+    async with api(tmp_path) as client:
+
+        async def deploy(content: bytes) -> str:
+            body = await with_file(client, content)
+            volume = body["workloads"][0]["volumes"][0]
+            del volume["file"]
+            volume["initial"]["unpack"] = True
+            volume["listing"] = {key: volume["initial"][key] for key in ("digest", "size")}
+            _, answer = await client.ask("POST", "/v1/deployments", body)
+            return " ".join((answer["items"][0]["change"], *answer["warnings"]))
+
+        uid = await client.parts.join("pi", profile=profile("pi", engine="docker"), capabilities=("docker",))
+        client.parts.cluster.put_features(uid, tuple({*features.names()} - {features.LISTINGS}))
+        assert "gets no later changes" in await deploy(b"one")
+        await placed(client, "web", 1)
+        client.parts.cluster.put_features(uid, features.names())
+        assert (await deploy(b"one")).startswith("unchanged web goes on")
+        assert [await deploy(b"second"), await deploy(b"second")] == ["update", "unchanged"]
+        assert (await shown(client, "web"))["spec"]["volumes"][0]["earlier"]["size"] == len(b"one")
