@@ -110,8 +110,9 @@ class Sensors:
         except OSError:
             return Sample()
         is_stopped = has_given_up(self._reader.text("/proc/self/mountinfo") or "", device)
+        has_no_inodes = status.f_files and not status.f_favail  # btrfs counts none
         return Sample(
-            disk_free=status.f_bavail * status.f_frsize,
+            disk_free=0 if has_no_inodes else status.f_bavail * status.f_frsize,
             disk_total=status.f_blocks * status.f_frsize,
             disk_read_only=is_stopped or bool(status.f_flag & os.ST_RDONLY),
             disk_noexec=bool(status.f_flag & os.ST_NOEXEC),

@@ -68,7 +68,8 @@ def invitation(world: World, *words: str) -> str:
 
 def logged_in(world: World, tmp_path: Path, *words: str) -> Person:
     ana = Person(world, tmp_path / "ana")
-    ana.ok("login", invitation(world, *words))
+    text = invitation(world, *words)
+    ana.ok("login", text[:72], text[72:])  # as a mail breaks it
     return ana
 
 

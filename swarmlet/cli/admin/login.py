@@ -31,6 +31,7 @@ def add_login(parser: Parser) -> None:
     add_common(parser)
     parser.add_argument(
         "invitation",
+        nargs="+",  # a mail may have broken it into lines
         metavar="INVITATION",
         help="what  stratoswarm users invite  printed, or with --server a token of  users token ;"
         " - reads it from a pipe",
@@ -63,7 +64,7 @@ def login(args: argparse.Namespace, render: Renderer) -> Exit:
 
 def _by_token(args: argparse.Namespace, render: Renderer) -> tuple[str, Granted, ContextInfo]:
     """Store a context with a token that the cluster accepts; return its name, the role and its facts."""
-    token, (endpoints, pin) = token_of(args.invitation), server_of(args.server, args.pin)
+    token, (endpoints, pin) = token_of(" ".join(args.invitation)), server_of(args.server, args.pin)
     authority = authority_of(Invitation(endpoints, pin, b""))
     from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
 
@@ -83,7 +84,7 @@ def _by_token(args: argparse.Namespace, render: Renderer) -> tuple[str, Granted,
 
 def _by_invitation(args: argparse.Namespace, render: Renderer) -> tuple[str, Granted, ContextInfo]:
     """Exchange an invitation for a token and store its context; return as :func:`_by_token`."""
-    invitation = _read(args.invitation)
+    invitation = _read(" ".join(args.invitation))
     authority = authority_of(invitation)
     from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
 

@@ -158,3 +158,10 @@ def test_each_temperature_is_read_once_at_the_start_and_once_each_time(tmp_path)
     for times in (2, 3):
         assert sensors.read().temperature_c == 45.0
         assert asked.count(f"{hwmon}/temp1_input") == times
+
+
+@pytest.mark.parametrize(("inodes", "free"), [(9, 0), (0, 5 * 4096)])
+def test_a_disk_without_a_free_inode_is_full_unless_it_counts_none(tmp_path, monkeypatch, inodes, free):
+    status = os.statvfs_result((4096, 4096, 9, 5, 5, inodes, 0, 0, 0, 255))
+    monkeypatch.setattr(os, "statvfs", lambda _path: status)
+    assert Sensors(str(tmp_path)).read().disk_free == free
