@@ -367,11 +367,8 @@ class Supervisor:
             self._start_faults.started(after.assignment.spec.kind)
         if actions:
             self._perform(after, actions)
-        if (after.phase, after.rota.due, after.healthy_ms) != (
-            before.phase,
-            before.rota.due,
-            before.healthy_ms,
-        ):
+        has_moved = (after.phase, after.rota.due) != (before.phase, before.rota.due)
+        if has_moved or isinstance(event, ev.Healthy | ev.Unhealthy):
             self._admit_soon()
         self._news.notify()
 

@@ -1,7 +1,7 @@
 """Decides when a replica of an application may start, and when it gets the signal to stop. Pure.
 
 A first start waits until each condition is met. A later one, after a crash or a boot, waits only for what is
-on its way on this node: a task that ended long ago, or a service that somebody stopped, does not hold it up.
+on its way on this node: not for a task that has ended, nor for a service that was stopped or fails its check.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 
-from swarmlet.model.spec import CHECK_PENDING, Condition, StartOrder
+from swarmlet.model.spec import CHECK_FAILED, CHECK_PENDING, Condition, StartOrder
 from swarmlet.model.workload import AssignmentState
 from swarmlet.workloads.lifecycle.replica import Key, Phase, Replica
 
@@ -93,7 +93,7 @@ def _is_live(replica: Replica) -> bool:
 def _is_coming(replica: Replica, condition: Condition) -> bool:
     """Return whether a later start waits for a replica; a task that has not begun is of the next version."""
     is_next = condition is Condition.SUCCEEDED and replica.state is AssignmentState.ASSIGNED
-    return _is_live(replica) and not is_next
+    return _is_live(replica) and not is_next and not replica.reason.startswith(CHECK_FAILED)
 
 
 def _current(replicas: Sequence[Replica]) -> list[Replica]:

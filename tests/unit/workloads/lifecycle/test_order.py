@@ -56,6 +56,8 @@ def test_a_later_start_waits_only_for_what_is_on_its_way() -> None:
     assert waits_for(web, [web]) is None
     from_before_the_boot = made("db", state=STATES.RUNNING, phase=Phase.ADOPTING, checked=True, healthy_ms=5)
     assert waits_for(web, [web, from_before_the_boot]) == "waits until db is healthy"
+    given_up = made("db", state=STATES.RUNNING, checked=True, reason="health check failed 3 times: x")
+    assert waits_for(web, [web, given_up]) is None
 
 
 def test_the_newest_run_of_a_task_counts() -> None:
