@@ -11,6 +11,7 @@ import json
 import os
 import posixpath
 import re
+import resource
 import stat
 import subprocess
 import tarfile
@@ -37,8 +38,11 @@ trap 'exit 0' TERM INT QUIT
 
 def prepare(folder: Path, engine: docker.APIClient, probe: Path) -> Services:
     """Make the images of a project and fill its empty files; return its services as Compose reads them."""
-    for file in folder.rglob("*.y*ml"):  # no stand-in has a digest of the original
-        file.write_text(re.sub(r"@sha256:[0-9a-f]{64}", "", file.read_text()))
+    # No stand-in has a digest of the original, and not every machine lets an engine raise its limits.
+    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    for file in folder.rglob("*.y*ml"):
+        text = re.sub(r"@sha256:[0-9a-f]{64}", "", file.read_text())
+        file.write_text(re.sub(r"\b(soft|hard|nofile): (-1|\d{5,})", rf"\1: {most}", text))
     words = ["docker-compose", "config", "--format", "json"]
     done = subprocess.run(words, cwd=folder, capture_output=True, text=True, check=False)
     assert done.returncode == 0, f"Compose refuses the file: {done.stderr}"
@@ -81,7 +85,8 @@ def devices(services: Services) -> Iterator[None]:
         for path in paths:
             if path.is_relative_to("/dev") and not path.exists():
                 path.parent.mkdir(parents=True, exist_ok=True)
-                os.mknod(path, stat.S_IFCHR | 0o666, Path("/dev/zero").stat().st_rdev)
+                os.mknod(path, stat.S_IFCHR, Path("/dev/zero").stat().st_rdev)
+                path.chmod(0o666)
         yield
     finally:
         subprocess.run(["umount", "--lazy", "/dev"], check=True)

@@ -60,6 +60,7 @@ _MOUNTS = """for path in $(find /mnt -mindepth 1 | sort); do
 done"""
 #: What runs inside both containers of a service, and has to print the same.
 INSIDE = {
+    "mounts": f"chmod u+w /mnt/config; {_MOUNTS}",  # Difference.SECRETS
     "mounts-without-rights": _MOUNTS,
     "maps": "grep ^Cap /proc/1/status; grep files /proc/1/limits; cat /proc/sys/net/ipv4/ping_group_range",
     "lists": """for name in plain linked alias oracle-named mail $APP-plain-1 nobody; do

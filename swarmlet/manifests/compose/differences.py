@@ -50,7 +50,8 @@ class Difference(enum.Enum):
     )
     CAPABILITIES = "", "", (
         "Root lacks AUDIT_WRITE, FSETID, MKNOD, NET_RAW and SETPCAP. A  ping  works by the kernel's ping"
-        " sockets; that of BusyBox, and one with a capability in its file, need  cap_add: [NET_RAW]"
+        " sockets (with a rootless Podman only for root); that of BusyBox, and one with a capability in its"
+        " file, need  cap_add: [NET_RAW]  which brings NET_ADMIN too"
     )
     MEMORY = "", "", (
         "A limit of memory includes swap, and is rounded up to megabytes. When memory runs out, the kernel"
@@ -70,7 +71,10 @@ class Difference(enum.Enum):
         "A  tmpfs  without a size holds 64 MB, and programs can run from it. Every user can write to  /run "
         " and to  /tmp  also with  read_only"
     )
-    SECRETS = "", "", "The file of a secret belongs to the user of its container, who can only read it"
+    SECRETS = "", "", (
+        "The file of a secret belongs to the user of its container, who can only read it. That of a config"
+        " has mode 644, or 755 if the file lets it run"
+    )
     RETURNS = "", "", "A service without  restart  starts again after a boot, and when a signal killed it"
 
     # ---- how it starts

@@ -19,7 +19,7 @@ from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.facts import Facts
 from swarmlet.manifests.files import Files
 from swarmlet.manifests.values import items_of, parts_of, text_of
-from swarmlet.model.devices import asked, find_lent, name_of
+from swarmlet.model.devices import asked, entries_for, find_lent, name_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import MOST_SECRET
 
@@ -178,6 +178,8 @@ class Project:
             paths = few([fault.text for fault in self.unlent], _NAMED)
             several = f"and others are lent by no node ({paths}):  --without devices  leaves them out"
             notice = several if self.unlent[1:] else "is lent by no node:  --without devices  leaves it out"
+            entries = entries_for(dict.fromkeys(fault.text for fault in self.unlent[:_NAMED]))
+            notice += f". To lend, add {entries} to SWARM_DEVICES on {self._node}, and start its agent again"
             lost.append(self.unlent[0]._replace(text=notice))
         return converted._replace(lost=self._lost + lost + converted.lost, faults=faults + converted.faults)
 
