@@ -15,7 +15,7 @@ class Facts(Protocol):
 
     @property
     def version(self) -> str:
-        """The version of the coordinator; empty if it is not known."""
+        """The version of the coordinator."""
         ...
 
     @property

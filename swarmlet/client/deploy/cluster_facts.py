@@ -27,10 +27,7 @@ class ClusterFacts:
 
     @cached_property
     def version(self) -> str:
-        try:
-            return self._api.cluster.get().version
-        except RefusedError:  # a user of a part of the cluster may not ask
-            return ""
+        return self._api.cluster.get().version
 
     @cached_property
     def nodes(self) -> Sequence[NodeView]:

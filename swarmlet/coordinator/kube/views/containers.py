@@ -36,8 +36,6 @@ def _without_unused(container: Object, *, is_first: bool) -> Object:
 
 def _with_defaults(container: Object) -> Object:
     filled = dict(container)
-    if ports := mappings(container, "ports"):
-        filled["ports"] = [_filled(port, {"protocol": "TCP"}) for port in ports]
     for name in filter(container.get, _PROBES):
         probe = filled[name] = _filled(mapping(container, name), _TIMES)
         if request := mapping(probe, "httpGet"):
