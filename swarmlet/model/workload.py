@@ -302,7 +302,7 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
     @property
     def keeps_volumes(self) -> bool:
         """Whether nodes may keep volumes for it: its own, or those that the image of a service declares."""
-        return bool(self.volumes or self.together)
+        return bool(self.volumes or self.together) and not self.one_off  # which has those of its service
 
     @property
     def sidecar_of(self) -> str:

@@ -137,6 +137,11 @@ def target_for(cluster: ClusterState, pool: NodePool, unit: Unit, wanted: NodeRe
 def _obstacle(cluster: ClusterState, unit: Unit, target: NodeRecord) -> str:
     if changing := next((row for row, _ in unit.members if row.changing), None):
         return f"an update of {shown_name(cluster, changing.spec)} is under way:  stratoswarm update status"
+    apps, names = {row.spec.app for row, _ in unit.members} - {""}, {row.spec.name for row, _ in unit.members}
+    for record in cluster.live_on(unit.source.node_uid):
+        spec = cluster.workloads[record.workload_id].spec
+        if spec.one_off and (spec.one_off.app in apps or spec.one_off.of in names):
+            return f"a command still uses its volumes; wait for its end, or  stratoswarm stop {spec.name}"
     if reason := why_split(cluster, {row.workload_id: row for row, _ in unit.members}.values()):
         return reason
     # Before any advice to remove earlier data: it may be the only copy that is left.
