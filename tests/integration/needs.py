@@ -70,11 +70,9 @@ class Application:
 
         def all_run() -> bool:
             listed = self._engine.containers(filters={"label": LABEL_NAMES})
-            self._ids = {
-                one["Labels"][LABEL_NAMES].partition(" ")[0]: one["Id"]
-                for one in listed
-                if one["Id"] not in but
-            }
+            ids = {one["Labels"][LABEL_NAMES].partition(" ")[0]: one["Id"] for one in listed}
+            found = ((name, ids.get(to_node_name(name))) for name in (*self._services, *self._jobs))
+            self._ids = {name: container for name, container in found if container and container not in but}
             for job in self._jobs & self._ids.keys():
                 with contextlib.suppress(docker.errors.APIError):
                     if "sleep" in self._run(job, "ps"):
