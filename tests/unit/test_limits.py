@@ -97,7 +97,7 @@ class NoCluster(FakeApi):
 
     def get(self, kind: Any, _path: str, *_rest: object, **_more: object) -> Any:
         """Return an empty list."""
-        return argparse.Namespace(items=())
+        return argparse.Namespace(items=(), version="")
 
 
 @pytest.mark.parametrize("name", LARGE)

@@ -189,7 +189,11 @@ async def enact(context: Context, plan: Plan) -> None:
     await note(context, request.app, noted(Change.UPDATE))
     if _changes(diffs) or plan.steer:
         sealer = await sealer_for(context.services, (diff.spec for diff in diffs))
-        await context.writer.apply(_command(context, plan, sealer))
+        command = _command(context, plan, sealer)
+        if command.update and await older_coordinator(context.services):  # which knows no joint versions
+            alone = (replace(asked, joint=False, image_check=False) for asked in command.update)
+            command = replace(command, update=tuple(alone))
+        await context.writer.apply(command)
     await note(context, request.app, noted(Change.UNCHANGED, Change.ADJUST, Change.SCALE))
 
 
@@ -327,7 +331,7 @@ def _command(context: Context, plan: Plan, sealer: Sealer) -> Deploy:
             submit.append(sealer.asked(ids[diff.spec.name], diff.spec))
         elif diff.change is Change.UPDATE and diff.row is not None:
             wait = wait_of(diff.spec.update, context.services.clock.wall_ms())
-            new_version = on_trial(context.services.cluster, sealer.asked(diff.row.workload_id, diff.spec))
+            new_version = _on_trial(context.services.cluster, sealer.asked(diff.row.workload_id, diff.spec))
             update.append(replace(new_version, **wait._asdict()) if wait is not None else new_version)
         elif diff.change is Change.SCALE and diff.row is not None and _only_scales(diff.row, stored):
             steer.append(steer_of(diff.row, sized(diff.row.rollout, diff.row.numbers, diff.spec.replicas)))
@@ -347,7 +351,7 @@ def _command(context: Context, plan: Plan, sealer: Sealer) -> Deploy:
     )
 
 
-def on_trial(cluster: ClusterState, asked: Asked) -> Asked:
+def _on_trial(cluster: ClusterState, asked: Asked) -> Asked:
     """Return a new version with how it is judged; an image's check that fails already decides nothing."""
     spec, records = asked.spec, cluster.latest(asked.workload_id).values()
     has_order = spec.together and spec.together.after

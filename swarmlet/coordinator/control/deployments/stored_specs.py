@@ -4,19 +4,25 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
 
 from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.sealing import copied_values
 from swarmlet.coordinator.sealing.environment import close
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store.work_commands import Asked
-from swarmlet.model.file_volumes import listed_paths, with_plain_files, without_listings
+from swarmlet.model.exact_starts import KEYS
+from swarmlet.model.file_volumes import with_plain_files, without_listings
 from swarmlet.model.names import few
 from swarmlet.model.steps import all_env, with_env
 from swarmlet.model.workload import WorkloadSpec
 
 logger = logging.getLogger("swarmlet.coordinator.api.storing")
+
+#: The options of a container that a coordinator of ``32b09f17`` would drop.
+_NEWER_OPTIONS: Final = (*KEYS, "scratch_on_disk", "scratch_from", "node_name_env")
 
 
 class Sealer(NamedTuple):
@@ -47,7 +53,15 @@ def _with_copies(services: Services, specs: Iterable[WorkloadSpec]) -> list[str]
 
 
 async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Sealer:
-    """Return the sealer for some workloads; it sets no marks while another coordinator is older."""
+    """Return the sealer for some workloads; it sets no marks while another coordinator is older.
+
+    Raises:
+        SwarmletError: ``SWL-736``: such a coordinator lacks an option of their containers.
+    """
+    specs = list(specs)
+    is_newer = any(getattr(spec.container, name, None) for spec in specs for name in _NEWER_OPTIONS)
+    if services.group is not None and is_newer and await older_coordinator(services):
+        await services.group.prepare(copied_values.FORM, ())
     older = await older_coordinator(services) if _with_copies(services, specs) else ""
     if older:
         logger.warning("a command is stored with the value of a variable", extra={"older": older})
@@ -66,8 +80,12 @@ async def unsealed_warnings(services: Services, specs: Iterable[WorkloadSpec]) -
 
 
 async def for_coordinators(services: Services, specs: Sequence[WorkloadSpec]) -> Sequence[WorkloadSpec]:
-    """Return workloads without single files and listings while another coordinator is older."""
-    is_new = any(listed_paths(spec) or any(volume.file for volume in spec.volumes) for spec in specs)
-    if is_new and await older_coordinator(services):
-        return [with_plain_files(without_listings(spec)) for spec in specs]
-    return specs
+    """Return workloads without single files, listings and newer parts of their order, beside an older one.
+
+    That coordinator would drop these fields, and its chain of commands would differ from the others'.
+    """
+    if services.group is None:
+        return specs
+    plain = (with_plain_files(without_listings(spec)) for spec in specs)
+    known = [replace(spec, together=spec.together and spec.together.for_node()) for spec in plain]
+    return known if known != [*specs] and await older_coordinator(services) else specs
