@@ -166,6 +166,8 @@ def _unused(
         first = image if image in before else None
         workload = getattr(namespace, "workload", None)
         prog = f"{active.prog} {workload}" if workload else active.prog
+        like = getattr(namespace, "like", None)
+        prog += f" --like {like}" if like else ""
         equivalent = active.equivalents.get(unknown[0].split("=", 1)[0])
         # Behind an image it may belong to a command whose  --  was left out, unless it maps a port or a path.
         is_ours = workload not in before and (first is None or ":" in "".join(unknown[1:2]))

@@ -9,14 +9,14 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from swarmlet.client import wait
+from swarmlet.client import applications, wait
 from swarmlet.client.api import Api
 from swarmlet.client.deploy import plan as deploying
 from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.polling import wait_until
 from swarmlet.client.reporter import Reporter
-from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.deployment_view import Change
+from swarmlet.errors import Code, SwarmletError, error, usage_error
+from swarmlet.model.in_place import sources_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import OneOffRequest
 from swarmlet.model.views import WorkloadState, WorkloadView
@@ -51,7 +51,7 @@ def _until_created(api: Api, item: WorkloadView, reporter: Reporter) -> Workload
 
     item = wait_until(
         look,
-        lambda now: now.state is not WorkloadState.STARTING,
+        lambda now: now.state is not WorkloadState.STARTING or ", which failed" in now.reason,
         timeout_s=None,
         late=partial(wait.late, 0),
         say=reporter.say,
@@ -64,31 +64,53 @@ def _until_created(api: Api, item: WorkloadView, reporter: Reporter) -> Workload
 
 
 def _deployed(api: Api, ref: str, reporter: Reporter, *, no_deps: bool) -> str:
-    """Return the name of a service; deploy the Compose file of this folder first if it has not started that.
-
-    Only what the service depends on gets replicas.
-    """
+    """Return the name of a service; first deploy the Compose file of this folder if that has not started."""
     item = _found(api, ref)
     if item is not None and item.wanted and item.state is not WorkloadState.STOPPED:
         return item.workload_id
+    app, _, name = ref.rpartition("/")
+    plan = _plan_here(api, item, reporter)
+    if plan is None or app not in {"", plan.requests[0].app}:
+        if item and item.spec.together and item.spec.together.after and not no_deps:
+            reporter.warn(
+                f"{item.name} is stopped; only in its project's folder are its dependencies started"
+            )
+        return ref
+    request = plan.requests[0]
+    services = {one.name or "": one for one in request.workloads}
+    if service := services.get(to_node_name(name) or ""):
+        _deploy_for(plan, service, set() if no_deps else _needed_by(service, request.workloads))
+        return f"{request.app}/{service.name}"
+    if item is None:
+        detail = f"{request.app} has no service {name[:63]}, but {few([*services], 12)}"
+        raise usage_error(detail, "name one of these; for a service of a profile set COMPOSE_PROFILES")
+    return ref
+
+
+def _plan_here(api: Api, earlier: WorkloadView | None, reporter: Reporter) -> deploying.Plan | None:
+    """Return the plan of this folder's Compose file, if there is one; what was mounted in place stays so."""
+    members = (
+        applications.members([earlier.spec.app], api, ended=True) if earlier and earlier.spec.app else []
+    )
+    newest = {one.spec.name: one.spec for one in sorted(members, key=lambda one: one.created_ms)}
     try:
-        plan = deploying.plan(api, (), DeployOptions(), reporter)
+        return deploying.plan(api, (), DeployOptions(in_place=bool(sources_of(newest.values()))), reporter)
     except SwarmletError as failure:
-        if failure.code != Code.USAGE:  # else there is no such file
+        if failure.code != Code.USAGE:
             raise
-        return ref
-    request, (app, _, name) = plan.requests[0], ref.rpartition("/")
-    service = next((one for one in request.workloads if one.name == to_node_name(name)), None)
-    if service is None or app not in {"", request.app}:
-        return ref
-    needed = set() if no_deps else _needed_by(service, request.workloads)
+        return None
+
+
+def _deploy_for(plan: deploying.Plan, service: SubmitRequest, needed: set[str]) -> None:
+    """Deploy a plan with replicas only for the ``needed`` workloads, and wait until a service could start."""
+    request = plan.requests[0]
     idle = tuple(one.name or "" for one in request.workloads if one.name not in needed)
     plan = dataclasses.replace(plan, requests=(replace(request, idle=idle),))
     starts = f"starts only {few(sorted(needed), 5)}" if needed else "starts nothing"
-    reporter.say(f"deploys {request.app} and {starts};  stratoswarm deploy  starts the rest")
-    changes = (one for one in deploying.apply(plan).items if one.change is not Change.UNCHANGED)
-    deploying.until_running(plan, (one for one in changes if one.name.rpartition("/")[2] in needed))
-    return f"{request.app}/{service.name}"
+    plan.reporter.say(f"deploys {request.app} and {starts};  stratoswarm deploy  starts the rest")
+    followed = {service.name, *needed} if needed else set()  # the service says which tasks have to succeed
+    changes = deploying.apply(plan).items
+    deploying.until_running(plan, (one for one in changes if one.name.rpartition("/")[2] in followed))
 
 
 def _found(api: Api, ref: str) -> WorkloadView | None:

@@ -21,7 +21,9 @@ _MOST_RESTARTS = 3
 _PATIENCE_S = {Obstacle.NO_FIT: 2.0, Obstacle.AWAY: 5.0, Obstacle.TROUBLE: 20.0}
 #: Finds the name in the reason of a replica that waits for another workload of its application.
 _AWAITED = r"waits (?:for|until) ([^\s,]+)"
-#: Seconds for which it has to wait for one that failed: the cluster may be taking the deployment back.
+#: Finds the name in the reason of a version that went back for the fault of another workload.
+_CULPRIT = r"(\S+) failed: "
+#: Seconds for which a workload has to wait for one that failed: the deployment may be going back.
 _BLOCKED_S = 3.0
 #: How many times ``healthy_for`` a new version is watched beyond its update if it does not listen yet, and
 #: if it has restarted.
@@ -98,7 +100,14 @@ def in_application(status: ChangeStatus, item: WorkloadView, neighbours: Neighbo
         return status
     if item.state in {WorkloadState.STOPPING, WorkloadState.STOPPED} and status.end is End.FAILED:
         return status._replace(said="was stopped, by somebody or because the deployment failed before it")
-    return status._replace(end=None) if item.state is WorkloadState.RUNNING else status
+    return status._replace(end=None) if item.state is WorkloadState.RUNNING and item.wanted else status
+
+
+def is_first_start(expected: ChangeView, item: WorkloadView) -> bool:
+    """Return whether a workload that was deployed earlier starts only now, as after a task that failed."""
+    has_run = any(replica.restarts or replica.exit_code is not None for replica in item.assignments)
+    goes_on = expected.change in {Change.UNCHANGED, Change.ADJUST, Change.SCALE}
+    return goes_on and item.state is WorkloadState.STARTING and not item.running and not has_run
 
 
 def with_doubts(status: ChangeStatus, item: WorkloadView, refuses_all: Callable[[], bool]) -> ChangeStatus:
@@ -139,7 +148,9 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
     if item.version != expected.version:
         serves = f"version {item.version} {'serves' if item.running else 'does not run either'}"
         serves += f" (with {item.spec.image}; versions count deployments)" if item.spec.image else ""
-        look = f"stratoswarm logs --previous {item.name}"
+        culprit = re.match(_CULPRIT, status.said)
+        look = f"why {item.spec.app}/{culprit[1]}" if culprit else f"logs --previous {item.name}"
+        look = f"stratoswarm {look}"
     elif item.update is not None and item.update.phase is Phase.PAUSED:
         serves = "the update is paused, and earlier replicas go on"
     fields = {"workload": item.name, "version": str(expected.version), "reason": status.said}
@@ -162,8 +173,10 @@ def why_waiting(update: UpdateView) -> str:
 
 
 def why_taken_back(name: str, update: UpdateView) -> str:
-    """Return why a version failed, and the command that shows its output."""
+    """Return why a version failed, and the command that shows its output if the fault was its own."""
     why = f"version {update.failed} failed: {update.reason}"
+    if re.match(_CULPRIT, update.reason):
+        return why
     return f"{why}; what it wrote: stratoswarm logs --previous {name}"
 
 
@@ -274,7 +287,7 @@ def _replicas(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
     ]
     if len(healthy) + item.succeeded >= item.wanted and item.state is not WorkloadState.PENDING:
         # The cluster has watched these changes for that time already.
-        settled = expected.change in {Change.UPDATE, Change.UNCHANGED, Change.ADJUST}
+        settled = expected.change in {Change.UPDATE, Change.UNCHANGED, Change.ADJUST} or not item.wanted
         return ChangeStatus(
             _where(item, healthy), End.THROUGH, 0 if settled else item.spec.update.healthy_for_s
         )

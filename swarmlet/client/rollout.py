@@ -7,6 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from swarmlet.client import wait
 from swarmlet.client.api import Api
 from swarmlet.client.deploy.ports import refuses_all
@@ -18,6 +20,7 @@ from swarmlet.client.progress import (
     change_status,
     failure,
     in_application,
+    is_first_start,
     with_doubts,
 )
 from swarmlet.client.reporter import Reporter
@@ -110,8 +113,17 @@ def follow(
                     return
             elif now - began > (limit := _longest_s(item) if limit_s is None else limit_s):
                 raise wait.late(limit, item)
+        pending = pending or [_Followed(api, told, is_deployed=False) for told in _taken_back(api, results)]
         time.sleep(_PAUSE_S if pending else 0)
     _warn_of_mixed_versions(api, results, reporter)
+
+
+def _taken_back(api: Api, results: Sequence[Ended]) -> list[ChangeView]:
+    """Return the updates that went back after they were through, if no failure was seen."""
+    if any(result.failure for result in results):
+        return []
+    updates = (one.told for one in results if one.item.spec.together and one.told.change is Change.UPDATE)
+    return [told for told in updates if api.workloads.get(told.workload_id).version < told.version]
 
 
 def _warn_of_mixed_versions(api: Api, results: Sequence[Ended], reporter: Reporter) -> None:
@@ -136,20 +148,27 @@ class _Followed:
 
     def __init__(self, api: Api, told: ChangeView, *, is_deployed: bool) -> None:
         self._api = api
-        self._may_go_back = is_deployed and told.change is Change.UPDATE
+        self._is_deployed = is_deployed
+        self._is_silent = False
         self.told = told
         #: Whether its update could not go on at the last check.
         self.waits = False
         self._printed: str | None = None
         self._well_since: float | None = None
 
+    def _refuses_all(self, item: WorkloadView) -> bool:
+        self._is_silent = refuses_all(self._api, item, did_before=self._is_silent)
+        return self._is_silent
+
     def poll(
         self, item: WorkloadView, moment_s: float, reporter: Reporter, neighbours: Neighbours
     ) -> ChangeStatus | None:
         """Return the status once the change has ended; until then print new progress."""
+        if self._is_deployed and item.spec.together and is_first_start(self.told, item):
+            self.told = replace(self.told, change=Change.CREATE)
         status = in_application(change_status(self.told, item), item, neighbours)
-        if status.end is End.THROUGH and self._may_go_back:
-            status = with_doubts(status, item, partial(refuses_all, self._api, item))
+        if status.end is End.THROUGH and self._is_deployed and self.told.change is Change.UPDATE:
+            status = with_doubts(status, item, partial(self._refuses_all, item))
         if status.end is None or self.waits != (status.end is End.WAITS):
             self._well_since = None
         self.waits = status.end is End.WAITS

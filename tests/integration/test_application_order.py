@@ -69,7 +69,7 @@ def test_an_application_starts_stops_and_goes_back_in_its_order(home: Home, tmp_
     with shell_image() as image, contextlib.closing(docker.from_env()) as engine:
         (project / "Dockerfile").write_text(DOCKERFILE.format(image=image))
         assert "waits for schema, which failed: exit code 1" in deploy(1, code=1)
-        deploy(1, code=0)
+        assert "web runs: replica 0" in deploy(1, code=0)
         follows("schema 1", "schema 1", "began 1")
 
         assert "schema failed: exit code 1" in deploy(2, code=1)

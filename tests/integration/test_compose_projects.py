@@ -222,6 +222,7 @@ def test_a_service_without_restart_fails_once_and_returns_after_an_interruption(
     with shell_image() as image, contextlib.closing(docker.APIClient(version="auto")) as engine:
         deploy("seed", "echo half; exit 1")
         eventually(lambda: world.workload("seed")["state"] == "failed", "the seed failing")
+        assert "seed" in world.stratoswarm_ok("ps")
         assert deploy("web", "sleep 600") == 0
         deploy("web", "sleep 2; exit 1")
         eventually(lambda: ["sleep 600" in one["Command"] for one in running()] == [True], "the way back")

@@ -29,11 +29,17 @@ services:
     healthcheck: {{test: "wget -qO- 127.0.0.1:5432/table"}}
   web:
     <<: *service
+    init: false
+    stop_signal: SIGKILL
     entrypoint: [sh, -c]
     command: ["cat /data/user && exec sleep 999"]
     environment: {{SITE: garden}}
     volumes: ["data:/data"]
-    depends_on: {{db: {{condition: service_healthy}}}}
+    depends_on: {{db: {{condition: service_healthy}}, schema: {{condition: service_completed_successfully}}}}
+  schema:
+    <<: *service
+    command: sh -c "sleep 4; echo rows >/data/table"
+    volumes: ["data:/data"]
 volumes: {{data: }}
 """
 
@@ -52,7 +58,8 @@ def test_a_command_runs_like_a_service_that_has_never_run(home: Home, tmp_path: 
 
     with shell_image() as image:
         (tmp_path / "compose.yaml").write_text(FILE.format(image=image))
-        script = "cat >/data/user; echo $SITE $ROLE; wget -qO- db:5432/table; echo made >&2; exit 3"
+        script = "cat >/data/user; echo $SITE $ROLE; wget -qO- db:5432/table | grep -f /data/table"
+        script += "; echo made >&2; exit 3"
         done = run("-e", "ROLE=admin", "--", script, "pass-word", given=b"first user\n")
         assert (done.returncode, done.stdout) == (3, b"garden admin\nrows\n"), done.stderr
         assert done.stderr.endswith(b"made\n")
@@ -63,6 +70,7 @@ def test_a_command_runs_like_a_service_that_has_never_run(home: Home, tmp_path: 
         assert home.stratoswarm_ok("logs", "web") == "first user\n"
         dump = os.urandom(3_000_000)
         assert run("--entrypoint", "cat", given=dump).stdout == dump
+        assert b"SWL-501" in run("--entrypoint", "missing").stderr
         assert b"--publish does not go with --like" in run("-p", "80", "--", "true").stderr
 
         screen, terminal = pty.openpty()

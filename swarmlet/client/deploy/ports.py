@@ -118,10 +118,14 @@ def _targets(items: Iterable[WorkloadView]) -> list[_Target]:
     return list(dict.fromkeys(targets))
 
 
-def refuses_all(api: Api, item: WorkloadView) -> bool:
-    """Return whether a workload has published TCP ports, and listens on none of them."""
+def refuses_all(api: Api, item: WorkloadView, *, did_before: bool) -> bool:
+    """Return whether a workload has published TCP ports, and listens on none of them.
+
+    If it ``did_before``, any failure counts: its container may just have ended.
+    """
     targets = _targets([item])
-    return bool(targets) and [*_closed(api, targets).values()].count(_REFUSED) == len(targets)
+    reasons = _closed(api, targets, for_any_reason=did_before).values()
+    return bool(targets) and sum(did_before or why == _REFUSED for why in reasons) == len(targets)
 
 
 def check_listening(api: Api, items: Iterable[WorkloadView], reporter: Reporter) -> None:
@@ -142,7 +146,7 @@ def check_listening(api: Api, items: Iterable[WorkloadView], reporter: Reporter)
             reporter.warn(f"{ports} of {name} cannot be reached: {why}")
 
 
-def _closed(api: Api, targets: Sequence[_Target]) -> dict[_Target, str]:
+def _closed(api: Api, targets: Sequence[_Target], *, for_any_reason: bool = False) -> dict[_Target, str]:
     """Return the ports that accept no connection, with the reasons; none where the user may not try."""
     closed: dict[_Target, str] = {}
     with contextlib.ExitStack() as stack:
@@ -152,7 +156,7 @@ def _closed(api: Api, targets: Sequence[_Target]) -> dict[_Target, str]:
             try:
                 connection, greeting = api.workloads.port(target.workload_id, **query)
             except SwarmletError as failure:
-                if failure.code == Code.PORT_CLOSED:
+                if for_any_reason or failure.code == Code.PORT_CLOSED:
                     closed[target] = str(failure.fields.get("detail", _REFUSED))
                 continue
             stack.enter_context(connection)

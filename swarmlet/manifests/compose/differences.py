@@ -92,6 +92,7 @@ class Difference(enum.Enum):
     PLUGINS = "models provider use_api_socket", "", (
         _NOT + "the service gets nothing of Docker's own. Run what it needs as a service"
     )
+    GRACE = "stop_grace_period", "above 10m", _NOT + "a service is killed 10 minutes after its signal"
     TERMINAL = "tty", "", (
         "keeps the input open, and gives no terminal: a program may hold back its output, or print no colours"
     )

@@ -28,6 +28,8 @@ _RESTARTS: Final = {
     "unless-stopped": "always",
 }
 _ORDERS: Final = {"rollback": "revert", "pause": "pause"}
+#: The longest grace that nodes give; its field takes up to an hour.
+_KEPT_GRACE_S: Final = 600
 
 
 class Placement(Fields):
@@ -64,7 +66,10 @@ class Placement(Fields):
             self._lose(value, Difference.RESTART_LIMIT)
 
     def _on_stop_grace_period(self, value: Value) -> None:
-        self._fields["stop_grace_s"] = self._time(value)
+        grace = self._fields["stop_grace_s"] = self._time(value)
+        if float(text_of(grace) or 0) > _KEPT_GRACE_S:
+            self._lose(value, Difference.GRACE)
+            self._fields["stop_grace_s"] = grace._replace(content=min(text_of(grace), "3600", key=float))
 
     def _on_platform(self, value: Value) -> None:
         arch = text_of(value).split("/")[1:2] or [text_of(value)]

@@ -39,8 +39,8 @@ _FILE_NAME: Final = re.compile(
 _NAMED: Final = 5
 #: Notices about one volume, and about several.
 _ARE_MISSING: Final = (
-    "is empty: there is no {paths} here",
-    "and others are empty: {paths} are not here",
+    "is empty: there is no {paths} here, or nothing in it",
+    "and others are empty: {paths} are not here, or have no files",
 )
 _ARE_UNLENT: Final = (
     "begins empty. To use {paths} of a device, set  SWARM_FOLDERS={every}  there",

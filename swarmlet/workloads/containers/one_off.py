@@ -15,6 +15,7 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.exec_frames import Size
 from swarmlet.workloads.containers.engine_errors import GoneError
 from swarmlet.workloads.containers.exec_session import Attached, connect
+from swarmlet.workloads.containers.exit_states import why_unstarted
 from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.driver_protocol import ExecSession
 from swarmlet.workloads.exit_reasons import Exit, shell_code
@@ -60,12 +61,18 @@ class OneOffRun(ContainerRun):
             undo.callback(self._give_up, "it could not be started")
             reader, writer = await connect(self._engine, f"{path}/attach?stream=1&stdin=1&stdout=1&stderr=1")
             undo.callback(writer.close)
-            await self._engine.start(self.container_id)
+            await self._start()
             undo.pop_all()
         self.is_started = True
         if terminal is not None:
             await self.resize(terminal)
         return _Session(self, reader, writer, is_terminal=terminal is not None)
+
+    async def _start(self) -> None:
+        try:
+            await self._engine.start(self.container_id)
+        except SwarmletError as failure:
+            raise why_unstarted(failure.fields.get("detail", ""), self._program) or failure from None
 
     async def resize(self, size: Size) -> None:
         """Change the size of the container's terminal, unless it has just ended."""

@@ -179,3 +179,9 @@ def test_a_version_that_may_soon_die_is_watched_beyond_its_update(replica, refus
     item = msgspec.structs.replace(exchanged(Phase.SETTLED, 2), spec=spec, assignments=here(**replica))
     status = with_doubts(change_status(change(Change.UPDATE, 2), item), item, lambda: refuses)
     assert (status.end, status.well_s) == (End.THROUGH, well_s)
+
+
+def test_a_version_that_went_back_with_another_leads_to_that_one() -> None:
+    update = UpdateView(Phase.SETTLED, 1, 1, 1, 0, failed=2, reason="migrate failed: exit code 1")
+    item, told = web(update=update, spec=msgspec.structs.replace(SPEC, app="shop")), change(Change.UPDATE, 2)
+    assert failure(told, item, change_status(told, item)).next.startswith("stratoswarm why shop/migrate;")

@@ -16,6 +16,7 @@ from swarmlet.cli.output import replicas
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
+from swarmlet.client.inputs import has_waiting_data
 from swarmlet.client.streams.exec_stream import PIECE, PartSender, received
 from swarmlet.errors import usage_error
 from swarmlet.model import exec_frames
@@ -48,6 +49,8 @@ def execute(args: argparse.Namespace, api: Api, render: Renderer) -> int:
     if args.tty and not (sys.stdin.isatty() and sys.stdout.isatty()):
         hint = "leave -t out when input or output is a file or a pipe"
         raise usage_error("-t needs a terminal here", hint)
+    if not args.interactive and has_waiting_data():
+        render.warn("the command does not get this standard input; add  -i  for that")
     args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
     request = ExecRequest(
         command=command, terminal=terminal_size() if args.tty else None, replica=args.replica

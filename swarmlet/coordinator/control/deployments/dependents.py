@@ -55,7 +55,7 @@ def _repeated_tasks(cluster: ClusterState, diffs: Sequence[Difference]) -> Itera
 
 def _was_stopped(cluster: ClusterState, name: str) -> bool:
     rows = [cluster.workloads[key] for key in cluster.names.named(name)]
-    return bool(rows) and all(row.stopping for row in rows)
+    return bool(rows) and max(rows, key=lambda row: row.created_ms).stopping
 
 
 def old_agent_warning(cluster: ClusterState, app: str, diffs: Sequence[Difference]) -> str:

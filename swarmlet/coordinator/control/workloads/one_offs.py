@@ -27,7 +27,7 @@ from swarmlet.errors import invalid_request
 from swarmlet.model.assignment_size import fits
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import OneOffRequest
-from swarmlet.model.spec import Condition, ContainerOptions, Mode, Together
+from swarmlet.model.spec import ContainerOptions, Mode, Together
 from swarmlet.model.update_policy import UpdatePolicy
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import (
@@ -97,15 +97,13 @@ def _as_asked(service: WorkloadSpec, request: OneOffRequest) -> WorkloadSpec:
 
 
 def _place(cluster: ClusterState, row: WorkloadRecord, request: OneOffRequest) -> Together | None:
-    """Return a place without a name in the application of a service, after the services that it needs."""
+    """Return a nameless place in the application of a service, after what it needs and has not ended."""
     together = row.spec.together
     if not together:
         return None
     needed = () if request.no_deps else Dependencies(cluster, row.spec.app).through_tasks(row)
-    after: dict[str, Condition] = {
-        name: condition
-        for name, condition, other in needed
-        if condition is not Condition.SUCCEEDED and other.wanted and not is_over(cluster, other)
+    after = {
+        name: condition for name, condition, other in needed if other.wanted and not is_over(cluster, other)
     }
     return Together(after=after, network_of=together.network_of or together.sidecar_of)
 

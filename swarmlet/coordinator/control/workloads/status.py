@@ -28,6 +28,7 @@ from swarmlet.model.views import (
     WorkloadState,
     WorkloadView,
 )
+from swarmlet.model.workload import stays_failed
 
 #: Workloads that are encoded without a pause: one may have a thousand replicas, or its own reason to wait.
 _WORKLOADS = 1
@@ -57,7 +58,7 @@ def show_workload(context: Context, row: WorkloadRecord) -> WorkloadView:
 async def listing(
     context: Context, page: RequestedPage, *, brief: bool, hidden: frozenset[WorkloadState]
 ) -> Listing[WorkloadRecord]:
-    """List the workloads in no ``hidden`` state, newest first.
+    """List the workloads in no ``hidden`` state, newest first; a service that stays failed is never hidden.
 
     Environments are listed without values: people copy listings, and request values one by one.
     """
@@ -82,7 +83,11 @@ def _shown_workloads(
         current = (cluster.workloads.get(record.workload_id) for record in part)
         rows = [reasons.explained(row) for row in current if row is not None]
         statuses = [(row, status_of(context.services, row)) for row in rows]
-        listed = [(row, status) for row, status in statuses if status.state not in hidden]
+        listed = [
+            (row, status)
+            for row, status in statuses
+            if status.state not in hidden or _is_down(cluster, row, status.state)
+        ]
         if brief:
             return [workload_row(cluster, row, status, is_admin=is_admin) for row, status in listed]
         return [
@@ -91,6 +96,15 @@ def _shown_workloads(
         ]
 
     return show
+
+
+def _is_down(cluster: ClusterState, row: WorkloadRecord, state: WorkloadState) -> bool:
+    """Return whether a service has failed for good, and nobody has stopped or replaced it."""
+    if state is not WorkloadState.FAILED or row.stopping or not stays_failed(row.spec):
+        return False
+    return all(
+        cluster.workloads[key].created_ms <= row.created_ms for key in cluster.names.named(row.spec.name)
+    )
 
 
 class Reasons:

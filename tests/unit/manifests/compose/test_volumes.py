@@ -144,10 +144,12 @@ def test_a_file_that_is_missing_is_named_before_anything_starts() -> None:
 def test_folders_to_read_that_are_missing_are_empty_with_one_warning() -> None:
     web, (told,), refused = one("./site:/site:ro")
     assert web["volumes"] == [{"name": "site", "path": "/site", "read_only": "true"}]
-    assert told == "services.web.volumes[0] is empty: there is no ./site here"
+    assert told == "services.web.volumes[0] is empty: there is no ./site here, or nothing in it"
     assert not refused
     _, (told,), refused = one("./site:/site:ro", "./more:/more:ro", "./data:/data")
-    assert told == "services.web.volumes[0] and others are empty: ./site, ./more are not here"
+    assert (
+        told == "services.web.volumes[0] and others are empty: ./site, ./more are not here, or have no files"
+    )
     assert not refused
 
 
