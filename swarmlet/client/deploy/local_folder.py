@@ -12,7 +12,7 @@ from typing import Final
 from swarmlet.client import folder_archive
 from swarmlet.client.uploads import Uploads
 from swarmlet.errors import SwarmletError
-from swarmlet.manifests.compose.mounts import normal_path
+from swarmlet.manifests.compose.storage.mounts import normal_path
 from swarmlet.manifests.files import PathKind
 from swarmlet.model.names import to_node_name
 from swarmlet.model.paths import is_in

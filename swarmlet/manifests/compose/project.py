@@ -12,9 +12,9 @@ from swarmlet.manifests import document
 from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.compose import assembly, env_files, leniency, refusals, to_deploy_file
 from swarmlet.manifests.compose.interpolation import Missing
-from swarmlet.manifests.compose.known_paths import KnownPaths
 from swarmlet.manifests.compose.merge import TAGS, merge_files
 from swarmlet.manifests.compose.ports import Taken
+from swarmlet.manifests.compose.storage.known_paths import KnownPaths
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.facts import Facts
 from swarmlet.manifests.files import Files

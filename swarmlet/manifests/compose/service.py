@@ -246,7 +246,7 @@ class Service(Placement):
             self._part("container", value, scratch_mb=str(scratch_megabytes(self._scratch_sizes)))
 
     def _on_volumes(self, value: Value) -> None:
-        """Keep the entries for ``volumes.py``, which sees those of all services."""
+        """Keep the entries for ``storage/volumes.py``, which sees those of all services."""
         volumes = []
         for entry in items_of(value):
             parts = parts_of(entry)
@@ -266,7 +266,7 @@ class Service(Placement):
         self._fields["volumes"] = value._replace(content=volumes)
 
     def _on_volumes_from(self, value: Value) -> None:
-        """Keep the entries for ``volumes_from.py``."""
+        """Keep the entries for ``storage/volumes_from.py``."""
         self._fields["volumes_from"] = value
 
     def _on_configs(self, value: Value) -> None:

@@ -17,11 +17,11 @@ from swarmlet.manifests.compose.colocation import connected, is_spread, unordere
 from swarmlet.manifests.compose.fields import Ask, ProjectContext
 from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.compose.keys import misspelt
-from swarmlet.manifests.compose.mounts import NO_PATHS, Paths
 from swarmlet.manifests.compose.ports import Taken, with_free_ports
 from swarmlet.manifests.compose.secrets import keep_secrets
 from swarmlet.manifests.compose.service import Service
-from swarmlet.manifests.compose.volumes import placed
+from swarmlet.manifests.compose.storage.mounts import NO_PATHS, Paths
+from swarmlet.manifests.compose.storage.volumes import placed
 from swarmlet.manifests.deploy_file.workloads import count_workloads, too_many
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import items_of, parts_of, text_of

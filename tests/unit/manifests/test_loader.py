@@ -12,7 +12,7 @@ import pytest
 
 from swarmlet import manifests
 from swarmlet.manifests.bundle import Bundle, Format
-from swarmlet.manifests.compose.mounts import NoPaths
+from swarmlet.manifests.compose.storage.mounts import NoPaths
 from swarmlet.manifests.files import Files
 from swarmlet.manifests.loader import load
 from swarmlet.manifests.options import LoadOptions

@@ -10,8 +10,8 @@ import pytest
 
 from swarmlet.client.deploy.cluster_facts import ClusterFacts
 from swarmlet.client.deploy.local_folder import LocalFolder
-from swarmlet.manifests.compose.known_paths import KnownPaths
-from swarmlet.manifests.compose.mounts import LentPath
+from swarmlet.manifests.compose.storage.known_paths import KnownPaths
+from swarmlet.manifests.compose.storage.mounts import LentPath
 from swarmlet.manifests.files import PathKind
 from swarmlet.model.folder_list import FolderList, FolderView
 from tests.fakes.api import FakeApi

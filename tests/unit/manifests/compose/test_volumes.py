@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swarmlet.manifests.compose.mounts import LentPath, NoPaths
+from swarmlet.manifests.compose.storage.mounts import LentPath, NoPaths
 from swarmlet.manifests.compose.to_deploy_file import convert
 from swarmlet.manifests.document import read
 from swarmlet.manifests.files import PathKind

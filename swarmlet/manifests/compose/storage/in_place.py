@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from swarmlet.manifests.compose.mounts import Mount, Paths
+from swarmlet.manifests.compose.storage.mounts import Mount, Paths
 from swarmlet.model.paths import is_in
 
 

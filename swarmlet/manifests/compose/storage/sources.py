@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
-from swarmlet.manifests.compose.mounts import Mount, Paths, normal_path
+from swarmlet.manifests.compose.storage.mounts import Mount, Paths, normal_path
 from swarmlet.manifests.document import Value
 from swarmlet.manifests.files import PathKind
 from swarmlet.manifests.values import parts_of, text_of

@@ -11,11 +11,11 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import asdict
 
-from swarmlet.manifests.compose.in_place import obstacles
-from swarmlet.manifests.compose.mounts import LentPath, Mount, Paths, mount_of
-from swarmlet.manifests.compose.sources import in_one_spelling
-from swarmlet.manifests.compose.top_volumes import begun_empty, is_adopted, unshared
-from swarmlet.manifests.compose.volumes_from import with_volumes_from
+from swarmlet.manifests.compose.storage.in_place import obstacles
+from swarmlet.manifests.compose.storage.mounts import LentPath, Mount, Paths, mount_of
+from swarmlet.manifests.compose.storage.sources import in_one_spelling
+from swarmlet.manifests.compose.storage.top_volumes import begun_empty, is_adopted, unshared
+from swarmlet.manifests.compose.storage.volumes_from import with_volumes_from
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.files import PathKind
 from swarmlet.manifests.values import items_of, parts_of, text_of

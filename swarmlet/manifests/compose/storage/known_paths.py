@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 
-from swarmlet.manifests.compose.mounts import LentPath
+from swarmlet.manifests.compose.storage.mounts import LentPath
 from swarmlet.manifests.facts import Facts
 from swarmlet.manifests.files import LocalPaths
 from swarmlet.model.paths import is_in

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from swarmlet.manifests.compose.keys import is_external
-from swarmlet.manifests.compose.mounts import Paths
-from swarmlet.manifests.compose.sources import bound_path
+from swarmlet.manifests.compose.storage.mounts import Paths
+from swarmlet.manifests.compose.storage.sources import bound_path
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.names import few

@@ -1,0 +1,1 @@
+"""Turns the mounts and volumes of a Compose file into volumes, files and folders."""
