@@ -41,6 +41,8 @@ def why_withheld(application: Dependencies, row: WorkloadRecord) -> str:
     for name, _, other in application.through_tasks(row):
         if row.rollout.phase is Phase.REVERTING and ends_by_itself(other.spec):
             continue
+        if _pod_of(other) == _pod_of(row):  # its update goes on only when this replica runs
+            continue
         # A service is down while it waits, and the room that an update lacks may come from this one.
         is_stuck = other.rollout.obstacle in ({Obstacle.NO_FIT} if is_task else {*Obstacle})
         if not is_stuck and _has_old_copy(application, other):
@@ -62,6 +64,11 @@ def is_untouched(cluster: ClusterState, row: WorkloadRecord) -> bool:
         return False
     records = [*map(cluster.latest(row.workload_id).get, row.numbers)]
     return bool(records) and all(one and is_live(one) and one.version != row.version for one in records)
+
+
+def _pod_of(row: WorkloadRecord) -> str:
+    """Return the name that a main workload and its sidecars have in common."""
+    return row.spec.sidecar_of or row.spec.own_name
 
 
 def _has_old_copy(application: Dependencies, row: WorkloadRecord) -> bool:

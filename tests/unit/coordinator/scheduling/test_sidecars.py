@@ -13,7 +13,7 @@ from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.errors import SwarmletError
 from swarmlet.model import features
 from swarmlet.model.rollout import Phase, Rollout
-from swarmlet.model.spec import Together, Volume
+from swarmlet.model.spec import Condition, Together, Volume
 from swarmlet.model.volumes import key_of
 from swarmlet.model.workload import AssignmentState
 from tests.fakes.judging import apply
@@ -66,6 +66,15 @@ def test_an_update_waits_for_the_sidecars_and_fails_with_the_name_of_one() -> No
     made.put_assignment(assignment("side", 1, state_since_ms=59_000))
     assert not plan(made, ["side"], PlanContext(60_000)).steer
     assert plan(made, ["side"], PlanContext(90_000)).steer[0].rollout.phase is Phase.SETTLED
+
+
+def test_a_sidecar_starts_beside_a_new_copy_while_other_replicas_are_old() -> None:
+    side = replace(SIDE.spec.together, after={"web": Condition.STARTED})
+    made = running(WEB, replace(SIDE, spec=replace(SIDE.spec, together=side)))
+    made.put_workload(replace(WEB, version=2, rollout=Rollout(phase=Phase.ROLLING, newest=2, good=1)))
+    made.put_assignment(assignment("web", 0, version=2, state_since_ms=1000))
+    made.put_assignment(assignment("side", 0, stop=True, state=AssignmentState.STOPPED))
+    assert settle(made) == {"web": [0, 1], "side": [0, 1]}
 
 
 def test_a_pod_goes_to_no_agent_without_sidecars() -> None:
