@@ -276,6 +276,8 @@ def _replicas(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
         return ChangeStatus(item.reason or "it failed", End.FAILED)
     if item.state is WorkloadState.SUCCEEDED:
         return ChangeStatus("has ended well", End.THROUGH)
+    if item.spec.mode is Mode.DAEMON and not item.wanted:  # the scheduler has not counted its nodes yet
+        return _waits(item) or ChangeStatus("is starting")
     crashing = _crashing(item, told_new=expected.change in {Change.CREATE, Change.REPLACE})
     if crashing:
         return ChangeStatus(crashing, End.FAILED)
@@ -315,8 +317,6 @@ def _crashing(item: WorkloadView, *, told_new: bool) -> str:
 
 
 def _where(item: WorkloadView, healthy: list[AssignmentView]) -> str:
-    if not healthy and item.spec.mode is Mode.DAEMON:
-        return "has no node so far, and begins on each that fits"
     version = f"version {item.version} " if item.version > 1 else ""
     return f"{version}runs: {wait.places(healthy)}"
 

@@ -43,6 +43,12 @@ def test_a_new_replica_counts_when_it_was_well_for_a_while() -> None:
     assert "not answering well yet" in unwell.said
 
 
+def test_a_daemon_that_was_not_scheduled_yet_is_waited_for() -> None:
+    daemon = msgspec.structs.replace(SPEC, mode=Mode.DAEMON)
+    item = web(spec=daemon, state=WorkloadState.STARTING, wanted=0, running=0, assignments=())
+    assert change_status(change(), item).end is None
+
+
 def test_one_that_is_started_again_and_again_has_failed() -> None:
     coming = here(restarts=3, state=AssignmentState.PREPARING, reason="exit code 7")
     item = web(assignments=coming, state=WorkloadState.STARTING, running=0)
