@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from swarmlet.client import context_files
 from swarmlet.client.api import Api
 from swarmlet.errors import usage_error
-from swarmlet.identity.store import look_at
 from swarmlet.model import coordinator_paths
 from swarmlet.model.folders import why_closed
 from swarmlet.model.in_place import sources_of
@@ -30,6 +29,8 @@ class OwnNode:
         Raises:
             SwarmletError: ``SWL-400``: the cluster is elsewhere, or has no such node.
         """
+        from swarmlet.identity.store import look_at  # noqa: PLC0415 - only Linux has the native extension
+
         self._directory = f"{os.path.realpath(api.data_dir)}/{coordinator_paths.NODE}"
         identity = look_at(self._directory) if api.data_dir else None
         if identity is None:
