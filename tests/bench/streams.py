@@ -117,8 +117,8 @@ def _round_trip(both: Pair, seconds: float) -> float:
 
     before = counted()
     time.sleep(seconds)
-    after = counted()
-    return (after[1] - before[1]) / max(after[0] - before[0], 1)
+    after = eventually(lambda: (now := counted())[0] > before[0] and now, "an acknowledged heartbeat")
+    return (after[1] - before[1]) / (after[0] - before[0])
 
 
 def _pour(into: socket.socket, over: threading.Event) -> None:
@@ -169,6 +169,7 @@ def _port(world: World, ssh: list[str] | None, rounds: int, size: int) -> Iterat
         )
         found = eventually(lambda: re.search(r"1:(\d+) leads to", forward.output), "the port")
         mine, peers = int(found[1]), None
+        eventually(lambda: _answers(mine), "the source listening")
         if ssh is not None:
             target = _own_port(world)
             peers = free_port()
