@@ -16,7 +16,7 @@ _TIMES: Final = {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold": 1
 
 def running_spec(spec: Object, *, is_applied: bool) -> Object:
     """Return the ``spec`` of a pod; one that ``is_applied`` loses no field, which ``apply`` would miss."""
-    shown = dict(spec)
+    shown = {**spec, "securityContext": mapping(spec, "securityContext")}  # kubectl debug panics without it
     for field in filter(spec.get, ("containers", "initContainers")):
         containers = mappings(spec, field)
         if not is_applied:

@@ -71,3 +71,13 @@ async def test_an_object_without_effect_says_so_whenever_it_is_read(tmp_path) ->
         await kube.create(thing("NetworkPolicy", "closed", spec={"podSelector": {}}))
         shown = (await kube.ok("GET", "NetworkPolicy/closed")).body["metadata"]["annotations"]
         assert "reach each other" in shown["swarmlet/has-no-effect"]
+
+
+async def test_a_pod_shows_the_security_context_that_kubectl_debug_reads(tmp_path) -> None:
+    async with kube_api(tmp_path) as kube:
+        await kube.create(workload(), thing("Pod", "alone", spec=workload()["spec"]["template"]["spec"]))
+        pods = (await kube.ok("GET", "Pod")).body["items"]
+        assert [pod["spec"]["securityContext"] for pod in pods] == [{}, {}]
+        before = kube.spec("alone")
+        await kube.ok("PUT", "Pod/alone", (await kube.ok("GET", "Pod/alone")).body)
+        assert kube.spec("alone") == before
