@@ -20,6 +20,11 @@ def set_health(draft: Draft) -> None:
         draft.put("health", restarts | _times(liveness) | start, liveness)
         if tells and tells != restarts:
             draft.put("health.ready", tells | _times(telling), telling)
+        elif tells and _failing_s(telling) < _failing_s(liveness):
+            telling.warn(
+                "its times are left out, since the livenessProbe asks the same: a pod that fails is ready for"
+                f" {_failing_s(liveness)} seconds; give it another path or command"
+            )
     elif tells:
         draft.put("health", tells | _times(telling) | start | {"restart": False}, telling)
 
@@ -41,10 +46,15 @@ def _times(probe: Part) -> dict[str, int]:
     }
 
 
+def _failing_s(probe: Part) -> int:
+    """Return the seconds for which a probe fails before that counts."""
+    times = _times(probe)
+    return times["retries"] * times["every_s"]
+
+
 def _startup_s(probe: Part) -> int:
     """Return the seconds after a start at which a probe that never succeeds gives up."""
-    tries, period_s = probe.at("failureThreshold").whole() or 3, probe.at("periodSeconds").whole() or 10
-    return probe.at("initialDelaySeconds").whole() + tries * period_s
+    return probe.at("initialDelaySeconds").whole() + _failing_s(probe)
 
 
 def _check_of(draft: Draft, probe: Part) -> dict[str, Any] | None:

@@ -106,6 +106,9 @@ def _value_from(draft: Draft, source: Part) -> _Variable | None:
 def downward(draft: Draft, source: Part) -> str | None:
     """Return the fact about a pod that a ``fieldRef`` or a ``resourceFieldRef`` asks for."""
     if reference := source.at("resourceFieldRef"):
+        own = draft.container.at("name").text()
+        if reference.at("containerName").text(own) != own:
+            reference.at("containerName").warn(f"is left out: the value is that of {own[:63]}")
         group, _, name = reference.at("resource").required().text().partition(".")
         amount = draft.container.at("resources", group, name) or draft.container.at(
             "resources", "limits", name

@@ -46,6 +46,25 @@ def warned(*objects: Object) -> list[str]:
         ("Job", "container", "ports: [{containerPort: 80, hostPort: 80, %s}]", "hostIP", "127.0.0.1", "''"),
         ("Deployment", "container", f"readinessProbe: {{{PROBE}, %s}}", "initialDelaySeconds", "600", "0"),
         ("Deployment", "container", f"readinessProbe: {{{PROBE}, %s}}", "successThreshold", "3", "1"),
+        (
+            "Deployment",
+            "container",
+            f"livenessProbe: {{{PROBE}}}, %s",
+            "readinessProbe",
+            f"{{{PROBE}, periodSeconds: 1}}",
+            f"{{{PROBE}}}",
+        ),
+        (
+            "Job",
+            "container",
+            (
+                "resources: {limits: {cpu: 1}},"
+                " env: [{name: A, valueFrom: {resourceFieldRef: {resource: limits.cpu, %s}}}]"
+            ),
+            "containerName",
+            "other",
+            "main",
+        ),
     ],
 )
 def test_a_field_is_warned_of_only_with_a_value_that_does_not_hold(
