@@ -12,7 +12,10 @@ from swarmlet.manifests import document
 from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.values import parts_of
 
-_VERSION: Final = re.compile(rb"""(?m)^apiVersion *:|^[\s{]{0,9}"apiVersion"\s{0,9}:|^--- \{apiVersion:""")
+_VERSION: Final = re.compile(
+    rb"""(?m)^apiVersion *:|^[\s{]{0,9}"apiVersion"\s{0,9}:"""
+    rb"|^(?:--- )?\{\s{0,9}(?:kind: \S{1,80}\s{1,9})?apiVersion:"
+)
 
 
 def any_manifest(contents: Iterable[bytes]) -> bool:
