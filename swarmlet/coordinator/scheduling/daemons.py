@@ -14,13 +14,13 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.feasibility.absent_agents import at_best
 from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage, demand_of
 from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, crowded, unmet
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_on, misses_volume, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
-from swarmlet.model.health import Health
-from swarmlet.model.membership import PAST, Availability, NodeState
+from swarmlet.model.membership import PAST, Availability
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, Rollout, format_numbers
@@ -192,10 +192,7 @@ def _refusal(cluster: ClusterState, demand: Demand, node: NodeRecord, usage: Usa
 def _would_fit(cluster: ClusterState, demand: Demand, node: NodeRecord) -> bool:
     """Return whether a node accepts a replica once the node is ready, healthy and idle."""
     facts = _facts(cluster, node)
-    if facts is None:
-        return False
-    at_best = facts._replace(state=NodeState.READY, health=Health.OK, overdue=False)
-    return barred(demand, at_best) is None
+    return facts is not None and barred(demand, at_best(facts)) is None
 
 
 def _facts(cluster: ClusterState, node: NodeRecord) -> NodeFacts | None:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from typing import NamedTuple
 
+from swarmlet.coordinator.feasibility.absent_agents import at_best
 from swarmlet.coordinator.feasibility.facts import Capacity, Demand, NodeFacts, Usage, demand_of
 from swarmlet.coordinator.feasibility.filters import barred, crowded, unmet
 from swarmlet.coordinator.feasibility.groups import Group
@@ -22,7 +23,6 @@ from swarmlet.model.devices import Lent, asked, entries_for, find_lent
 from swarmlet.model.engines import UPDATE_ENGINE
 from swarmlet.model.features import APART, OPENS
 from swarmlet.model.features import names as every_feature
-from swarmlet.model.health import Health
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.names import LABEL_KEY, LABEL_VALUE
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -74,8 +74,8 @@ def _port_remedy(cluster: ClusterState, workload: WorkloadRecord, demand: Demand
 
 def _would_fit(demand: Demand, facts: NodeFacts) -> bool:
     """Return whether nodes with these facts accept a replica once they are ready, healthy and idle."""
-    at_best = facts._replace(state=NodeState.READY, health=Health.OK, overdue=False)
-    return barred(demand, at_best) is None and crowded(demand, at_best, Usage()) is None
+    best = at_best(facts)
+    return barred(demand, best) is None and crowded(demand, best, Usage()) is None
 
 
 def _nodes(cluster: ClusterState, groups: Collection[Group]) -> Iterator[NodeRecord]:

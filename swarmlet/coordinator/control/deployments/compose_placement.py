@@ -11,13 +11,13 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.deployments.absent_agents import with_first_agents_present
 from swarmlet.coordinator.control.deployments.compose_releases import (
     Kept,
     for_first_agents,
     kept_workloads,
     keys_left_out,
 )
+from swarmlet.coordinator.feasibility.absent_agents import with_first_agents_present
 from swarmlet.coordinator.feasibility.facts import Usage, demand_of
 from swarmlet.coordinator.feasibility.filters import refuse
 from swarmlet.coordinator.scheduling.candidates import Candidates

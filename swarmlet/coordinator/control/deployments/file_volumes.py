@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cache
 
-from swarmlet.coordinator.control.deployments.absent_agents import with_features
 from swarmlet.coordinator.control.deployments.compose_releases import for_first_agents
 from swarmlet.coordinator.control.deployments.differences import Difference
+from swarmlet.coordinator.feasibility.absent_agents import with_features
 from swarmlet.coordinator.feasibility.filters import excluded
 from swarmlet.coordinator.scheduling.colocation import current_seat, members_of, total_of
 from swarmlet.coordinator.state.cluster_state import ClusterState

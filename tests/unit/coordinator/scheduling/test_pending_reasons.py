@@ -12,7 +12,7 @@ from swarmlet.model.features import MAPS_ROOT, names
 from swarmlet.model.gpus import Gpu
 from swarmlet.model.health import Health
 from swarmlet.model.membership import Availability, NodeState
-from swarmlet.model.spec import ContainerOptions, Network, Port
+from swarmlet.model.spec import ContainerOptions, Mode, Network, Port
 from swarmlet.model.views import WaitsFor
 from swarmlet.model.workload import Kind, Resources
 from tests.fakes.records import CLUSTER, assignment, node, profile, workload
@@ -182,3 +182,9 @@ def test_a_port_of_the_node_needs_its_owner_or_a_newer_agent(features, remedy) -
     cluster.load([nas], [], [])
     cluster.put_features(nas.node_uid, features)
     assert prospect_of(cluster, workload(**IMAGE, ports=(Port(port=80, host=8000),))).remedy == remedy
+
+
+def test_work_waits_for_a_node_that_has_not_told_its_features_since_the_start() -> None:
+    cluster = ClusterState(CLUSTER)
+    cluster.load([node(state=NodeState.SUSPECT)], [], [])
+    assert prospect_of(cluster, workload(mode=Mode.BATCH)) == (WaitsFor.NODE, "")

@@ -10,6 +10,7 @@ from typing import Final
 from swarmlet.coordinator.feasibility.facts import NodeFacts
 from swarmlet.coordinator.feasibility.groups import Groups
 from swarmlet.model.features import names
+from swarmlet.model.health import Health
 from swarmlet.model.membership import NodeState
 
 _FIRST_VERSION: Final = "0.1.0"
@@ -31,6 +32,11 @@ def with_features(facts: NodeFacts) -> NodeFacts:
     if facts.features or facts.state is NodeState.READY:
         return facts
     return facts._replace(features=_RELEASED.get(facts.version) or names())
+
+
+def at_best(facts: NodeFacts) -> NodeFacts:
+    """Return the facts of a node once it is ready and healthy."""
+    return with_features(facts)._replace(state=NodeState.READY, health=Health.OK, overdue=False)
 
 
 def with_first_agents_present(groups: Groups) -> Groups:
