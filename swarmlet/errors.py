@@ -578,6 +578,11 @@ class Code:
         "{path} cannot be removed: {detail}",
         "what was removed before stays removed", "solve that, then run the same command again",
     )
+    OUT_OF_FILES: Final = _entry(
+        "SWL-338", LocalError, Exit.FAILED,
+        "this program has as many open files as it may have",
+        "what the cluster has accepted goes on", "close some files, or raise the limit:  ulimit -n 65536",
+    )
     # ---- 4xx usage and configuration
     USAGE: Final = _entry(
         "SWL-400", UsageError, Exit.USAGE,

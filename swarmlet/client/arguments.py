@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import math
 import os
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, ParamSpec, TypeVar
@@ -39,13 +40,24 @@ def _is_words(words: tuple[Any, ...]) -> bool:
     return bool(words) and all(map(_of(str), words))
 
 
+def _is_path(value: Any) -> bool:
+    return isinstance(value, str | os.PathLike) and "\0" not in os.fsdecode(value)
+
+
+def _is_files(value: Any) -> bool:
+    return isinstance(value, Mapping) or _one_or_list_of(_is_path, _is_path)(value)
+
+
+def _is_seconds(value: Any) -> bool:
+    return _of(int, float)(value) and not math.isnan(value)
+
+
 def _is_plan(value: Any) -> bool:
     from swarmlet.client.deploy.plan import Plan  # noqa: PLC0415 - loads the readers of files
 
     return isinstance(value, Plan)
 
 
-_IS_PATH: Final = _of(str, os.PathLike)
 #: The rule of each parameter, by its name in all methods.
 _RULES: Final[dict[str, _Rule]] = {
     **dict.fromkeys(
@@ -54,14 +66,14 @@ _RULES: Final[dict[str, _Rule]] = {
     ),
     **dict.fromkeys(("access", "context", "every", "name", "namespace", "timezone"), (_of(str), "a text")),
     **dict.fromkeys(("replica", "replicas", "tail"), (_of(int), "a whole number")),
-    **dict.fromkeys(("python", "source", "target"), (_IS_PATH, "a path")),
+    **dict.fromkeys(("python", "source", "target"), (_is_path, "a path")),
     "command": (_one_or_list_of(_of(str), _of(str, os.PathLike, int, float)), "a text, or a list of words"),
     "environment": (_is_environment, "a dict of texts"),
-    "file": (_one_or_list_of(_of(str, os.PathLike, Mapping), _IS_PATH), "a path, a list of paths, or a dict"),
+    "file": (_is_files, "a path, a list of paths, or a dict"),
     "input": (_of(bytes, bytearray, str), "bytes or a text"),
     "overwrite": (_one_or_list_of(_of(str), _of(str)), "a list of volumes"),
     "plan": (_is_plan, "what Swarm.plan returns"),
-    "timeout": (_of(int, float), "a number of seconds"),
+    "timeout": (_is_seconds, "a number of seconds"),
     "without": (_one_or_list_of(_of(str), _of(str)), "a list of keys"),
     "words": (_is_words, 'each word of a command as a text of its own, as in exec("ls", "-l")'),
 }

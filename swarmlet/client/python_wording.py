@@ -6,12 +6,14 @@ they are, except ``run`` and ``deploy``, which the program has just called as me
 
 from __future__ import annotations
 
+import errno
 import re
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from swarmlet.errors import Code, SwarmletError
+from swarmlet.errors import Code, SwarmletError, error
 
 #: Another command, up to the two spaces or the semicolon that end it.
 _COMMAND: Final = r"(\b(?:stratoswarm|swarmlet) (?!run |deploy )(?:[^ ;]| (?! ))+)"
@@ -55,10 +57,28 @@ def _reworded(failure: SwarmletError) -> SwarmletError:
     return failure if fields == failure.fields else type(failure)(failure.code, **fields)
 
 
+def _is_out_of_files(failure: BaseException | None, handled: BaseException | None) -> bool:
+    """Return whether a failure goes back to the limit of open files; ``handled`` is the caller's own."""
+    while failure is not None and failure is not handled:
+        if isinstance(failure, OSError) and failure.errno == errno.EMFILE:
+            return True
+        failure = failure.__context__
+    return False
+
+
 @contextmanager
 def python_errors() -> Iterator[None]:
-    """Word the errors of a block for programs, and keep their classes, codes and tracebacks."""
+    """Word the errors of a block for programs, and keep their classes, codes and tracebacks.
+
+    Raises:
+        LocalError: ``SWL-338`` in place of whatever failed for the lack of a file descriptor.
+    """
+    handled = sys.exception()
     try:
         yield
-    except SwarmletError as failure:
+    except (OSError, SwarmletError) as failure:
+        if _is_out_of_files(failure, handled):
+            raise error(Code.OUT_OF_FILES) from failure
+        if not isinstance(failure, SwarmletError):
+            raise
         raise _reworded(failure).with_traceback(failure.__traceback__) from failure.__cause__

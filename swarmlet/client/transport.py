@@ -6,6 +6,7 @@ This module handles transport, errors and idempotency keys; callers know what a 
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import socket
 import time
@@ -278,8 +279,29 @@ class Transport:
 class Routes:
     """Base of the groups of routes in ``api/``."""
 
+    def __init_subclass__(cls) -> None:
+        for name, method in vars(cls).items():
+            if callable(method) and not name.startswith("_"):
+                setattr(cls, name, _refusing_wrong_arguments(method))
+
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
+
+
+def _refusing_wrong_arguments(method: Callable[..., T]) -> Callable[..., T]:
+    """Return a method that raises ``SWL-400`` for arguments of which no request can be made."""
+
+    @functools.wraps(method)
+    def call(*args: Any, **kwargs: Any) -> T:
+        try:
+            return method(*args, **kwargs)
+        except (TypeError, UnicodeEncodeError) as failure:
+            group = type(args[0]).__name__.removesuffix("Routes").lower()
+            title = f"api.{group}.{method.__name__}"
+            detail = f"{title} cannot take these arguments: {failure}"
+            raise usage_error(detail, f"help(swarm.{title}) lists them") from failure
+
+    return call
 
 
 def hung_up(failure: SwarmletError) -> bool:

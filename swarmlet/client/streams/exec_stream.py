@@ -14,6 +14,8 @@ from swarmlet.model import exec_frames
 from swarmlet.model.exec_frames import Part, Parts
 
 PIECE = 32 * 1024
+#: Sockets refuse much longer timeouts.
+_LONGEST_WAIT_S = 2_000_000
 
 
 class PartSender:
@@ -95,7 +97,7 @@ def received(
         if until is not None:
             if (left_s := until - time.monotonic()) <= 0:
                 raise TimeoutError
-            connection.settimeout(left_s)
+            connection.settimeout(left_s if left_s < _LONGEST_WAIT_S else None)
         try:
             buffered = connection.recv(PIECE)
         except ConnectionResetError:
