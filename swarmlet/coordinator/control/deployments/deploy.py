@@ -102,14 +102,14 @@ async def deploy(context: Context, request: DeployRequest) -> DeploymentView:
     """Apply an application's workloads, or show what that would change."""
     found: Sequence[Finding] | None = None
     for tries_left in reversed(range(TRIES)):
-        plan = await planned(context, request, found=found)
         try:
+            plan = await planned(context, request, found=found)
+            found = plan.found
             await enact(context, plan)
         except SwarmletError as refusal:
             # Another deployment may have taken a name or changed a workload at the same moment.
             if not (tries_left and (isinstance(refusal, LostRaceError) or refusal.code == Code.NAME_TAKEN)):
                 raise
-            found = plan.found
             continue
         return await view_of(context, plan)
     raise AssertionError("the last try returns or raises")

@@ -59,8 +59,14 @@ def differences(
     names = {spec.name for spec in specs}
     change = Change.REMOVE if prune else Change.GONE
     dropped = (row for row in newest.values() if app and row.spec.app == app and row.spec.name not in names)
-    changes.extend(Difference(change, row.spec, row) for row in dropped if not is_over(cluster, row))
+    running = (row for row in dropped if not is_over(cluster, row) and (prune or not _is_idle(row)))
+    changes.extend(Difference(change, row.spec, row) for row in running)
     return tuple(changes)
+
+
+def _is_idle(row: WorkloadRecord) -> bool:
+    """Return whether a workload is only defined, as a service of a profile is after ``run --like``."""
+    return row.spec.together is not None and not row.wanted
 
 
 def _by_name(cluster: ClusterState) -> dict[str, WorkloadRecord]:

@@ -7,8 +7,10 @@ from typing import Any
 
 import pytest
 
+from swarmlet.coordinator.control.deployments.differences import differences
 from swarmlet.model.workload import AssignmentState
 from tests.unit.coordinator.api.test_api import api
+from tests.unit.coordinator.scheduling.test_colocation import cluster, service
 
 WEB = {"name": "web", "kind": "process", "command": ["serve"], "mode": "service", "replicas": 2}
 JOB = {"name": "job", "kind": "process", "command": ["count"], "mode": "batch", "replicas": 3}
@@ -140,6 +142,25 @@ async def test_two_applications_have_workloads_of_the_same_name(tmp_path) -> Non
         assert again["shop/web"]["change"] == "update"
         await client.ask("POST", "/v1/workloads/blog%2Fweb/stop")
         assert (await shown(client, "web"))["name"] == "web"
+
+
+async def test_a_name_that_is_taken_during_the_plan_is_chosen_anew(tmp_path, monkeypatch) -> None:
+    async with api(tmp_path) as client:
+        await client.parts.join("pi")
+
+        async def overtaken(*_: object) -> tuple[str, ...]:
+            monkeypatch.undo()
+            await deploy(client, WEB, app="blog")
+            return ()
+
+        monkeypatch.setattr("swarmlet.coordinator.control.deployments.deploy.unsealed_warnings", overtaken)
+        assert (await deploy(client, WEB))["shop/web"]["change"] == "create"
+
+
+def test_a_service_without_replicas_is_not_said_to_keep_running() -> None:
+    state = cluster(workloads=[service("seed", replicas=0)])
+    assert differences(state, "shop", [], prune=False) == ()
+    assert [diff.change for diff in differences(state, "shop", [], prune=True)] == ["remove"]
 
 
 async def test_a_name_without_an_application_is_not_taken(tmp_path) -> None:
