@@ -169,7 +169,7 @@ def workload_row(
         name=shown_name(cluster, spec),
         state=status.state,
         since_ms=status.since_ms,
-        reason=status.reason,
+        reason=status.reason or _why_taken_back(workload),
         wanted=workload.wanted,
         running=status.running,
         spec=RunRow(spec.command, spec.image),
@@ -184,6 +184,15 @@ def workload_row(
         ),
         succeeded=status.succeeded,
     )
+
+
+def _why_taken_back(workload: WorkloadRecord) -> str:
+    """Return why a part of an application lacks its newest version, which may fail after ``deploy`` ended."""
+    rollout = workload.rollout
+    went_back = rollout.failed == rollout.newest != workload.version
+    if not went_back or not workload.spec.together or workload.stopping:
+        return ""
+    return f"version {rollout.failed} was taken back: {rollout.reason}"
 
 
 def _current_first(cluster: ClusterState, workload_id: str) -> list[AssignmentRecord]:

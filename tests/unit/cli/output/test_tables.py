@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from swarmlet.cli.output import tables
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -11,6 +12,8 @@ from swarmlet.coordinator.views.nodes import node_view
 from swarmlet.coordinator.views.workloads import current_status, workload_row, workload_view
 from swarmlet.model.health import Reading
 from swarmlet.model.membership import NodeState
+from swarmlet.model.rollout import Rollout
+from swarmlet.model.spec import Together
 from swarmlet.model.views import AuditView
 from swarmlet.model.workload import AssignmentState as S
 from tests.fakes.records import CLUSTER, assignment, node, workload
@@ -49,6 +52,14 @@ def test_replicas_that_did_their_work_count_and_a_node_that_is_down_is_not_named
     ):
         headers, ((*row,),) = tables.workloads([item], 0, wide=False)
         assert (row[headers.index("REPLICAS")], row[headers.index("NODES")]) == ("2/3", "b")
+
+
+def test_a_service_that_went_back_with_its_application_says_so():
+    cluster, asked = ClusterState(CLUSTER), workload(together=Together(("web",)))
+    asked = replace(asked, rollout=Rollout(newest=2, failed=2, reason="exit code 1"))
+    cluster.load([node()], [asked], [assignment()])
+    row = workload_row(cluster, asked, current_status(cluster, asked))
+    assert tables.workloads([row], 0, wide=False)[1][0][-1] == "version 2 was taken back: exit code 1"
 
 
 def test_a_batch_that_succeeded_is_shown_whole():
