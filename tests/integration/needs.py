@@ -13,6 +13,7 @@ import docker
 
 from swarmlet.model.names import to_node_name
 from swarmlet.workloads.containers.identity import LABEL_NAMES
+from tests.integration import oracle, stand_ins
 from tests.integration.harness import World, eventually
 from tests.integration.stand_ins import PROBE, SHELL, Services, files_of
 
@@ -64,6 +65,26 @@ class Application:
         yield from self._data()
         if "inbox" in self._needs:
             yield from self._inbox(deploy_again)
+
+    def differences(self, without: Collection[str]) -> Iterator[str]:
+        """Let Compose create the containers too, and yield how those that run differ from them in silence."""
+        project = stand_ins.configuration(self._folder)
+        for kind, create in (
+            ("networks", self._engine.create_network),
+            ("volumes", self._engine.create_volume),
+        ):
+            for part in project.get(kind, {}).values():
+                if part.get("external"):
+                    create(part["name"])
+        oracle.compose(self._folder, "create")
+        label = f"com.docker.compose.project={project['name']}"
+        theirs = oracle.containers(self._engine, label, "com.docker.compose.service")
+        notices = oracle.converted(min(self._folder.glob("*compose.y*ml"))).lost
+        for name in sorted(self._services.keys() & self._ids.keys()):
+            spec = self._world.workload(to_node_name(name) or "")["spec"]
+            expected = oracle.of_compose(self._engine.inspect_container(theirs[name]))
+            actual = oracle.of_ours(self._engine.inspect_container(self._ids[name]), spec)
+            yield from oracle.untold(name, expected, actual, notices, without)
 
     def _runs(self, but: Collection[str] = ()) -> bool:
         """Wait until all services run in other containers than ``but``; let the jobs succeed."""

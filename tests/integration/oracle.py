@@ -1,17 +1,54 @@
-"""Describes a container of Docker Compose and one of ours in the same terms, so that they can be compared."""
+"""Compares a container of Docker Compose with one of ours, and finds the differences that nothing tells."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+import subprocess
+from collections.abc import Collection, Iterator, Mapping
+from pathlib import Path
 from typing import Any
 
+import docker
+
+from swarmlet.client.deploy.local_folder import LocalFolder
+from swarmlet.manifests.budget import Budget
+from swarmlet.manifests.compose.differences import Difference
+from swarmlet.manifests.compose.project import Project, read_first
+from swarmlet.manifests.compose.to_deploy_file import Converted
+from swarmlet.manifests.document import Fault
+from swarmlet.manifests.files import Files
 from swarmlet.model.spec import ROOT_CAPABILITIES
+from tests.unit.manifests.test_loader import EmptyCluster
 
 Traits = dict[str, Any]
 
 #: Fields that each side fills with its own names. Tests look at mounts and names from the inside.
-_OWN = ("Image", "Binds", "Mounts", "Volumes", "Links", "ExposedPorts")
+_OWN = ("Image", "Binds", "Mounts", "Volumes", "VolumesFrom", "Links", "ExposedPorts")
+
+
+#: Traits that may differ in the named services (or in all) without a warning, and the row that says so.
+TOLD_BY_MANUAL = {
+    "SecurityOpt": (Difference.SETUID, ""),
+    "OomScoreAdj": (Difference.MEMORY, ""),
+    "MemorySwap": (Difference.MEMORY, ""),
+    "LogConfig": (Difference.OUTPUT, ""),
+    "AttachStdin": (Difference.OUTPUT, ""),
+    "AttachStdout": (Difference.OUTPUT, ""),
+    "AttachStderr": (Difference.OUTPUT, ""),
+    "Labels": (Difference.NOTES, "texts lists maps"),
+    "Annotations": (Difference.NOTES, "lists"),
+    "Env.OF_IMAGE": (Difference.VARIABLES, "unkept"),
+    "Tmpfs": (Difference.SCRATCH, "texts numbers extended"),
+    "Env.DOUBLE": (Difference.VARIABLES, "lists"),
+    "Env.DOLLAR": (Difference.DOLLAR, "texts lists"),
+}
+#: The key whose warning tells that a trait differs, unless both have one name.
+KEY_OF = {
+    "Capabilities": "cap_add", "CgroupnsMode": "cgroup", "CpusetCpus": "cpuset", "DnsOptions": "dns_opt",
+    "IpcMode": "ipc", "MemoryReservation": "mem_reservation", "MemorySwappiness": "mem_swappiness",
+    "MaskedPaths": "privileged", "OpenStdin": "tty", "ReadonlyPaths": "privileged",
+    "RestartPolicy": "restart",
+}  # fmt: skip
 
 
 def _traits(container: Mapping[str, Any]) -> Traits:
@@ -22,6 +59,8 @@ def _traits(container: Mapping[str, Any]) -> Traits:
         for field in ("CapAdd", "CapDrop")
     )
     usual = set() if "ALL" in dropped else {*ROOT_CAPABILITIES} - dropped
+    if "NET_ADMIN" in added and not {"ALL", "NET_RAW"} & dropped:
+        added.add("NET_RAW")  # ours gets it with NET_ADMIN, and Compose's has it anyway
     is_root = traits["User"] in {"", "0", "0:0"}
     network = traits["NetworkMode"].partition(":")[0]
     variables = (entry.split("=", 1) for entry in traits.pop("Env") if "=" in entry)
@@ -32,6 +71,10 @@ def _traits(container: Mapping[str, Any]) -> Traits:
         "Hostname": network != "container" and traits["Hostname"].replace(container["Id"][:12], ""),
         "NetworkMode": network in {"none", "host", "container"} and network,
         "Labels": {name for name in traits["Labels"] if not name.startswith(("com.docker.", "stratoswarm."))},
+        "Devices": {  # Difference.CAPABILITIES: no container may make a device's file
+            (one["PathOnHost"], one["PathInContainer"], one["CgroupPermissions"].replace("m", ""))
+            for one in traits["Devices"] or ()
+        },
         "ExtraHosts": set(traits["ExtraHosts"] or ()),
         "Ulimits": {limit["Name"]: limit for limit in traits["Ulimits"] or ()},
         "Tmpfs": {path for path in traits.get("Tmpfs") or () if not path.startswith("/mnt/")},
@@ -83,3 +126,51 @@ def of_ours(container: Mapping[str, Any], spec: Mapping[str, Any]) -> Traits:
             for port in spec["ports"]
         },
     }
+
+
+def converted(file: Path) -> Converted:
+    """Return what becomes of a file, with a notice for each place."""
+    files = Files([str(file)], {str(file): file.read_bytes()}, LocalFolder(str(file.parent)))
+    first = read_first(file.read_bytes(), file.name, Budget())
+    return Project(files, first, Budget(), {}, EmptyCluster()).converted()
+
+
+def is_row(notice: Fault) -> bool:
+    return any(notice.text.startswith(row.text.partition("{}")[0]) for row in Difference)
+
+
+def key_of(notice: Fault) -> str:
+    return notice.path.split(".")[2].partition("[")[0]
+
+
+def compose(folder: Path, *words: str) -> None:
+    done = subprocess.run(["docker-compose", *words], cwd=folder, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def containers(engine: docker.APIClient, label: str, name: str, **filters: str) -> dict[str, str]:
+    """Return the ids of the containers with a label, by the first word of the label ``name``."""
+    listed = engine.containers(all=True, filters={"label": label, **filters})
+    return {container["Labels"][name].split()[0]: container["Id"] for container in listed}
+
+
+def untold(
+    service: str, theirs: Traits, ours: Traits, notices: list[Fault], without: Collection[str] | None = None
+) -> Iterator[str]:
+    """Yield the differences of a service that neither a warning nor the manual tells.
+
+    A published file names the keys that it runs ``without``; every row of the manual holds for it.
+    """
+    own = (notice for notice in notices if notice.path.startswith(f"services.{service}.") and is_row(notice))
+    warned = {key_of(notice).replace("_", "") for notice in own} | {*(without or ())}
+    told = {
+        trait
+        for trait, (_, only) in TOLD_BY_MANUAL.items()
+        if without is not None or not only or service in only.split()
+    }
+    if theirs.get("PidsLimit", 0) <= 0:
+        told.add("PidsLimit")  # Difference.PROCESSES
+    for trait in sorted((theirs.keys() | ours.keys()) - told):
+        key = KEY_OF.get(trait, trait).lower().replace("_", "")
+        if theirs.get(trait) != ours.get(trait) and key not in warned:
+            yield f"{service} {trait}: {theirs.get(trait)} under Compose, {ours.get(trait)} here"

@@ -36,6 +36,14 @@ trap 'exit 0' TERM INT QUIT
 """
 
 
+def configuration(folder: Path) -> dict[str, Any]:
+    """Return a project as Compose reads it."""
+    words = ["docker-compose", "config", "--format", "json"]
+    done = subprocess.run(words, cwd=folder, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, f"Compose refuses the file: {done.stderr}"
+    return dict(json.loads(done.stdout))
+
+
 def prepare(folder: Path, engine: docker.APIClient, probe: Path) -> Services:
     """Make the images of a project and fill its empty files; return its services as Compose reads them."""
     # No stand-in has a digest of the original, and not every machine lets an engine raise its limits.
@@ -43,11 +51,7 @@ def prepare(folder: Path, engine: docker.APIClient, probe: Path) -> Services:
     for file in folder.rglob("*.y*ml"):
         text = re.sub(r"@sha256:[0-9a-f]{64}", "", file.read_text())
         file.write_text(re.sub(r"\b(soft|hard|nofile): (-1|\d{5,})", rf"\1: {most}", text))
-    words = ["docker-compose", "config", "--format", "json"]
-    done = subprocess.run(words, cwd=folder, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, f"Compose refuses the file: {done.stderr}"
-    project = json.loads(done.stdout)
-    services: Services = project["services"]
+    services: Services = configuration(folder)["services"]
     image = f"stand-in-{folder.name}"
     changes = ['ENTRYPOINT ["/bin/sh"]', "ENV PATH=/bin"]
     engine.import_image_from_data(_root(services, probe), repository=image, tag="latest", changes=changes)

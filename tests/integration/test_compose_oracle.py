@@ -15,45 +15,17 @@ import docker
 import pytest
 import yaml
 
-from swarmlet.client.deploy.local_folder import LocalFolder
-from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.compose import keys
 from swarmlet.manifests.compose.differences import Difference
-from swarmlet.manifests.compose.project import Project, read_first
-from swarmlet.manifests.compose.to_deploy_file import Converted
-from swarmlet.manifests.document import Fault
-from swarmlet.manifests.files import Files
 from swarmlet.workloads.containers.identity import LABEL_APP, LABEL_NAMES
 from tests.fakes.images import shell_image
 from tests.fakes.waiting import MANY_CONTAINERS_S
 from tests.integration import oracle
 from tests.integration.harness import World, eventually
-from tests.unit.manifests.test_loader import EmptyCluster
+from tests.integration.oracle import compose, containers, converted, is_row, key_of, untold
 
 FILES = Path(__file__).parents[1] / "fixtures/oracle"
 IMAGE = ('ENTRYPOINT ["env"]', 'CMD ["sleep", "600"]', "ENV OF_IMAGE=1", "WORKDIR /home", "STOPSIGNAL KILL")
-#: Traits that may differ in the named services (or in all) without a warning, and the row that says so.
-TOLD_BY_MANUAL = {
-    "SecurityOpt": (Difference.SETUID, ""),
-    "OomScoreAdj": (Difference.MEMORY, ""),
-    "MemorySwap": (Difference.MEMORY, ""),
-    "LogConfig": (Difference.OUTPUT, ""),
-    "AttachStdin": (Difference.OUTPUT, ""),
-    "AttachStdout": (Difference.OUTPUT, ""),
-    "AttachStderr": (Difference.OUTPUT, ""),
-    "Labels": (Difference.NOTES, "texts lists maps"),
-    "Annotations": (Difference.NOTES, "lists"),
-    "Env.OF_IMAGE": (Difference.VARIABLES, "unkept"),
-    "Tmpfs": (Difference.SCRATCH, "texts numbers extended"),
-    "Env.DOUBLE": (Difference.VARIABLES, "lists"),
-    "Env.DOLLAR": (Difference.DOLLAR, "texts lists"),
-}
-#: The key whose warning tells that a trait differs, unless both have one name.
-KEY_OF = {
-    "Capabilities": "cap_add", "CgroupnsMode": "cgroup", "CpusetCpus": "cpuset", "DnsOptions": "dns_opt",
-    "IpcMode": "ipc", "MemoryReservation": "mem_reservation", "MemorySwappiness": "mem_swappiness",
-    "OpenStdin": "tty", "RestartPolicy": "restart",
-}  # fmt: skip
 _MOUNTS = """for path in $(find /mnt -mindepth 1 | sort); do
   [ -f $path ] && { cat $path; probe=$path; } || probe=$path/probe
   echo $(stat -Lc '%n %F %u:%g %a' $path) $( (: >>$probe) 2>/dev/null && echo writable)
@@ -66,17 +38,6 @@ INSIDE = {
     "lists": """for name in plain linked alias oracle-named mail $APP-plain-1 nobody; do
       nslookup -type=a $name. >/dev/null && echo $name; done""",
 }
-
-
-def converted(file: Path) -> Converted:
-    """Return what becomes of a file, with a notice for each place."""
-    files = Files([str(file)], {str(file): file.read_bytes()}, LocalFolder(str(file.parent)))
-    first = read_first(file.read_bytes(), file.name, Budget())
-    return Project(files, first, Budget(), {}, EmptyCluster()).converted()
-
-
-def is_row(notice: Fault) -> bool:
-    return any(notice.text.startswith(row.text.partition("{}")[0]) for row in Difference)
 
 
 def services_of(name: str) -> dict[str, Any]:
@@ -105,12 +66,14 @@ def test_the_files_have_every_key_of_a_service() -> None:
 def test_each_key_that_needs_a_special_machine_is_refused_or_a_row() -> None:
     result = converted(FILES / "special.yaml")
     assert [notice for notice in result.lost if not is_row(notice)] == []
-    told = {_key(notice) for notice in (*result.lost, *result.faults)}
+    told = {key_of(notice) for notice in (*result.lost, *result.faults)}
     assert services_of("special.yaml")["special"].keys() - told == {"image"}
 
 
-def _key(notice: Fault) -> str:
-    return notice.path.split(".")[2].partition("[")[0]
+def test_groups_are_warned_of_also_beside_devices(tmp_path: Path) -> None:
+    file = tmp_path / "compose.yaml"
+    file.write_text("services: {player: {image: player, devices: [/dev/dri], group_add: [1000]}}")
+    assert Difference.GROUPS.text in [notice.text for notice in converted(file).lost]
 
 
 @pytest.fixture
@@ -133,30 +96,6 @@ def project(tmp_path: Path) -> Iterator[Path]:
             yield folder
         finally:
             compose(folder, "down", "--volumes", "--timeout", "0")
-
-
-def compose(folder: Path, *words: str) -> None:
-    done = subprocess.run(["docker-compose", *words], cwd=folder, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
-
-
-def containers(engine: docker.APIClient, label: str, name: str, **filters: str) -> dict[str, str]:
-    """Return the ids of the containers with a label, by the first word of the label ``name``."""
-    listed = engine.containers(all=True, filters={"label": label, **filters})
-    return {container["Labels"][name].split()[0]: container["Id"] for container in listed}
-
-
-def untold(service: str, theirs: oracle.Traits, ours: oracle.Traits, notices: list[Fault]) -> Iterator[str]:
-    """Yield the differences of a service that neither a warning nor the manual tells."""
-    own = (notice for notice in notices if notice.path.startswith(f"services.{service}.") and is_row(notice))
-    warned = {_key(notice).replace("_", "") for notice in own}
-    told = {trait for trait, (_, only) in TOLD_BY_MANUAL.items() if not only or service in only.split()}
-    if theirs.get("PidsLimit", 0) <= 0:
-        told.add("PidsLimit")  # Difference.PROCESSES
-    for trait in sorted((theirs.keys() | ours.keys()) - told):
-        key = KEY_OF.get(trait, trait).lower().replace("_", "")
-        if theirs.get(trait) != ours.get(trait) and key not in warned:
-            yield f"{service} {trait}: {theirs.get(trait)} under Compose, {ours.get(trait)} here"
 
 
 @pytest.mark.docker

@@ -1,7 +1,8 @@
 """``make proof-compose CASES=DIR``: published Compose files, each after a plain ``stratoswarm up``.
 
 ``DIR`` has a folder for each project, and ``needs.tsv`` with its name and its needs (``needs.py``). A need
-``never:...`` is one that no workload gets.
+``never:...`` is one that no workload gets. The containers are compared with those of Docker Compose too.
+``STRATOSWARM`` names another program than that of the checkout.
 """
 
 from __future__ import annotations
@@ -31,6 +32,8 @@ WORKS, STEP, REFUSED, WARNED, BROKEN = VERDICTS = (
 )  # fmt: skip
 #: The warning that tells of a need which is not met.
 WARNINGS = {"clientip": Difference.MAIL.text, "device": "lent by no node"}
+#: Warnings that name no key of a service, or that the cluster adds, each with the key that it tells of.
+UNKEPT = {r"reservations\.memory .*not kept": "memreservation", r"\.sysctls .*not kept": "sysctls"}
 
 pytestmark = [
     pytest.mark.skipif(not CASES or "TEST_ENGINE" not in os.environ, reason="make proof-compose CASES=DIR"),
@@ -52,6 +55,8 @@ def verdicts() -> Iterator[dict[str, str]]:
 def world(tmp_path: Path) -> Iterator[World]:
     """A world that keeps its logs to itself."""
     made = World(tmp_path)
+    if program := os.environ.get("STRATOSWARM"):
+        made.of_cluster = made.of_cluster._replace(stratoswarm=(program,))
     yield made
     made.end()
 
@@ -70,7 +75,8 @@ class Owner:
     """Starts a cluster, deploys a folder, and does what the answer says."""
 
     def __init__(self, world: World, folder: Path) -> None:
-        self._world, self._folder, self._options = world, folder, list[str]()
+        self._world, self._folder = world, folder
+        self.without: list[str] = []
         self.steps: list[str] = []
         self._up()
 
@@ -83,7 +89,8 @@ class Owner:
         eventually(lambda: "the cluster is up" in up.output, "the cluster", 90)
 
     def deploy(self) -> subprocess.CompletedProcess[str]:
-        return self._world.stratoswarm("deploy", str(self._folder), "--detach", *self._options, timeout_s=300)
+        options = ["--without", ",".join(self.without)] if self.without else []
+        return self._world.stratoswarm("deploy", str(self._folder), "--detach", *options, timeout_s=300)
 
     def follow(self, answer: str, *, needs_device: bool) -> None:
         """Take the steps of one answer."""
@@ -102,8 +109,8 @@ class Owner:
             )
             self.steps.append(f"lend {', '.join(dict(folders))}")
         if keys:
-            self._options = ["--without", ",".join(keys)]
-            self.steps.append(" ".join(self._options))
+            self.without = ",".join(keys).split(",")
+            self.steps.append(f"--without {','.join(keys)}")
 
     def _made(self, path: str) -> Path:
         """Make a folder of the device among the test's own, and let the file name it there."""
@@ -129,7 +136,9 @@ def test_a_published_file_is_not_broken_in_silence(
             owner.follow(first.stderr, needs_device="device" in needs)
             done = owner.deploy()
         if not done.returncode:
-            unmet += Application(world, engine, folder, services, needs).unmet(owner.deploy)
+            application = Application(world, engine, folder, services, needs)
+            told = [*owner.without, *(key for text, key in UNKEPT.items() if re.search(text, done.stderr))]
+            unmet += [*application.unmet(owner.deploy), *application.differences(told)]
     if done.returncode:
         verdicts[case] = REFUSED
     elif not unmet:

@@ -62,7 +62,10 @@ class Difference(enum.Enum):
         " machine's"
     )
     OUTPUT = "", "", "The node keeps the output for  stratoswarm logs  whatever  logging.options  say"
-    NOTES = "", "", "Containers have names and labels of ours, without the file's  labels  and  annotations"
+    NOTES = "", "", (
+        "Containers have names and labels of ours, without the file's  labels  and  annotations,  and no"
+        " host name ends in that of a network, such as  db.shop_default"
+    )
     VARIABLES = "", "", (
         "Containers get variables that begin with  SWARM_  too. A name without a value does not remove a"
         " variable of the image, and values in an  env_file  cannot refer to the service's  environment"
@@ -71,6 +74,7 @@ class Difference(enum.Enum):
         "A  tmpfs  without a size holds 64 MB, and programs can run from it. Every user can write to  /run "
         " and to  /tmp  also with  read_only"
     )
+    OWNERS = "", "", "A new volume and a  tmpfs  belong to the service's  user,  where Compose has root"
     SECRETS = "", "", (
         "The file of a secret belongs to the user of its container, who can only read it. That of a config"
         " has mode 644, or 755 if the file lets it run"

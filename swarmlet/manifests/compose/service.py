@@ -549,11 +549,6 @@ class Service(Placement):
         if driver is not None and text_of(driver) not in {"json-file", "local", "journald"}:
             self._lose(driver, Difference.LOG_DRIVER)
 
-    def _on_group_add(self, value: Value) -> None:
-        """Warn, unless the service has devices: it gets their groups anyway."""
-        if "devices" not in parts_of(self._where):
-            self._lose(value)
-
     def _on_security_opt(self, value: Value) -> None:
         for entry in items_of(value):
             if not text_of(entry).startswith("no-new-privileges"):
@@ -572,7 +567,6 @@ class Service(Placement):
         "entrypoint": _on_entrypoint,
         "expose": _on_expose,
         "extra_hosts": _on_extra_hosts,
-        "group_add": _on_group_add,
         "healthcheck": _on_healthcheck,
         "hostname": _on_hostname,
         "init": _on_init,
