@@ -62,6 +62,7 @@ _OF_FILE: Final[Mapping[str, Mapping[str, Schema | None]]] = {
         "packages": None,
         "source": _TEXT,
         "requirements": _TEXTS,
+        "python_version": _TEXT,
         "files": {"type": ["object", "array", "string"], "items": _TEXT, "additionalProperties": _FILE},
     },
     "Volume": {"initial": _TEXT, "listing": None, "earlier": None, "overwrite": None},

@@ -105,6 +105,7 @@ def build() -> Parser:
     _volumes(commands)
     _secrets(commands)
     _templates(commands)
+    _python(commands)
     _admin(commands, "ps", "admin.workloads.ps.add_ps", "list workloads")
     _admin(commands, "logs", "admin.workloads.logs.add_logs", "show what a workload wrote")
     _admin(commands, "exec", "admin.workloads.exec_command.add_exec", "run a command inside a replica")
@@ -283,6 +284,15 @@ def _templates(commands: argparse._SubParsersAction[Parser]) -> None:
         ("ls", "admin.templates.add_ls", "list the templates"),
         ("show", "admin.templates.add_show", "print what a template does and its deploy file"),
         ("use", "admin.templates.add_use", "copy a template into a folder, to change it and deploy it"),
+    ):
+        _local(group, name, add, text, only=frozenset())
+
+
+def _python(commands: argparse._SubParsersAction[Parser]) -> None:
+    group = add_group(commands, "python", "keep builds of Python for nodes, where they cannot be downloaded")
+    for name, add, text in (
+        ("add", "admin.python_builds.add_add", "keep a standalone build of Python on this machine"),
+        ("ls", "admin.python_builds.add_ls", "list the builds that this machine has"),
     ):
         _local(group, name, add, text, only=frozenset())
 

@@ -63,3 +63,4 @@ class Host(NamedTuple):
     engine: str | None = None
     python: Interpreter | None = None  # the interpreter of this program
     python_closed: str = ""  # the path that keeps workloads from it
+    glibc: str = ""  # the machine's, as a platform of wheels

@@ -26,7 +26,7 @@ from swarmlet.model.devices import Listed
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.folders import ListedFolder
 from swarmlet.model.profile import UNENFORCED, Enforcement, Profile, with_engine
-from swarmlet.system import interpreter
+from swarmlet.system import glibc, interpreter
 
 
 def probe(  # noqa: PLR0913 - the settings that it needs
@@ -66,6 +66,7 @@ def probe(  # noqa: PLR0913 - the settings that it needs
         engine=found.version,
         python=interpreter.own(),
         python_closed=interpreter.closed_at(),
+        glibc=glibc.platform(os.uname().machine),
     )
     profile = assemble(facts, host, node_name, enforcement())
     profile = with_engine(profile, EngineReport(found.version, architecture=found.architecture))

@@ -86,7 +86,7 @@ def _from_first_file(
 
 def _from_deploy_file(root: Value, faults: list[Fault], folder: Folder, *, prune: bool) -> Bundle:
     uploads = UploadList(folder)
-    root, needed, unfit = scripts.prepared(root, folder.has)
+    root, needed, unfit = scripts.prepared(root, folder)
     root, unread = sources.resolved(root, uploads)
     deployment, invalid = parse_workloads(root)
     request = DeployRequest(workloads=deployment.workloads, app=deployment.app, prune=prune)

@@ -208,6 +208,10 @@ def _has_listings(spec: WorkloadSpec) -> bool:
     return any(volume.listing for volume in spec.volumes) or any(file.access for file in spec.files)
 
 
+def _chooses_python(spec: WorkloadSpec) -> bool:
+    return any(bundle.build or not bundle.files for bundle in spec.packages)
+
+
 def _needs_mounts(spec: WorkloadSpec) -> bool:
     """Return whether a workload shares volumes, only reads them, or has them begin with a folder.
 
@@ -298,6 +302,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature("schedules", "schedules", lambda spec: spec.schedule is not None),
     Feature(TRIGGERS, "runs of a schedule out of turn", _none),
     Feature("python", "workloads that are Python", lambda spec: spec.kind is Kind.PYTHON),
+    Feature("python-builds", "way to choose the version of Python", _chooses_python),
     Feature(VOLUMES, "volumes", lambda spec: bool(spec.volumes)),
     Feature(TRANSFERS, "way to copy volumes", _none),
     Feature(EXACT_COPIES, "way to copy holes and extended attributes", _none),

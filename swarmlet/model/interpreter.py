@@ -139,6 +139,17 @@ def choose(bundles: Iterable[_Made], mine: Interpreter | None) -> _Made | None:
     return max(fitting, key=lambda candidate: _rank(candidate.interpreter), default=None)
 
 
+def choose_build(bundles: Iterable[_Made], glibc: str) -> _Made | None:
+    """Return the most suitable of several bundles with a build for a machine's ``glibc``, or ``None``."""
+    fitting = [candidate for candidate in bundles if build_runs(candidate.interpreter, glibc)]
+    return max(fitting, key=lambda candidate: _rank(candidate.interpreter), default=None)
+
+
+def build_runs(build: Interpreter, glibc: str) -> bool:
+    """Return whether a standalone build runs on a machine whose glibc is the platform ``glibc``."""
+    return bool(build.platform) and fits(build, Interpreter(build.abi, glibc))
+
+
 def _rank(interpreter: Interpreter) -> tuple[int, int]:
     platform = _parsed(interpreter)
     return (0, 0) if platform is None else platform.version
@@ -151,8 +162,15 @@ def words(interpreter: Interpreter | None) -> str:
     platform = _parsed(interpreter)
     if platform is None:
         return f"Python {version(interpreter)}"
-    library = "musl" if platform.library == "musl" else f"glibc {platform.version[0]}.{platform.version[1]}"
-    return f"Python {version(interpreter)} on {platform.machine} with {library}"
+    return f"Python {version(interpreter)} on {platform.machine} with {library(interpreter.platform)}"
+
+
+def library(platform: str) -> str:
+    """Return the C library of a platform, such as ``glibc 2.36``; empty for another text."""
+    parsed = _parsed(Interpreter("", platform))
+    if parsed is None:
+        return ""
+    return "musl" if parsed.library == "musl" else f"glibc {parsed.version[0]}.{parsed.version[1]}"
 
 
 def explained(place: str) -> str:

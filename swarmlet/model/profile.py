@@ -95,7 +95,8 @@ class Profile(msgspec.Struct, frozen=True, gc=False):
     ``python_closed`` is the path that keeps workloads from the node's Python, if there is one. ``gpus`` are
     its graphics processors and other accelerators, also those that its token does not allow. ``volumes`` are
     the volumes of a member: the coordinator adds them, and no device prints them.
-    ``container_architecture`` is that of the container engine, where it is not the agent's.
+    ``container_architecture`` is that of the container engine, where it is not the agent's. ``glibc`` is the
+    machine's, as a platform such as ``manylinux_2_36_x86_64``, if it has one.
     """
 
     node_id: str
@@ -114,6 +115,7 @@ class Profile(msgspec.Struct, frozen=True, gc=False):
     container_architecture: str | msgspec.UnsetType = msgspec.UNSET
     #: Set for a member whose container engine is too old to be used.
     old_engine: bool | msgspec.UnsetType = msgspec.UNSET
+    glibc: str | msgspec.UnsetType = msgspec.UNSET
 
 
 def with_engine(profile: Profile, engine: EngineReport) -> Profile:

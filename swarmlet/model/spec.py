@@ -251,9 +251,18 @@ class Pushed(msgspec.Struct, frozen=True, gc=False):
 
 
 class Packages(Made, frozen=True, gc=False):
-    """Python packages for the nodes with one interpreter, or a compatible one; ``files`` are wheels."""
+    """Python packages for the nodes with one interpreter, or a compatible one.
+
+    ``files`` are wheels, and at most one archive to unpack: a standalone build of that interpreter. Without
+    any files, the value only says that the agent's own interpreter may run the workload.
+    """
 
     files: tuple[File, ...]
+
+    @property
+    def build(self) -> File | None:
+        """The standalone build, if the workload does not run on the agent's own interpreter."""
+        return next((file for file in self.files if file.unpack), None)
 
 
 #: The prefix of the names of secrets for registries; the host of the registry follows.

@@ -71,11 +71,15 @@ class KeyView(View, frozen=True, kw_only=True):
 
 
 class InterpreterView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
-    """A Python interpreter, in the terms that wheels are named with, and the names of its nodes."""
+    """A Python interpreter, in the terms that wheels are named with, and the names of its nodes.
+
+    ``glibc`` is the platform of standalone builds that these nodes can run, or empty.
+    """
 
     abi: str
     platform: str
     nodes: tuple[str, ...]
+    glibc: str = ""
 
 
 class InterpreterList(View, frozen=True, kw_only=True):

@@ -49,6 +49,12 @@ def config_home() -> str:
     return os.environ.get("XDG_CONFIG_HOME") or roaming or os.path.expanduser("~/.config")  # noqa: PTH111
 
 
+def data_home() -> str:
+    """Return the directory for this user's larger files; it is relative if the home is unknown."""
+    local = os.environ.get("LOCALAPPDATA") if _IS_WINDOWS else None
+    return os.environ.get("XDG_DATA_HOME") or local or os.path.expanduser("~/.local/share")  # noqa: PTH111
+
+
 def time_zone() -> str:
     """Return the name of this machine's time zone; it may be empty, or no name of the IANA."""
     named = os.environ.get("TZ", "").removeprefix(":")

@@ -13,7 +13,7 @@ from swarmlet.client.api import Api
 from swarmlet.errors import Exit, usage_error
 from swarmlet.model.brief_views import NodeRow, Page
 from swarmlet.model.gpus import spoken
-from swarmlet.model.interpreter import explained, words
+from swarmlet.model.interpreter import explained, library, words
 from swarmlet.model.membership import RETURNED, Availability, NodeState
 from swarmlet.model.requests import AvailabilityRequest, LabelsRequest, ReadmitRequest, RenameRequest
 from swarmlet.model.spec import Mode
@@ -130,8 +130,11 @@ def _facts(node: NodeView) -> list[tuple[str, str]]:
 
 
 def _python(node: NodeView) -> str:
-    closed = node.profile.python_closed
-    return f"none for workloads: its {explained(closed)}" if closed else words(node.profile.python)
+    closed, glibc = node.profile.python_closed, library(node.profile.glibc or "")
+    if closed:
+        return f"none for workloads: its {explained(closed)}"
+    own = words(node.profile.python)
+    return own if own.endswith(glibc) else f"{own}; the machine has {glibc}"
 
 
 def _engine(node: NodeView) -> str:

@@ -1,20 +1,22 @@
-"""Chooses the Python packages of a workload, for each interpreter of the nodes that may run it."""
+"""Chooses the interpreter and the packages of a Python workload, for all nodes that may run it."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from swarmlet.client.api import Api
-from swarmlet.client.deploy import pip
+from swarmlet.client.deploy import pip, python_builds
+from swarmlet.client.deploy.interpreter_choice import Candidate, candidates
 from swarmlet.client.folder_archive import refuse_special
 from swarmlet.client.uploads import Uploads, look
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.interpreter import Interpreter, is_requirements_file
+from swarmlet.manifests.deploy_file.scripts import Requirements
+from swarmlet.model.interpreter import Interpreter, is_requirements_file, machine, version
 from swarmlet.model.interpreter import words as in_words
 from swarmlet.model.spec import File
 from swarmlet.model.uploads import InterpreterView
@@ -27,7 +29,7 @@ _NAMED: Final = 3
 
 
 class Chosen(NamedTuple):
-    """The packages for an interpreter, or the reason why there are none."""
+    """The packages for an interpreter, with its build if that has to be brought; or why there are none."""
 
     interpreter: InterpreterView
     files: tuple[File, ...]
@@ -35,28 +37,31 @@ class Chosen(NamedTuple):
 
 
 def packages(
-    api: Api, request: SubmitRequest, asked: Sequence[str], uploads: Uploads, say: Callable[[str], None]
+    api: Api, request: SubmitRequest, asked: Requirements, uploads: Uploads, say: Callable[[str], None]
 ) -> SubmitRequest:
-    """Return a request with the packages that it needs.
+    """Return a request with the packages that it needs, and with standalone builds where nodes need them.
 
     Args:
         api: The cluster.
         request: The workload.
-        asked: Requirements such as ``smbus2==0.5.0``, and names of requirements files.
-        uploads: Gets the packages; its folder contains those files.
+        asked: Its requirements.
+        uploads: Gets the packages and builds; its folder contains the requirements files.
         say: Takes the current step.
 
     Raises:
-        SwarmletError: ``SWL-406`` with the packages that some nodes cannot get, or the coordinator's refusal.
+        SwarmletError: ``SWL-406`` with what some nodes cannot get, or the coordinator's refusal.
     """
-    if not asked:
+    if not any(asked):
         return request
-    folder = uploads.folder
-    for path in (folder / name for name in asked if is_requirements_file(name)):
+    for path in (uploads.folder / name for name in asked.packages if is_requirements_file(name)):
         if path.exists():  # pip says which are missing
             refuse_special(path)
-    program = pip.find()
     nodes = api.deployments.interpreters(request).items
+    options = {group: candidates(group, asked, _build_versions(group)) for group in nodes}
+    if unfit := [group for group, found in options.items() if not found]:
+        raise _without_interpreter(unfit, asked)
+    if not (asked.packages or asked.python_version or any(found[0].is_build for found in options.values())):
+        return request
     if not nodes:
         detail = (
             "packages are chosen for the Python of nodes, and there is no node yet that this could run on"
@@ -66,25 +71,59 @@ def packages(
             "  swarmlet doctor  on one of them whether workloads may use its Python"
         )
         raise error(Code.NO_PACKAGES, detail=detail, hint=hint)
-    names = ", ".join(in_words(Interpreter(interpreter.abi, interpreter.platform)) for interpreter in nodes)
-    say(f"choosing packages for {names}")
-
-    def choose(interpreter: InterpreterView) -> Chosen:
-        target = uploads.temporary_folder()
-        fault = pip.download(
-            program, Interpreter(interpreter.abi, interpreter.platform), asked, folder, target
-        )
-        files = (
-            () if fault else tuple(uploads.add(look(file, file.name)) for file in sorted(target.iterdir()))
-        )
-        return Chosen(interpreter, files, fault)
-
+    if asked.packages:
+        names = dict.fromkeys(in_words(found[0].interpreter) for found in options.values())
+        say(f"choosing packages for {', '.join(names)}")
     with ThreadPoolExecutor(_AT_ONCE) as threads:
-        choices = list(threads.map(choose, nodes))
-    refusal = refused(choices)
+        choices = list(threads.map(lambda group: _choose(group, options[group], asked, uploads), nodes))
+    refusal = refused(choice for _, choice in choices)
     if refusal is not None:
         raise refusal
-    return replace(request, packages=combined(choices))
+    return replace(request, packages=combined(_with_build(*pair, uploads, say) for pair in choices))
+
+
+def _choose(
+    nodes: InterpreterView, options: Iterable[Candidate], asked: Requirements, uploads: Uploads
+) -> tuple[Candidate, Chosen]:
+    """Return the first interpreter that has wheels of all packages, else the last one with what it lacks."""
+    for candidate in options:
+        target, python = uploads.temporary_folder(), candidate.interpreter
+        fault = (
+            pip.download(pip.find(), python, asked.packages, uploads.folder, target) if asked.packages else ""
+        )
+        if not fault.startswith(pip.NO_WHEEL):
+            break
+    files = () if fault else tuple(uploads.add(look(file, file.name)) for file in sorted(target.iterdir()))
+    return candidate, Chosen(replace(nodes, abi=python.abi, platform=python.platform), files, fault)
+
+
+def _build_versions(nodes: InterpreterView) -> set[str]:
+    return python_builds.versions(machine(Interpreter(nodes.abi, nodes.glibc)))
+
+
+def _with_build(candidate: Candidate, choice: Chosen, uploads: Uploads, say: Callable[[str], None]) -> Chosen:
+    if not candidate.is_build:
+        return choice
+    build = python_builds.get(version(candidate.interpreter), machine(candidate.interpreter), say)
+    say(f"using a standalone {_whose(choice.interpreter)}")
+    return choice._replace(files=(uploads.add(build), *choice.files))
+
+
+def _without_interpreter(groups: list[InterpreterView], asked: Requirements) -> SwarmletError:
+    """Return the error for nodes that have no allowed version of Python, and can be brought none."""
+    wanted = f"Python {asked.python_version or asked.requires_python}"
+    if without_glibc := [group for group in groups if not group.glibc]:
+        nodes = "; ".join(map(_whose, without_glibc))
+        detail = f"{wanted} cannot be brought to nodes that report no glibc; they have {nodes}"
+        hint = (
+            "leave those nodes out with constraints, or run a container;  an agent reports the glibc of its"
+            " machine from 0.3.0 on, unless it runs in its image"
+        )
+    else:
+        known = ", ".join(sorted(_build_versions(groups[0])))
+        detail = f"there is no build of {wanted} for {', '.join(groups[0].nodes[:_NAMED])}, only of {known}"
+        hint = "ask for one of those, or add a build:  stratoswarm python add FILE"
+    return error(Code.NO_PACKAGES, detail=detail, hint=hint)
 
 
 def refused(choices: Iterable[Chosen]) -> SwarmletError | None:
@@ -125,4 +164,4 @@ def combined(choices: Iterable[Chosen]) -> tuple[PackagesRequest, ...]:
                 PackagesRequest(abi=abi, platform=choice.interpreter.platform, files=choice.files)
                 for choice in same_version
             )
-    return tuple(requests)
+    return tuple(dict.fromkeys(requests))

@@ -57,6 +57,7 @@ def with_script(  # noqa: PLR0913 - as packages()
     requirements: Sequence[str],
     say: Callable[[str], None],
     *,
+    python_version: str = "",
     send: bool = True,
 ) -> SubmitRequest:
     """Return a request that runs a script, whose arguments are the command so far; with ``send``, upload it.
@@ -66,12 +67,18 @@ def with_script(  # noqa: PLR0913 - as packages()
             coordinator's refusal.
     """
     from swarmlet.client.deploy.packages import packages  # noqa: PLC0415 - loads what runs pip
+    from swarmlet.manifests.deploy_file.scripts import MAIN, requirements_of  # noqa: PLC0415 - as above
 
     local = _script_at(script) if descriptor_of(script) is None else _piped_script(script)
     program = local.request.path
     request = replace(request, command=(program, *request.command), files=(*request.files, local.request))
+    main = look(Path(script, MAIN), MAIN) if local.request.unpack else local
+    try:
+        asked = requirements_of(requirements or None, python_version, next(main.read(), b""))
+    except ValueError as fault:
+        raise usage_error(f"{main.name}: {fault}", "correct the  # /// script  block of that file") from None
     wheels = Uploads(".")
-    request = packages(api, request, requirements, wheels, say)
+    request = packages(api, request, asked, wheels, say)
     if send:
         wheels.bring(api)
         bring(api, local)

@@ -127,7 +127,7 @@ def _sent(bundle: Bundle, folder: Path) -> Iterator[Path]:
     for path in (*bundle.uploads.paths, *bundle.included):
         yield folder / os.path.expanduser(path)  # noqa: PTH111 - never raises
     yield from outside_files.read_by(folder, bundle.builds.values())
-    yield from (folder / name for needed in bundle.requirements.values() for name in needed.asked)
+    yield from (folder / name for needed in bundle.requirements.values() for name in needed.asked.packages)
 
 
 def _next_step(given: Given, options: DeployOptions, bundle: Bundle) -> str:

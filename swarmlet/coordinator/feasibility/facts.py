@@ -99,6 +99,7 @@ class Demand(NamedTuple):
     platforms: tuple[str, ...] = ()  # platforms of its image, where they are known
     ports: frozenset[int] = NO_PORTS  # ports of the node that it uses exclusively
     packages: tuple[Interpreter, ...] = ()  # interpreters that its Python packages are for
+    builds: tuple[Interpreter, ...] = ()  # interpreters that it brings, each with packages
     strict: bool = False  # needs a kernel that enforces the whole sandbox
     devices: tuple[str, ...] = ()  # names of the node's devices that it uses
     folders: tuple[Folder, ...] = ()  # folders of the node that it uses
@@ -139,6 +140,7 @@ class NodeFacts(NamedTuple):
         architecture: The architecture for which the node runs containers.
         python: The interpreter of the agent.
         python_closed: The reason why workloads cannot use that interpreter, if any.
+        glibc: The machine's glibc as a platform of wheels, if it has one.
         gpu: Whether the node's token allows its graphics processors.
         idle_gpus: The reason why workloads can use none of the graphics processors, if so.
         gaps: The parts of the sandbox that the kernel does not fully enforce.
@@ -173,6 +175,7 @@ class NodeFacts(NamedTuple):
     architecture: str | None = None
     python: Interpreter | None = None
     python_closed: str = ""
+    glibc: str = ""
     gpu: bool = False
     idle_gpus: str = ""
     gaps: tuple[str, ...] = ()
@@ -203,7 +206,8 @@ def demand_of(spec: WorkloadSpec) -> Demand:
         paced=spec.mode is Mode.BATCH,
         platforms=() if spec.pushed is None else spec.pushed.platforms,
         ports=own_ports(spec),
-        packages=tuple(package.interpreter for package in spec.packages),
+        packages=tuple(package.interpreter for package in spec.packages if not package.build),
+        builds=tuple(package.interpreter for package in spec.packages if package.build),
         strict=spec.isolation is Isolation.STRICT,
         devices=spec.devices,
         folders=tuple(folder for folder in spec.folders or () if not folder.source),
@@ -258,6 +262,7 @@ def facts_of(  # noqa: PLR0913 - one parameter for each source
         architecture=container_architecture(node.profile),
         python=node.profile.python,
         python_closed=node.profile.python_closed or "",
+        glibc=node.profile.glibc or "",
         gpu="gpu" in node.capabilities,
         idle_gpus=gpus[0].lacks if gpus and all(gpu.lacks for gpu in gpus) else "",
         gaps=gaps(node.profile.enforcement),

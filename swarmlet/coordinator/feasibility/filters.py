@@ -21,7 +21,7 @@ from swarmlet.model.devices import asked, find_lent
 from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_text
 from swarmlet.model.features import SHARES, UNGUARDED, lacking
 from swarmlet.model.health import Health
-from swarmlet.model.interpreter import explained, fits, words
+from swarmlet.model.interpreter import build_runs, explained, fits, words
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.node_conditions import MEANINGS, Ailment
 from swarmlet.model.oci import runs_on
@@ -184,8 +184,12 @@ def _python(demand: Demand, facts: NodeFacts) -> str | None:
 
 
 def _packages(demand: Demand, facts: NodeFacts) -> str | None:
-    if not demand.packages or any(fits(interpreter, facts.python) for interpreter in demand.packages):
+    if not (demand.packages or demand.builds) or any(fits(one, facts.python) for one in demand.packages):
         return None
+    if any(build_runs(build, facts.glibc) for build in demand.builds):
+        return None
+    if not demand.packages and not facts.glibc:
+        return "its agent sees no glibc, which the Python of this workload needs"
     interpreter_text = "its Python is not known" if facts.python is None else f"it has {words(facts.python)}"
     return f"{interpreter_text}, for which no packages were brought: deploy the workload again"
 

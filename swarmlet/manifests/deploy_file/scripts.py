@@ -1,4 +1,4 @@
-"""``kind: python`` of a deploy file: the program in its ``source``, and the packages that it requires. Pure.
+"""``kind: python`` of a deploy file: the program in its ``source``, and what that requires. Pure.
 
 The command has the arguments of the interpreter. Without a command the source runs: a script, a zipapp, or a
 folder with a ``__main__.py``.
@@ -6,30 +6,64 @@ folder with a ``__main__.py``.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+import contextlib
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from swarmlet.manifests.deploy_file.script_metadata import MOST_SCRIPT_BYTES, allows, metadata
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.files import Folder
 from swarmlet.model.interpreter import is_requirements_file
 
 #: The program in a folder.
 MAIN: Final = "__main__.py"
 
 
+class Requirements(NamedTuple):
+    """What a Python program needs.
+
+    Attributes:
+        packages: Requirements such as ``smbus2==0.5.0``, and names of requirements files.
+        python_version: The one minor version that may run it, such as ``3.12``; empty for any.
+        requires_python: The range of versions that its script allows; empty for any.
+    """
+
+    packages: tuple[str, ...] = ()
+    python_version: str = ""
+    requires_python: str = ""
+
+
 class Needed(NamedTuple):
-    """The packages that a workload requires, and where the file says so."""
+    """The requirements of a workload, and where the file says so."""
 
     where: Value
-    asked: tuple[str, ...]
+    asked: Requirements
 
 
-def prepared(root: Value, has: Callable[[str], bool]) -> tuple[Value, dict[str, Needed], list[Fault]]:
-    """Return a file without requirements, the requirements by workload, and their faults.
+def requirements_of(packages: Sequence[str] | None, python_version: str, script: bytes) -> Requirements:
+    """Return the requirements of a script: its own block names the packages unless ``packages`` does.
 
-    Args:
-        root: The file.
-        has: Returns whether a path, relative to the file, exists.
+    Raises:
+        ValueError: The block is faulty, or does not allow ``python_version``.
     """
+    block = metadata(script[:MOST_SCRIPT_BYTES].decode(errors="replace"))
+    if block is None:
+        return Requirements(tuple(packages or ()), python_version)
+    if python_version and not allows(block.requires_python, python_version):
+        raise ValueError(f"it requires Python {block.requires_python}, not {python_version}")
+    chosen = block.dependencies if packages is None else tuple(packages)
+    return Requirements(chosen, python_version, block.requires_python)
+
+
+def version_fault(python_version: object) -> str:
+    """Return why a value is no ``python_version``; empty if it is one."""
+    is_version = isinstance(python_version, str) and re.fullmatch(r"3\.[1-9][0-9]?", python_version)
+    return "" if is_version else "it has to be a minor version such as 3.12"
+
+
+def prepared(root: Value, folder: Folder) -> tuple[Value, dict[str, Needed], list[Fault]]:
+    """Return a file without requirements, the requirements by workload, and their faults."""
     faults: list[Fault] = []
     needed: dict[str, Needed] = {}
     top = root.content if isinstance(root.content, dict) else {}
@@ -42,22 +76,57 @@ def prepared(root: Value, has: Callable[[str], bool]) -> tuple[Value, dict[str, 
             continue
         fields = dict(workload.content)
         kind = fields.get("kind")
-        is_python = kind is not None and str(kind.content).lower() == "python"
-        requirements = fields.pop("requirements", None)
-        if requirements is not None and not is_python:
-            faults.append(
-                requirements.fault("packages are for Python programs: write  kind: python  beside it")
-            )
-        elif requirements is not None:
-            needed[name] = Needed(requirements, tuple(_required(requirements, has, faults)))
-        if is_python:
-            faults.extend(_run(fields, has))
+        packages, version = fields.pop("requirements", None), fields.pop("python_version", None)
+        if kind is not None and str(kind.content).lower() == "python":
+            faults.extend(_run(fields, folder.has))
+            if found := _needed(fields, packages, version, folder, faults):
+                needed[name] = found
+        else:
+            for value, what in ((packages, "packages are"), (version, "it is")):
+                if value is not None:
+                    faults.append(value.fault(f"{what} for Python programs: write  kind: python  beside it"))
         without_requirements[name] = workload._replace(content=fields)
     return (
         root._replace(content={**top, "workloads": workloads._replace(content=without_requirements)}),
         needed,
         faults,
     )
+
+
+def _needed(
+    fields: Mapping[str, Value],
+    packages: Value | None,
+    version: Value | None,
+    folder: Folder,
+    faults: list[Fault],
+) -> Needed | None:
+    """Return the requirements of a Python workload, if it has any and they have no faults."""
+    named = None if packages is None else tuple(_required(packages, folder.has, faults))
+    if version is not None and (problem := version_fault(version.content)):
+        faults.append(version.fault(problem))
+        return None
+    where = packages or version or fields.get("source")
+    if where is None:
+        return None
+    try:
+        asked = requirements_of(named, str(version.content) if version else "", _script(fields, folder))
+    except ValueError as fault:
+        faults.append(fields["source"].fault(str(fault)))
+        return None
+    return Needed(where, asked) if any(asked) else None
+
+
+def _script(fields: Mapping[str, Value], folder: Folder) -> bytes:
+    """Return the beginning of the script in ``source`` that runs; nothing if something else runs."""
+    source, command = fields.get("source"), fields.get("command")
+    if source is None or command is None or not isinstance(source.content, str):
+        return b""
+    path, program = source.content, _first(command).partition(" ")[0]
+    if folder.has(f"{path}/."):
+        path = f"{path}/{MAIN if program == '.' else program}"
+    with contextlib.suppress(OSError, ValueError):  # sources.py says what cannot be read
+        return folder.read(path, MOST_SCRIPT_BYTES) if folder.is_file(path) else b""
+    return b""
 
 
 def _required(requirements: Value, has: Callable[[str], bool], faults: list[Fault]) -> Iterator[str]:

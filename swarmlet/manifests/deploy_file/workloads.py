@@ -55,7 +55,7 @@ LATER: Final[Mapping[str, str]] = {
     "replace_after": "it cannot be said yet: the cluster replaces what is lost by itself",
 }
 #: Fields that only a file has: what they name is brought before the cluster is asked for anything.
-BROUGHT: Final = ("source", "requirements")
+BROUGHT: Final = ("source", "requirements", "python_version")
 #: What the same is called elsewhere.
 _MEANT: Final[Mapping[str, str]] = {
     "args": "command",

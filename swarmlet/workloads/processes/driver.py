@@ -30,7 +30,7 @@ from swarmlet.workloads.limits import Limits, storage_refusal
 from swarmlet.workloads.logs.output import LogBuffer
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.processes.ports import Ports
-from swarmlet.workloads.processes.python_packages import Packages, command_of, variables_of
+from swarmlet.workloads.processes.python_packages import Environment, Packages, command_of, variables_of
 from swarmlet.workloads.processes.readable_paths import Readable
 from swarmlet.workloads.processes.run import MOST_PROCESSES, Hint, ProcessRun
 from swarmlet.workloads.processes.user_names import RECORDS, UserNames, account_files, own_name
@@ -83,9 +83,8 @@ class ProcessDriver:
         self._node = node
         self._limits = limits
         self._contents = contents
-        self._packages = Packages(work.path_of("packages"), contents, self._may_read)
-        #: The path of each assignment's packages, ``None`` without packages.
-        self._package_paths: dict[str, str | None] = {}
+        self._packages = Packages(work.path_of("packages"), contents)
+        self._environments: dict[str, Environment] = {}
         self._full: str | None = None
         #: The user id of each assignment whose directory was created.
         self._uids: dict[str, int | None] = {}
@@ -128,12 +127,23 @@ class ProcessDriver:
             if files and self._work.path(name).exists():  # the files are there since its first run
                 files = ()
             contents = {file: await self._contents.get(file.digest, file.size) for file in files}
-            self._package_paths[name] = await self._packages.get(assignment)
+            self._uids.pop(name, None)
+            if contents or assignment.spec.secrets or assignment.spec.volumes or assignment.spec.packages:
+                await self._starters.do(self._make, name, contents)
+            # Other replicas share what is compiled: the limits of this one do not apply.
+            bounds = self._bounds(job) | {"memory_bytes": None, "cpu_cores": None, "leased": False}
+            self._environments[name] = await self._packages.get(
+                assignment, partial(self._compile, name, bounds)
+            )
         except OSError as failure:
             raise self._unwritable(assignment.assignment_id, failure) from failure
-        self._uids.pop(name, None)
-        if contents or assignment.spec.secrets or assignment.spec.volumes:
-            await self._starters.do(self._make, name, contents)
+
+    def _compile(
+        self, name: str, bounds: Mapping[str, Any], command: list[str], paths: Sequence[str]
+    ) -> _native.Process:
+        """Start the compiler of packages in the directory of a replica, and as its user."""
+        readable = (*self._may_read(command, ""), *paths)
+        return _native.spawn(command, {}, str(self._work.path(name)), readable=readable, **bounds)
 
     def _make(self, name: str, files: Mapping[File, Path] | None = None) -> int | None:
         """Create a private directory; return the user id of its workload. Blocks on the disk."""
@@ -153,15 +163,15 @@ class ProcessDriver:
         directory = str(self._work.path(name))
         port = self._ports.reserve(name, assignment.spec.port)
         env = self._environment(assignment, directory, port)
-        packages = self._package_paths.get(name)
-        env |= variables_of(assignment.spec, packages)
-        command = command_of(assignment.spec)
+        python = self._environments.get(name, Environment())
+        env |= variables_of(assignment.spec, python, env["PATH"])
+        command = command_of(assignment.spec, python)
         try:
             grant = await self._providers.grant(job._replace(uid=self._uids.get(name)))
             await self._furnish(name, directory, grant)
             env = {**env, **grant.secret_env, **grant.env, **variables(assignment, self._node)}
             extra_paths = [place.source for place in grant.places if not place.writable]
-            extra_paths += () if packages is None else (packages,)
+            extra_paths += python.paths
             bounds = {**self._bounds(job), **_device_bounds(grant), "hidden": grant.secret_env.keys()}
             begin = partial(self._begin, name, command, env, directory, extra_paths, **bounds)
             if assignment.spec.on_partition is OnPartition.STOP and self._guard is not None:
@@ -313,7 +323,7 @@ class ProcessDriver:
         """Remove the private directory."""
         self._uids.pop(assignment.assignment_id, None)
         self._user_names.remove(str(self._work.path(assignment.assignment_id)))
-        self._package_paths.pop(assignment.assignment_id, None)
+        self._environments.pop(assignment.assignment_id, None)
         self._packages.leave(assignment.assignment_id)
         await self._providers.take_back(assignment.assignment_id)
         self._full = None  # there may be space now: the next start checks it

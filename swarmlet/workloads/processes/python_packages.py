@@ -1,41 +1,42 @@
-"""Runs Python workloads: processes of the agent's own interpreter, with packages of their own.
+"""Unpacks the packages of Python workloads, and the standalone interpreters that some bring.
 
-Packages are unpacked once and shared by all replicas that use the same packages. Replicas can read packages,
-but not change them.
+Each is unpacked once and shared by all replicas that use the same. Replicas can read it, but not change it.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import os
-import select
 import sys
 import threading
 from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+
+from msgspec.structs import replace
 
 from swarmlet import _native
 from swarmlet.errors import Code, error
-from swarmlet.model.interpreter import choose, words
+from swarmlet.model.interpreter import choose, choose_build, version, words
 from swarmlet.model.spec import File
 from swarmlet.model.spec import Packages as PackagesOf
 from swarmlet.model.workload import Assignment, Kind, WorkloadSpec
-from swarmlet.system import interpreter
+from swarmlet.system import glibc, interpreter
 from swarmlet.system.private_files import sync_tree
 from swarmlet.workloads.persistence.contents import Contents
 
+if TYPE_CHECKING:
+    from swarmlet.workloads.processes.bytecode import Spawn
+
 #: Suffix of a directory whose packages are incomplete.
 _UNFINISHED = ".new"
-#: Seconds that the compilation of packages may take; the rest is compiled at each start.
-_COMPILING_S = 600.0
-_COMPILE = """
-import os, py_compile
-for folder, _, names in os.walk("."):
-    for name in names:
-        if name.endswith(".py"):
-            py_compile.compile(os.path.join(folder, name), quiet=2)
-"""
+#: The trusted certificates of Debian, Red Hat and SUSE; a standalone build knows none of these paths.
+_CERTIFICATES = (
+    "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem",
+)  # fmt: skip
 #: The directory among packages with their ``sitecustomize``; no import can have its name.
 _START = ".start"
 #: Puts packages where pip would: behind the standard library, before those of the interpreter, and with their
@@ -60,53 +61,83 @@ finally:
 """
 
 
-def command_of(spec: WorkloadSpec) -> list[str]:
+class Environment(NamedTuple):
+    """The directories of a workload's packages and of its standalone build; each is empty if it has none."""
+
+    packages: str = ""
+    build: str = ""
+    version: str = ""
+
+    @property
+    def python(self) -> str:
+        """The interpreter."""
+        return f"{self.build}/python/bin/python{self.version}" if self.build else sys.executable
+
+    @property
+    def paths(self) -> tuple[str, ...]:
+        """The directories that the workload has to read."""
+        return tuple(filter(None, (self.packages, self.build)))
+
+
+def command_of(spec: WorkloadSpec, environment: Environment) -> list[str]:
     """Return the program of a workload and its arguments."""
-    return [sys.executable, *spec.command] if spec.kind is Kind.PYTHON else list(spec.command)
+    return [environment.python, *spec.command] if spec.kind is Kind.PYTHON else list(spec.command)
 
 
-def variables_of(spec: WorkloadSpec, packages: str | None) -> dict[str, str]:
-    """Return variables that add ``packages`` to an interpreter's path, behind its library."""
+def variables_of(spec: WorkloadSpec, environment: Environment, path: str) -> dict[str, str]:
+    """Return the variables that Python needs in an environment; ``path`` is the value of ``PATH`` so far."""
     if spec.kind is not Kind.PYTHON:
         return {}
-    env = {"PYTHONUNBUFFERED": spec.env.get("PYTHONUNBUFFERED", "1")}
-    places = filter(None, (f"{packages}/{_START}", spec.env.get("PYTHONPATH")))
-    return env | ({"PYTHONPATH": ":".join(places)} if packages else {})
+    env = {"PYTHONUNBUFFERED": "1"}
+    if environment.build:
+        trusted = next((file for file in _CERTIFICATES if Path(file).is_file()), None)
+        env |= {"SSL_CERT_FILE": trusted} if trusted else {}
+        env |= {"OMP_NUM_THREADS": str(math.ceil(spec.resources.cpu))} if spec.resources.cpu else {}
+    env = {name: spec.env.get(name, value) for name, value in env.items()}
+    if environment.build:
+        env["PATH"] = f"{environment.build}/python/bin:{path}"
+    if environment.packages:
+        places = (f"{environment.packages}/{_START}", spec.env.get("PYTHONPATH"))
+        env["PYTHONPATH"] = ":".join(filter(None, places))
+    return env
 
 
 class Packages:
     """``packages/<name>`` under the data directory. For one event loop; threads use the disk."""
 
-    def __init__(
-        self, root: Path, contents: Contents, readable: Callable[[Sequence[str], str], Sequence[str]]
-    ) -> None:
-        """Use ``root``, created on first use, and the files that ``contents`` has from the cluster.
-
-        ``readable`` returns the paths that a command may read.
-        """
+    def __init__(self, root: Path, contents: Contents) -> None:
+        """Use ``root``, created on first use, and the files that ``contents`` has from the cluster."""
         self._root = root
-        self._readable = readable
         self._contents = contents
-        self._in_use: dict[str, str] = {}
+        self._in_use: dict[str, tuple[str, ...]] = {}
         self._directory_lock = threading.Lock()
 
-    async def get(self, assignment: Assignment) -> str | None:
-        """Return the path of an assignment's packages once they are unpacked; may be cancelled.
+    async def get(self, assignment: Assignment, spawn: Spawn) -> Environment:
+        """Return the environment of an assignment once it is unpacked; may be cancelled.
+
+        ``spawn`` starts the interpreter that compiles what is new.
 
         Raises:
             SwarmletError: There are no packages for this interpreter, or they cannot be fetched or unpacked.
         """
         if not assignment.spec.packages:
-            return None
+            return Environment()
         chosen = _chosen(assignment)
         if chosen is None:
             raise error(Code.PACKAGES_MISSING, interpreter=words(interpreter.own()))
-        name = _name(chosen.files)
-        self._in_use[assignment.assignment_id] = name
-        files: dict[File, Path] = {}
-        while not await asyncio.to_thread(self._fill, name, files):
-            files = {file: await self._contents.get(file.digest, file.size) for file in chosen.files}
-        return str(self._root / name)
+        packages, build = self._in_use[assignment.assignment_id] = _names(chosen)
+        environment = Environment(
+            packages and str(self._root / packages),
+            build and str(self._root / build),
+            version(chosen.interpreter),
+        )
+        if chosen.build:
+            await self._provide(build, (chosen.build,), partial(_unpack_build, environment, spawn))
+        if packages:
+            wheels = [file for file in chosen.files if not file.unpack]
+            await self._provide(packages, wheels, partial(_unpack_wheels, environment, spawn))
+            await asyncio.to_thread(self._add_start, packages)
+        return environment
 
     def leave(self, assignment_id: str) -> None:
         """Release the packages of an assignment; they stay until other packages are unpacked."""
@@ -114,9 +145,7 @@ class Packages:
 
     async def sweep(self, keep: Collection[Assignment]) -> None:
         """Remove packages that no assignment in ``keep`` needs."""
-        needed = {
-            _name(packages.files) for assignment in keep if (packages := _chosen(assignment)) is not None
-        }
+        needed = {name for chosen in filter(None, map(_chosen, keep)) for name in _names(chosen)}
         await asyncio.to_thread(self._drop, needed)
 
     def _drop(self, needed: Collection[str] = ()) -> None:
@@ -124,55 +153,63 @@ class Packages:
             self._drop_others(needed)
 
     def _drop_others(self, needed: Collection[str] = ()) -> None:
-        used = {*needed, *self._in_use.values()}
+        used = {*needed}.union(*self._in_use.values())
         with contextlib.suppress(FileNotFoundError):
             for entry in os.listdir(self._root):  # noqa: PTH208 - names
                 if entry not in used:
                     _native.remove_tree(str(self._root / entry))
 
-    def _fill(self, name: str, files: Mapping[File, Path]) -> bool:
-        """Unpack ``files`` unless the packages are there; return whether they are."""
+    def _add_start(self, name: str) -> None:
+        with self._directory_lock:
+            _write_start(self._root / name)  # missing where 83b5fb21 unpacked them
+
+    async def _provide(self, name: str, files: Sequence[File], unpack: _Unpack) -> None:
+        """Fetch and unpack ``files`` unless their directory is there."""
+        fetched: dict[File, Path] = {}
+        while not await asyncio.to_thread(self._fill, name, fetched, unpack):
+            fetched = {file: await self._contents.get(file.digest, file.size) for file in files}
+
+    def _fill(self, name: str, files: Mapping[File, Path], unpack: _Unpack) -> bool:
+        """Unpack ``files`` unless their directory is there; return whether it is."""
         with self._directory_lock:
             final = self._root / name
             if _is_cut(final):
                 _native.remove_tree(str(final))
             if final.is_dir():
-                _write_start(final)  # missing where 83b5fb21 unpacked them
                 return True
             if not files:
                 return False
-            from swarmlet.workloads.processes import wheels  # noqa: PLC0415 - it loads modules for archives
-
             self._root.mkdir(mode=0o755, parents=True, exist_ok=True)
             self._root.chmod(0o755)  # whatever the umask says: workloads have users of their own
             self._drop_others()
             new = self._root / f"{name}{_UNFINISHED}"
             new.mkdir(mode=0o755)
             new.chmod(0o755)
-            for file, content in files.items():
-                wheels.unpack(content, file.path, new)
-            _write_start(new)
-            self._compile(new)
+            unpack(files, new)
             sync_tree(new)
             new.rename(final)
             return True
 
-    def _compile(self, directory: Path) -> None:
-        """Compile packages once: programs that import them cannot store compiled files there.
 
-        The compiler runs in a sandbox that can write only there, and as its own process, to save the agent's
-        memory.
-        """
-        command = [sys.executable, "-P", "-c", _COMPILE]
-        with contextlib.suppress(_native.NativeError):
-            process = _native.spawn(command, {}, str(directory), readable=self._readable(command, ""))
-            exit_poll = select.poll()
-            exit_poll.register(process.exit_fd, select.POLLIN)
-            if not exit_poll.poll(_COMPILING_S * 1000):
-                process.signal(9)
-            process.poll()
-            os.close(process.stdout_fd)
-            os.close(process.stderr_fd)
+_Unpack = Callable[[Mapping[File, Path], Path], None]
+
+
+def _unpack_build(environment: Environment, spawn: Spawn, files: Mapping[File, Path], new: Path) -> None:
+    from swarmlet.workloads.processes import bytecode, initial_files  # noqa: PLC0415 - loads tarfile
+
+    initial_files.place({replace(file, path="."): path for file, path in files.items()}, new, None)
+    python = environment._replace(build=str(new)).python
+    bytecode.compile_modules(new, python, environment.version, spawn, ())
+
+
+def _unpack_wheels(environment: Environment, spawn: Spawn, files: Mapping[File, Path], new: Path) -> None:
+    from swarmlet.workloads.processes import bytecode, wheels  # noqa: PLC0415 - loads zipfile
+
+    for file, content in files.items():
+        wheels.unpack(content, file.path, new)
+    _write_start(new)
+    build = environment._replace(packages="").paths
+    bytecode.compile_modules(new, environment.python, environment.version, spawn, build)
 
 
 def _is_cut(packages: Path) -> bool:
@@ -195,9 +232,24 @@ def _write_start(packages: Path) -> None:
 
 
 def _chosen(assignment: Assignment) -> PackagesOf | None:
-    """Return the packages of an assignment for this interpreter."""
-    packages = assignment.spec.packages
-    return choose(packages, interpreter.own()) if packages else None
+    """Return an assignment's packages for the agent's interpreter, else those with a build that runs here."""
+    bundles = assignment.spec.packages
+    if not bundles:
+        return None
+    own = choose((bundle for bundle in bundles if not bundle.build), interpreter.own())
+    builds = (bundle for bundle in bundles if bundle.build)
+    return own or choose_build(builds, glibc.platform(os.uname().machine))
+
+
+def _names(chosen: PackagesOf) -> tuple[str, str]:
+    """Return the directory names of a bundle's wheels and of its build; each is empty if it has none.
+
+    The build is part of the first name: the bytecode there is its work.
+    """
+    has_wheels = any(not file.unpack for file in chosen.files)
+    return _name(
+        chosen.files
+    ) if has_wheels else "", f"python-{_name([chosen.build])}" if chosen.build else ""
 
 
 def _name(files: Sequence[File]) -> str:

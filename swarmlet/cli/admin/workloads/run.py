@@ -102,7 +102,10 @@ def _with_files(
     if args.file or args.source:
         request = programs.with_files(api, request, args.source, args.file, send=send)
     if args.python is not None:
-        request = programs.with_script(api, request, args.python, args.requirements, render.say, send=send)
+        version = args.python_version or ""
+        request = programs.with_script(
+            api, request, args.python, args.requirements, render.say, python_version=version, send=send
+        )
     return request
 
 

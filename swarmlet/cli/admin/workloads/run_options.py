@@ -55,6 +55,12 @@ def add_options(parser: Parser) -> None:
         metavar="FILE|PACKAGE",
         help="Python packages for it: a requirements.txt, or one such as smbus2==0.5.0 (repeat for more)",
     )
+    add(
+        "--python-version",
+        type=_python_version,
+        metavar="3.N",
+        help="the version of Python for it, which is brought to nodes that lack it",
+    )
     add("--name", help="name of the workload (without it the cluster makes one up)")
     add("--replicas", **_COUNT, default=1, help="how many copies to run (1)")
     add("--node-type", metavar="CLASS", help="run only on nodes of this class")
@@ -380,6 +386,14 @@ def _restart(text: str) -> str:
             "--restart takes no number of tries", f"--retries {times[:10] or 'N'}  in its place"
         )
     return RESTARTS.get(text.lower(), text.lower())
+
+
+def _python_version(text: str) -> str:
+    from swarmlet.manifests.deploy_file.scripts import version_fault  # noqa: PLC0415 - loads the reader of files
+
+    if fault := version_fault(text):
+        raise argparse.ArgumentTypeError(fault)
+    return text
 
 
 def _pasted(text: str) -> str:

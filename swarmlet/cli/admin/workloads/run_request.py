@@ -62,8 +62,9 @@ def _check_program(args: argparse.Namespace, command: tuple[str, ...]) -> None:
     """Refuse arguments that name no program, or several."""
     if [descriptor_of(path) for path in (args.python or "", *args.env_file)].count(0) > 1:
         raise usage_error("standard input is named twice", "put the script or the variables in a file")
-    if args.python is None and args.requirements:
-        raise usage_error("--requirements is for Python programs", "--python SCRIPT")
+    if args.python is None and (args.requirements or args.python_version):
+        option = "--requirements" if args.requirements else "--python-version"
+        raise usage_error(f"{option} is for Python programs", "--python SCRIPT")
     if args.python is not None and args.image is not None:
         words = shlex.join((args.image, *command))
         detail = f"--python {args.python} needs no image, and its arguments stand after  --"

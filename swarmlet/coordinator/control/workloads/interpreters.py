@@ -14,18 +14,18 @@ from swarmlet.model.workload_requests import SubmitRequest
 async def listing(context: Context, request: SubmitRequest) -> InterpreterList:
     """List the interpreters for which a workload needs its packages."""
     demand, cluster = demand_of(workload_spec(request, "0" * 16)), context.services.cluster
-    names_by_python: dict[Interpreter, list[str]] = {}
+    names_by_python: dict[tuple[str, str, str], list[str]] = {}
     for uid, node in cluster.nodes.items():
         place, python = cluster.groups.find(uid), node.profile.python
         # A removed node has no place any more.
         if place is None or python is None or not is_known(python):
             continue
         if excluded(demand, node, place[1].facts) is None:
-            names_by_python.setdefault(python, []).append(node.name)
+            glibc = node.profile.glibc or ""
+            known = glibc if is_known(Interpreter(python.abi, glibc)) else ""
+            names_by_python.setdefault((python.abi, python.platform, known), []).append(node.name)
     items = (
-        InterpreterView(abi=interpreter.abi, platform=interpreter.platform, nodes=tuple(sorted(names)))
-        for interpreter, names in sorted(
-            names_by_python.items(), key=lambda item: (item[0].abi, item[0].platform)
-        )
+        InterpreterView(abi=abi, platform=platform, nodes=tuple(sorted(names)), glibc=glibc)
+        for (abi, platform, glibc), names in sorted(names_by_python.items())
     )
     return InterpreterList(items=tuple(items))

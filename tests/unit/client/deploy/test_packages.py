@@ -11,6 +11,7 @@ from swarmlet.client.deploy import pip
 from swarmlet.client.deploy.packages import Chosen, combined, packages, refused
 from swarmlet.client.uploads import Uploads
 from swarmlet.errors import SwarmletError
+from swarmlet.manifests.deploy_file.scripts import Requirements
 from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.spec import File
 from swarmlet.model.uploads import InterpreterView
@@ -88,10 +89,9 @@ def test_who_has_no_pip_is_told_how_to_get_it(monkeypatch: pytest.MonkeyPatch, t
 
 def test_requirements_without_an_end_are_refused_before_pip_reads_them(tmp_path: Path) -> None:
     (tmp_path / "more.txt").symlink_to("/dev/zero")
+    asked = Requirements(("more.txt",))
     with pytest.raises(SwarmletError, match="is neither a file nor a folder, but a device"):
-        packages(
-            Api("/nowhere"), SubmitRequest(kind=Kind.PYTHON), ["more.txt"], Uploads(str(tmp_path)), print
-        )
+        packages(Api("/nowhere"), SubmitRequest(kind=Kind.PYTHON), asked, Uploads(str(tmp_path)), print)
 
 
 def test_packages_without_machine_code_serve_every_machine() -> None:

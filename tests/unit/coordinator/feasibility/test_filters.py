@@ -222,7 +222,7 @@ def test_small_programs_that_state_no_need_run_side_by_side_on_a_limited_node() 
 
 
 def test_python_goes_where_its_packages_run() -> None:
-    made = (Packages(Interpreter("cp311", "manylinux_2_36_x86_64"), ()),)
+    made = (Packages(Interpreter("cp311", "manylinux_2_36_x86_64"), (File("a.whl", "0" * 64, 1),)),)
     demand = demand_of(spec(kind=Kind.PYTHON, packages=made))
 
     def told(python: Interpreter | None) -> NodeRefusal | None:
@@ -234,6 +234,26 @@ def test_python_goes_where_its_packages_run() -> None:
     assert refused is not None
     assert refused.filter == "packages"
     assert "Python 3.13 on armv7l with musl, for which no packages were brought" in refused.reason
+
+
+@pytest.mark.parametrize(
+    ("glibc", "features", "reason"),
+    [
+        ("manylinux_2_41_x86_64", ("python-builds",), ""),
+        ("manylinux_2_31_x86_64", ("python-builds",), "for which no packages were brought"),
+        ("manylinux_2_41_aarch64", ("python-builds",), "for which no packages were brought"),
+        (msgspec.UNSET, ("python-builds",), "its agent sees no glibc"),
+        (msgspec.UNSET, (), "way to choose the version of Python"),
+    ],
+)
+def test_a_standalone_python_goes_where_the_machines_glibc_runs_it(glibc, features, reason) -> None:
+    build = File("cpython.tar.gz", "0" * 64, 1, unpack=True)
+    made = (Packages(Interpreter("cp312", "manylinux_2_36_x86_64"), (build,)),)
+    own = Interpreter("cp313", "musllinux_1_2_x86_64")
+    row = node(profile=msgspec.structs.replace(profile(), python=own, glibc=glibc))
+    facts = facts_of(row, features=("python", *features))
+    refused = refuse(demand_of(spec(kind=Kind.PYTHON, packages=made)), row, facts, Usage())
+    assert reason in refused.reason if reason else refused is None
 
 
 def test_a_node_whose_python_is_closed_to_workloads_takes_none_that_is_python() -> None:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
-from swarmlet.manifests.deploy_file.scripts import prepared
+from swarmlet.manifests.deploy_file.scripts import Requirements, prepared
 from swarmlet.manifests.document import Value, read
 
 HERE = frozenset({
@@ -12,10 +14,46 @@ HERE = frozenset({
 })  # fmt: skip
 
 
-def looked(fields: str) -> tuple[Value, dict[str, tuple[str, ...]], list[str]]:
+BLOCK = b'# /// script\n# requires-python = ">=3.12"\n# dependencies = ["rich"]\n# ///\n'
+
+
+def prepare(fields: str, script: bytes = b""):
     root, _ = read(f"workloads:\n  web: {{{fields}}}\n".encode())
-    root, needed, faults = prepared(root, HERE.__contains__)
+    folder = SimpleNamespace(has=HERE.__contains__, is_file=HERE.__contains__, read=lambda *_: script)
+    root, needed, faults = prepared(root, folder)
     return root, {name: one.asked for name, one in needed.items()}, [one.text for one in faults]
+
+
+def looked(fields: str) -> tuple[Value, dict[str, tuple[str, ...]], list[str]]:
+    root, needed, faults = prepare(fields)
+    return root, {name: one.packages for name, one in needed.items()}, faults
+
+
+@pytest.mark.parametrize(
+    ("fields", "asked"),
+    [
+        ("source: sensor.py", Requirements(("rich",), "", ">=3.12")),
+        ("source: app", Requirements(("rich",), "", ">=3.12")),
+        ("source: app, requirements: [], python_version: 3.20", Requirements((), "3.20", ">=3.12")),
+        ("source: app, command: [-m, http.server], python_version: 3.11", Requirements((), "3.11")),
+    ],
+)
+def test_the_block_of_the_script_that_runs_says_what_the_file_does_not(fields, asked) -> None:
+    assert prepare(f"kind: python, {fields}", BLOCK)[1:] == ({"web": asked}, [])
+
+
+@pytest.mark.parametrize(
+    ("fields", "fault"),
+    [
+        ("kind: python, source: app, python_version: 3.11", "it requires Python >=3.12, not 3.11"),
+        ("kind: python, source: app, python_version: 3.12.4", "a minor version such as 3.12"),
+        ("kind: python, source: app, python_version: [3.12]", "a minor version such as 3.12"),
+        ("command: [ls], python_version: 3.12", "write  kind: python  beside it"),
+    ],
+)
+def test_a_version_that_cannot_hold_is_a_fault(fields, fault) -> None:
+    _, needed, (found,) = prepare(fields, BLOCK)
+    assert (needed, fault in found) == ({}, True)
 
 
 def command(root: Value) -> object:

@@ -13,7 +13,7 @@ from swarmlet.model.spec import File
 from swarmlet.workloads.processes.python_packages import Packages
 from swarmlet.workloads.processes.workdirs import WorkDirs
 from tests.fakes.disks import after_power_cut, ext4
-from tests.unit.workloads.processes.test_python import Brought, python
+from tests.unit.workloads.processes.test_python import Brought, python, spawn
 
 on_loop_disk = pytest.mark.skipif(
     os.geteuid() != 0 or not shutil.which("mkfs.ext4"), reason="needs root and e2fsprogs"
@@ -21,8 +21,8 @@ on_loop_disk = pytest.mark.skipif(
 
 
 def unpack_packages(root: Path, wheels: Path) -> Path:
-    packages = Packages(root, Brought(wheels), lambda *_: ())
-    return Path(asyncio.run(packages.get(python("1", "one"))), ".start/sitecustomize.py")
+    packages = Packages(root, Brought(wheels))
+    return Path(asyncio.run(packages.get(python("1", "one"), spawn)).packages, ".start/sitecustomize.py")
 
 
 @on_loop_disk

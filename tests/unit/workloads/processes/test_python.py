@@ -10,14 +10,16 @@ from pathlib import Path
 
 import pytest
 
+from swarmlet import _native
 from swarmlet.errors import SwarmletError
 from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.spec import File
 from swarmlet.model.spec import Packages as PackagesOf
 from swarmlet.model.workload import Assignment, Kind
 from swarmlet.system import interpreter
-from swarmlet.workloads.processes import python_packages
-from swarmlet.workloads.processes.python_packages import Packages, variables_of
+from swarmlet.workloads.processes import bytecode, python_packages
+from swarmlet.workloads.processes.python_packages import Environment, Packages, variables_of
+from swarmlet.workloads.processes.readable_paths import SYSTEM
 from tests.fakes.records import spec
 
 
@@ -37,6 +39,11 @@ class Brought:
         return path
 
 
+def spawn(command, paths):
+    readable = [*SYSTEM, sys.prefix, sys.base_prefix, *paths]
+    return _native.spawn(command, {}, paths[0], readable=readable)
+
+
 def python(name: str, module: str, made_for: Interpreter | None = None) -> Assignment:
     made = PackagesOf(made_for or interpreter.own() or Interpreter("cp311"), (File("a.whl", module, 1),))
     return Assignment(name, "w", 0, 1, spec(kind=Kind.PYTHON, packages=(made,)))
@@ -45,9 +52,10 @@ def python(name: str, module: str, made_for: Interpreter | None = None) -> Assig
 def test_packages_are_shared_and_go_when_nobody_needs_them(tmp_path: Path) -> None:
     async def live() -> None:
         brought = Brought(tmp_path)
-        packages = Packages(tmp_path / "packages", brought, lambda *_: ())  # type: ignore[arg-type]
+        packages = Packages(tmp_path / "packages", brought)  # type: ignore[arg-type]
         first, second, other = python("1", "one"), python("2", "one"), python("3", "two")
-        places = await asyncio.gather(packages.get(first), packages.get(second), packages.get(other))
+        found = await asyncio.gather(*(packages.get(one, spawn) for one in (first, second, other)))
+        places = [environment.packages for environment in found]
         assert places[0] == places[1] != places[2]
         assert Path(places[0] or "", "one.py").exists()
         for name in "123":
@@ -58,10 +66,28 @@ def test_packages_are_shared_and_go_when_nobody_needs_them(tmp_path: Path) -> No
     asyncio.run(live())
 
 
+def test_modules_are_compiled_past_one_that_is_faulty(tmp_path: Path) -> None:
+    (tmp_path / "faulty.py").write_text("print(")
+    (tmp_path / "inner").mkdir()
+    (tmp_path / "inner/good.py").write_text("print('compiled')")
+    bytecode.compile_modules(tmp_path, sys.executable, f"3.{sys.version_info.minor}", spawn, ())
+    (tmp_path / "inner/good.py").write_text("print('the source')")
+    assert subprocess.check_output([sys.executable, "-c", "import inner.good"], cwd=tmp_path) == b"compiled\n"
+
+
+@pytest.mark.parametrize("script", ["exit 1", "exec yes", r"printf '\0\0\0\7cut'"])
+def test_an_interpreter_that_is_none_leaves_no_bytecode(tmp_path: Path, script: str) -> None:
+    (tmp_path / "module.py").touch()
+    (tmp_path / "python").write_text(f"#!/bin/sh\n{script}\n")
+    (tmp_path / "python").chmod(0o755)
+    bytecode.compile_modules(tmp_path, str(tmp_path / "python"), "3.12", spawn, ())
+    assert sorted(one.name for one in tmp_path.iterdir()) == ["module.py", "python"]
+
+
 def test_packages_for_another_interpreter_are_not_taken(tmp_path: Path) -> None:
-    packages = Packages(tmp_path, Brought(tmp_path), lambda *_: ())  # type: ignore[arg-type]
+    packages = Packages(tmp_path, Brought(tmp_path))  # type: ignore[arg-type]
     with pytest.raises(SwarmletError, match="brought without Python packages for Python 3"):
-        asyncio.run(packages.get(python("1", "one", Interpreter("cp399"))))
+        asyncio.run(packages.get(python("1", "one", Interpreter("cp399")), spawn))
 
 
 def test_packages_stand_where_pip_would_put_them(tmp_path: Path) -> None:
@@ -81,7 +107,7 @@ def test_packages_stand_where_pip_would_put_them(tmp_path: Path) -> None:
     python_packages._write_start(packages)
     own = spec(kind=Kind.PYTHON, env={"PYTHONPATH": str(lib)})
     program = [sys.executable, "-c", "import asyncio, msgspec, both, by_pth"]
-    said = subprocess.check_output(program, env=variables_of(own, str(packages)), text=True)
+    said = subprocess.check_output(program, env=variables_of(own, Environment(str(packages)), ""), text=True)
     assert said.splitlines() == ["its own start", "before those of the interpreter", "by a .pth file"]
-    assert variables_of(own, None) == {"PYTHONUNBUFFERED": "1"}
-    assert variables_of(spec(), None) == {}
+    assert variables_of(own, Environment(), "") == {"PYTHONUNBUFFERED": "1"}
+    assert variables_of(spec(), Environment(), "") == {}
