@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import os
 import tarfile
+from collections.abc import Iterator
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 
@@ -29,6 +31,14 @@ print(native.WORDS, "%%d.%%d" %% sys.version_info[:2], os.confstr("CS_GNU_LIBC_V
 print(all(os.path.isfile(one.__cached__) for one in (json, native)), os.access(sys.prefix, os.W_OK))
 print(os.path.samefile(shutil.which("python3"), sys.executable))
 """
+
+
+@pytest.fixture(scope="module")
+def unpack_dir() -> Iterator[str]:
+    """Yield a directory that workloads may read, as the program's usual one; pytest's are private."""
+    with TemporaryDirectory(prefix="swarmlet-unpacked-") as directory:
+        Path(directory).chmod(0o755)
+        yield directory
 
 
 def pack_system_python(archive: Path) -> str:
@@ -58,6 +68,7 @@ def pack_system_python(archive: Path) -> str:
 def test_a_script_gets_its_python_and_a_package_without_a_wheel_for_musl(
     world: World,  # noqa: F811 - the fixture
     tmp_path: Path,
+    unpack_dir: str,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     for name, value in (("CONFIG_FILE", os.devnull), ("NO_INDEX", "1"), ("FIND_LINKS", str(tmp_path))):
@@ -68,9 +79,9 @@ def test_a_script_gets_its_python_and_a_package_without_a_wheel_for_musl(
     world.stratoswarm_ok("python", "add", str(tmp_path / "build.tar.gz"), admin=False)
     world.of_devices = Programs(world.of_cluster.stratoswarm, (str(programs.write(tmp_path / "swarmlet")),))
     world.start_coordinator()
-    world.device("pi", token=world.token(), SWARMLET_UNPACK_DIR=str(world.directory / "unpacked"))
+    world.device("pi", token=world.token(), SWARMLET_UNPACK_DIR=unpack_dir)
     world.wait_state("pi", "ready")
-    assert "with musl; the machine has glibc 2." in world.stratoswarm_ok("nodes", "show", "pi")
+    assert "with musl; the machine has glibc 2." in world.stratoswarm_ok("nodes", "inspect", "pi")
 
     script = tmp_path / "train.py"
     script.write_text(SCRIPT % version)

@@ -152,7 +152,7 @@ def test_lengths_and_sizes_are_read_as_people_write_them() -> None:
 def test_every_example_is_taken_and_says_how(path: Path) -> None:
     text = path.read_text()
     around = LocalFolder(str(path.parent))
-    root, _, unfit = prepared(read(text.encode())[0], around.has)
+    root, _, unfit = prepared(read(text.encode())[0], around)
     root, faults = resolved(root, UploadList(around))
     found, more = parse_workloads(root)
     assert not unfit + faults + more
@@ -168,6 +168,7 @@ def test_the_manual_names_every_field_and_none_that_there_is_not() -> None:
         "count",
         "source",
         "requirements",
+        "python_version",
     }
     assert written(HealthCheck) | written(UpdateRequest) <= set(re.findall(r"`([a-z_]+)", "".join(parts)))
 
