@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import NamedTuple
 
+from swarmlet.manifests.deploy_file.requirements import Requirements
 from swarmlet.manifests.deploy_file.script_metadata import allows
-from swarmlet.manifests.deploy_file.scripts import Requirements
 from swarmlet.model.interpreter import Interpreter, is_known, version
 from swarmlet.model.uploads import InterpreterView
 

@@ -15,7 +15,7 @@ from swarmlet.client.deploy.interpreter_choice import Candidate, candidates
 from swarmlet.client.folder_archive import refuse_special
 from swarmlet.client.uploads import Uploads, look
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.manifests.deploy_file.scripts import Requirements
+from swarmlet.manifests.deploy_file.requirements import Requirements
 from swarmlet.model.interpreter import Interpreter, is_requirements_file, machine, version
 from swarmlet.model.interpreter import words as in_words
 from swarmlet.model.spec import File

@@ -49,7 +49,7 @@ DIGESTS: Final = {
     ("3.14", "aarch64"): "86dfb106b303fa6a1991f7da42ced3e11576f777be299b3162e06617b6d22542",
     ("3.14", "armv7l"): "6c9d2888bbee0f3d32aceb9701acd754425cfb5cececc6032280e4018e433faf",
 }
-#: What a build may unpack to; a usual one has 100 MB in 5,000 files.
+#: What a build may unpack to.
 _MOST_BYTES, _MOST_FILES = 2 * 10**9, 100_000
 _SILENCE_S: Final = 30.0
 _STORED: Final = re.compile(r"cpython-(3\.\d{1,3})-(\w+)\.tar\.gz")

@@ -7,31 +7,14 @@ folder with a ``__main__.py``.
 from __future__ import annotations
 
 import contextlib
-import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Callable, Iterator, Mapping
+from typing import NamedTuple
 
-from swarmlet.manifests.deploy_file.script_metadata import MOST_SCRIPT_BYTES, allows, metadata
+from swarmlet.manifests.deploy_file.requirements import MAIN, Requirements, requirements_of, version_fault
+from swarmlet.manifests.deploy_file.script_metadata import MOST_SCRIPT_BYTES
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.files import Folder
 from swarmlet.model.interpreter import is_requirements_file
-
-#: The program in a folder.
-MAIN: Final = "__main__.py"
-
-
-class Requirements(NamedTuple):
-    """What a Python program needs.
-
-    Attributes:
-        packages: Requirements such as ``smbus2==0.5.0``, and names of requirements files.
-        python_version: The one minor version that may run it, such as ``3.12``; empty for any.
-        requires_python: The range of versions that its script allows; empty for any.
-    """
-
-    packages: tuple[str, ...] = ()
-    python_version: str = ""
-    requires_python: str = ""
 
 
 class Needed(NamedTuple):
@@ -39,27 +22,6 @@ class Needed(NamedTuple):
 
     where: Value
     asked: Requirements
-
-
-def requirements_of(packages: Sequence[str] | None, python_version: str, script: bytes) -> Requirements:
-    """Return the requirements of a script: its own block names the packages unless ``packages`` does.
-
-    Raises:
-        ValueError: The block is faulty, or does not allow ``python_version``.
-    """
-    block = metadata(script[:MOST_SCRIPT_BYTES].decode(errors="replace"))
-    if block is None:
-        return Requirements(tuple(packages or ()), python_version)
-    if python_version and not allows(block.requires_python, python_version):
-        raise ValueError(f"it requires Python {block.requires_python}, not {python_version}")
-    chosen = block.dependencies if packages is None else tuple(packages)
-    return Requirements(chosen, python_version, block.requires_python)
-
-
-def version_fault(python_version: object) -> str:
-    """Return why a value is no ``python_version``; empty if it is one."""
-    is_version = isinstance(python_version, str) and re.fullmatch(r"3\.[1-9][0-9]?", python_version)
-    return "" if is_version else "it has to be a minor version such as 3.12"
 
 
 def prepared(root: Value, folder: Folder) -> tuple[Value, dict[str, Needed], list[Fault]]:

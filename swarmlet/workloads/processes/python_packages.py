@@ -247,9 +247,9 @@ def _names(chosen: PackagesOf) -> tuple[str, str]:
     The build is part of the first name: the bytecode there is its work.
     """
     has_wheels = any(not file.unpack for file in chosen.files)
-    return _name(
-        chosen.files
-    ) if has_wheels else "", f"python-{_name([chosen.build])}" if chosen.build else ""
+    packages = _name(chosen.files) if has_wheels else ""
+    build = f"python-{_name([chosen.build])}" if chosen.build else ""
+    return packages, build
 
 
 def _name(files: Sequence[File]) -> str:

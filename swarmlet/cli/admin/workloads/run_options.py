@@ -389,7 +389,7 @@ def _restart(text: str) -> str:
 
 
 def _python_version(text: str) -> str:
-    from swarmlet.manifests.deploy_file.scripts import version_fault  # noqa: PLC0415 - loads the reader of files
+    from swarmlet.manifests.deploy_file.requirements import version_fault  # noqa: PLC0415 - for this option alone
 
     if fault := version_fault(text):
         raise argparse.ArgumentTypeError(fault)

@@ -11,7 +11,7 @@ from swarmlet.client.deploy import pip
 from swarmlet.client.deploy.packages import Chosen, combined, packages, refused
 from swarmlet.client.uploads import Uploads
 from swarmlet.errors import SwarmletError
-from swarmlet.manifests.deploy_file.scripts import Requirements
+from swarmlet.manifests.deploy_file.requirements import Requirements
 from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.spec import File
 from swarmlet.model.uploads import InterpreterView

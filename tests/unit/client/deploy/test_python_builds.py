@@ -13,7 +13,7 @@ import pytest
 from swarmlet.client.deploy import python_builds
 from swarmlet.client.deploy.interpreter_choice import candidates
 from swarmlet.errors import SwarmletError
-from swarmlet.manifests.deploy_file.scripts import Requirements
+from swarmlet.manifests.deploy_file.requirements import Requirements
 from swarmlet.model.uploads import InterpreterView
 
 GLIBC = "manylinux_2_41_aarch64"

@@ -6,7 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from swarmlet.manifests.deploy_file.scripts import Requirements, prepared
+from swarmlet.manifests.deploy_file.requirements import Requirements
+from swarmlet.manifests.deploy_file.scripts import prepared
 from swarmlet.manifests.document import Value, read
 
 HERE = frozenset({
