@@ -5,7 +5,7 @@ VENV := .venv/bin
 export PYTHON
 
 .DEFAULT_GOAL := all
-.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-life proof-month proof-ports proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
+.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-python proof-life proof-month proof-ports proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
 
 all: lint test ## Everything CI runs: lint, then all tests
 
@@ -70,6 +70,9 @@ proof-today: setup ## Type the README on Debian 13 with Docker and Podman, and c
 
 proof-packages: setup ## Import the most used packages of PyPI with the Python of both programs (after make programs)
 	PROOF_PACKAGES=1 $(VENV)/python -m pytest -q tests/image/test_popular_packages.py
+
+proof-python: setup ## Run Python programs on two one-file agents behind routers (root, after make image) [ONLY=dask]
+	PROOF_PYTHON=1 $(VENV)/python -m pytest -q tests/fleet -k '$(ONLY)'
 
 proof-life: setup ## Update, move, wipe and restore an application under steady writes, and count them (root)
 	PROOF_PROGRAMS=1 $(VENV)/python -m pytest -q -s tests/integration/test_application_life.py

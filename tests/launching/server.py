@@ -35,6 +35,8 @@ _LATER = (
     "aiohttp.web", "asyncio", "cryptography.x509.verification", "dns.asyncresolver", "docker", "h11",
     "http.client", "prometheus_client", "psutil", "segno", "tarfile", "uvloop", "yaml", "zeroconf",
 )  # fmt: skip
+#: Parts of the package that neither program imports.
+_UNUSED = (".template_files", "swarmlet.dask.")
 _NETWORK, _MOUNTS, _SLAVE_RECURSIVE, _BIND, _DETACH = 0x40000000, 0x00020000, 0x84000, 0x1000, 2
 _STANDARD = 5
 
@@ -44,7 +46,7 @@ def load() -> None:
     importlib.import_module("ssl")  # first: the agent would load an event loop without it
     package = importlib.import_module("swarmlet")
     for found in pkgutil.walk_packages(package.__path__, "swarmlet."):
-        if not found.name.endswith("__main__") and ".template_files" not in found.name:
+        if not found.name.endswith("__main__") and not any(part in found.name for part in _UNUSED):
             importlib.import_module(found.name)
     for name in _LATER:
         with contextlib.suppress(ImportError):
