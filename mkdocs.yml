@@ -42,6 +42,7 @@ nav:
       - Output, exec and cp: docs/inspecting.md
       - Application backups: docs/backups.md
       - Python library: docs/library.md
+      - Python functions: docs/functions.md
   - Operate:
       - Users: docs/remote.md
       - Several coordinators: docs/coordinators.md

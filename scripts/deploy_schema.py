@@ -60,6 +60,8 @@ _OF_FILE: Final[Mapping[str, Mapping[str, Schema | None]]] = {
     "SubmitRequest": {
         "name": None,
         "packages": None,
+        "lease_s": None,
+        "one_per_core": None,
         "source": _TEXT,
         "requirements": _TEXTS,
         "python_version": _TEXT,

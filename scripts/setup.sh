@@ -36,7 +36,7 @@ if [ "${built#* }" != "$native" ] || [ "${SWARMLET_PROFILE:-${built%% *}}" != "$
   export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$PWD/target}" PIP_CONSTRAINT="$PWD/requirements.lock" PIP_QUIET=1
   say 'compiling the native extension, which takes a minute or two the first time'
   # It builds into the environment that is active, which may be another one.
-  VIRTUAL_ENV="$PWD/.venv" .venv/bin/maturin develop --extras coordinator,gpu ${SWARMLET_PROFILE:+--profile "$SWARMLET_PROFILE"} \
+  VIRTUAL_ENV="$PWD/.venv" .venv/bin/maturin develop --extras client,coordinator,gpu ${SWARMLET_PROFILE:+--profile "$SWARMLET_PROFILE"} \
     2> >(grep --line-buffered -v 'build-backend' >&2) # wheels/backend.py is one that calls maturin
   printf '%s %s' "${SWARMLET_PROFILE:-dev}" "$native" >.venv/native.stamp
 fi

@@ -1038,6 +1038,31 @@ class Code:
         "its volumes stay",
         "deploy it with more in  container: {{scratch: SIZE}},  or in an emptyDir's sizeLimit",
     )
+    NOT_SENT: Final = _entry(
+        "SWL-595", UsageError, Exit.USAGE,
+        "{subject} cannot be sent to the nodes: {detail}",
+        "it did not run", "{hint}",
+    )
+    WORKER_LOST: Final = _entry(
+        "SWL-596", WorkError, Exit.FAILED,
+        "{subject} lost its worker {times}, last on {node}: {detail}",
+        "it is not tried again, and may have done a part of its work", "{hint}",
+    )
+    RESULT_NOT_SENT: Final = _entry(
+        "SWL-597", WorkError, Exit.FAILED,
+        "the result of {subject} cannot be fetched from {node}: {detail}",
+        "the function has run", "{hint}",
+    )
+    FUNCTION_FAILED: Final = _entry(
+        "SWL-598", WorkError, Exit.FAILED,
+        "{subject} raised {kind} on {node}: {detail}",
+        "it is not tried again", "read the traceback above; that exception cannot be rebuilt in this program",
+    )
+    NO_WORKER: Final = _entry(
+        "SWL-599", WorkError, Exit.FAILED,
+        "no worker runs{where}: {detail}",
+        "results that have arrived stay valid", "{hint}",
+    )
     # ---- 6xx coordinator and store
     CLUSTER_EXISTS: Final = _entry(
         "SWL-600", UsageError, Exit.USAGE,

@@ -6,7 +6,7 @@ import functools
 import inspect
 import math
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, ParamSpec, TypeVar
 
 from swarmlet.client.python_wording import python_errors
@@ -52,6 +52,10 @@ def _is_seconds(value: Any) -> bool:
     return _of(int, float)(value) and not math.isnan(value)
 
 
+def _is_iterable(value: Any) -> bool:
+    return isinstance(value, Iterable) or hasattr(value, "__getitem__")
+
+
 def _is_plan(value: Any) -> bool:
     from swarmlet.client.deploy.plan import Plan  # noqa: PLC0415 - loads the readers of files
 
@@ -70,6 +74,14 @@ _RULES: Final[dict[str, _Rule]] = {
     "command": (_one_or_list_of(_of(str), _of(str, os.PathLike, int, float)), "a text, or a list of words"),
     "environment": (_is_environment, "a dict of texts"),
     "file": (_is_files, "a path, a list of paths, or a dict"),
+    "function": (callable, "a function"),
+    "initializer": (callable, "a function without arguments"),
+    "inputs": (_is_iterable, "a list, or anything else that a loop can go through"),
+    **dict.fromkeys(("ordered", "progress", "return_exceptions"), (_of(bool, int), "True or False")),
+    "requirements": (_one_or_list_of(_is_path, _is_path), "a list of packages, or a requirements file"),
+    "results": (lambda value: value in ("pickle", "json"), '"pickle" or "json"'),
+    "retries": (lambda value: _of(int)(value) and value >= 0, "a whole number from 0 on"),
+    "workers": (lambda value: _of(int)(value) and value >= 1, "a whole number from 1 on"),
     "input": (_of(bytes, bytearray, str), "bytes or a text"),
     "overwrite": (_one_or_list_of(_of(str), _of(str)), "a list of volumes"),
     "plan": (_is_plan, "what Swarm.plan returns"),

@@ -200,27 +200,26 @@ def look(path: Path, target: str) -> Local:
     try:
         folder_archive.refuse_special(path)
         if path.is_dir():
-            entries = folder_archive.entries(path)
-            content_size = sum(entry.size for entry in entries)
-
-            def read() -> Iterator[bytes]:
-                return folder_archive.archive(path, entries)
-
-            digest, size = _measure(read())
-            request = File(
-                path=target,
-                digest=digest,
-                size=size,
-                unpack=True,
-                most_bytes=content_size,
-                most_files=len(entries),
-            )
-            return Local(request, str(path), read)
+            return from_entries(path, folder_archive.entries(path), target)
         digest, size = _measure(_parts_of(path))
         request = File(path=target, digest=digest, size=size, executable=portable.is_executable(path))
         return Local(request, str(path), lambda: _parts_of(path))
     except OSError as failure:
         raise _unreadable(path, failure) from failure
+
+
+def from_entries(folder: Path, entries: list[folder_archive.FolderEntry], target: str) -> Local:
+    """Read some entries of a folder; else as :func:`look`."""
+    read = partial(folder_archive.archive, folder, entries)
+    try:
+        digest, size = _measure(read())
+    except OSError as failure:
+        raise _unreadable(folder, failure) from failure
+    most_bytes = sum(entry.size for entry in entries)
+    request = File(
+        path=target, digest=digest, size=size, unpack=True, most_bytes=most_bytes, most_files=len(entries)
+    )
+    return Local(request, str(folder), read)
 
 
 def _copied(path: Path) -> Local:

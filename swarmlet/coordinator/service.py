@@ -29,6 +29,7 @@ from swarmlet.coordinator.authority.leaf import Leaf
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.control.images.pull_loop import PullLoop
+from swarmlet.coordinator.control.workloads import leased
 from swarmlet.coordinator.discovery.announcer import Announcing
 from swarmlet.coordinator.downloads.agent_files import signing_keys
 from swarmlet.coordinator.downloads.server import Downloads
@@ -287,6 +288,7 @@ class Coordinator:
                 api, self._services(), self._api_authority, self._api_hosts
             )
             loops += [start(PullLoop(services).run()), start(self._transfers.run())]
+            loops.append(start(leased.run(services)))
             loops += [start(self._node_updates.run()), start(pending_objects.run(services))]
             if self._group is not None:
                 self._group.on_changed = self._members.resettle

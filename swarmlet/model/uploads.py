@@ -73,13 +73,15 @@ class KeyView(View, frozen=True, kw_only=True):
 class InterpreterView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """A Python interpreter, in the terms that wheels are named with, and the names of its nodes.
 
-    ``glibc`` is the platform of standalone builds that these nodes can run, or empty.
+    ``glibc`` is the platform of standalone builds that these nodes can run, or empty. ``room`` is the number
+    of replicas that they could run if they were idle, at most one for each core.
     """
 
     abi: str
     platform: str
     nodes: tuple[str, ...]
     glibc: str = ""
+    room: int = 0
 
 
 class InterpreterList(View, frozen=True, kw_only=True):

@@ -283,7 +283,12 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
 
 
 class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
-    """The specification of a workload, as the cluster stores it and nodes run it."""
+    """The specification of a workload, as the cluster stores it and nodes run it.
+
+    Attributes:
+        lease_s: The coordinator stops the workload when its creator has not renewed it for so many seconds.
+        one_per_core: Whether a node runs at most one replica for each of its cores.
+    """
 
     name: str
     kind: Kind
@@ -293,6 +298,8 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
     packages: tuple[Packages, ...] = ()
     secrets: tuple[Secret, ...] = ()
     schedule: Schedule | None = None
+    lease_s: float | UnsetType = UNSET
+    one_per_core: bool | UnsetType = UNSET
 
     @property
     def own_name(self) -> str:
@@ -333,6 +340,8 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
         ),
         service=UNSET,
         backup=UNSET,
+        lease_s=UNSET,
+        one_per_core=UNSET,
     )
     return spec if trimmed == spec else trimmed  # thousands are equal, and share one value
 

@@ -20,6 +20,8 @@ from swarmlet.model.workload import (
 
 #: The most workloads of one deployment.
 MOST_WORKLOADS = 200
+#: The fields of a request that clients set, and that no deploy file has.
+NOT_IN_FILES = ("name", "packages", "lease_s", "one_per_core")
 
 
 class PackagesRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,6 +51,8 @@ class SubmitRequest(WorkloadFields, frozen=True, kw_only=True, omit_defaults=Tru
     schedule: Annotated[str | None, limits(min_length=1, max_length=256, flag="--schedule")] = None
     timezone: Annotated[str, limits(min_length=1, max_length=64, flag="--timezone")] = "UTC"
     overlap: Annotated[Overlap, limits(flag="--overlap")] = Overlap.SKIP
+    lease_s: Annotated[float | None, limits(ge=5, le=3600, takes="5 to 3600 seconds")] = None
+    one_per_core: bool = False
 
     def spec(self, name: str, app: str = "") -> WorkloadSpec:
         """Return the requested workload under ``name``; its mode decides about fields that were left out."""
@@ -71,6 +75,8 @@ class SubmitRequest(WorkloadFields, frozen=True, kw_only=True, omit_defaults=Tru
             "secret_files": both | files if both else self.secret_files,
             "secret_env": self.secret_env or msgspec.UNSET,
             "before": self.steps() or msgspec.UNSET,
+            "lease_s": self.lease_s or msgspec.UNSET,
+            "one_per_core": self.one_per_core or msgspec.UNSET,
             "schedule": (
                 None if self.schedule is None else Schedule(self.schedule, self.timezone, self.overlap)
             ),

@@ -33,6 +33,12 @@ def missing_package(feature: str, module: str) -> SwarmletError:
     )
 
 
+def missing_extra(feature: str, package: str, extra: str) -> SwarmletError:
+    """Return the error for a package of an extra that is not installed (``SWL-403``)."""
+    command = _commands()[0].format(f"'swarmlet[{extra}]'")
+    return error(Code.EXTRA_MISSING, feature=feature, package=package, extra=extra, instead=command)
+
+
 def uninstall_command() -> str:
     """Return the command that removes this installation."""
     return _commands()[1]

@@ -55,6 +55,12 @@ def data_home() -> str:
     return os.environ.get("XDG_DATA_HOME") or local or os.path.expanduser("~/.local/share")  # noqa: PTH111
 
 
+def cache_home() -> str:
+    """Return the directory for this user's files that may be deleted; else as :func:`data_home`."""
+    local = os.environ.get("LOCALAPPDATA") if _IS_WINDOWS else None
+    return os.environ.get("XDG_CACHE_HOME") or local or os.path.expanduser("~/.cache")  # noqa: PTH111
+
+
 def time_zone() -> str:
     """Return the name of this machine's time zone; it may be empty, or no name of the IANA."""
     named = os.environ.get("TZ", "").removeprefix(":")

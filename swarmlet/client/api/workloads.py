@@ -82,6 +82,14 @@ class WorkloadsRoutes(Routes):
         """Connect to a port of a replica, by ``port`` and ``replica``."""
         return self._transport.join(f"/v1/workloads/{part(ref)}/port", **query)
 
+    def worker(self, ref: str, **query: str) -> Joined:
+        """Connect to the port of a ``replica`` of the caller's own workload with a lease."""
+        return self._transport.join(f"/v1/workloads/{part(ref)}/worker", **query)
+
+    def renew(self, ref: str) -> WorkloadView:
+        """Renew the lease of the caller's own workload."""
+        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/renew")
+
     def exec(self, ref: str, request: ExecRequest) -> Joined:
         """Start a command in a replica, and connect to it (``model/exec_frames.py``)."""
         return self._transport.join(f"/v1/workloads/{part(ref)}/exec", request)

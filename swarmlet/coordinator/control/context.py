@@ -14,6 +14,7 @@ from swarmlet.clock import Clock
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.control.access.known_files import Possession
 from swarmlet.coordinator.control.access.roles import Access, Role
+from swarmlet.coordinator.control.client_leases import ClientLeases
 from swarmlet.coordinator.control.watches import Watches
 from swarmlet.coordinator.joining.minter import Minter
 from swarmlet.coordinator.joining.pairing import PairingService
@@ -110,6 +111,8 @@ class Services:
     watches: Watches = field(default_factory=Watches)
     #: The files that people of a part of the cluster have uploaded.
     possession: Possession = field(default_factory=Possession)
+    #: The renewals of workloads that run only while their clients do.
+    client_leases: ClientLeases = field(default_factory=ClientLeases)
     #: Keeps the output of workloads that ask for it.
     collecting: LogCollector | None = None
     #: Returns sentences about current problems of the coordinator.

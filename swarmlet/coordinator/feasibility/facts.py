@@ -95,7 +95,7 @@ class Demand(NamedTuple):
     node_type: str | None
     constraints: tuple[Constraint, ...]
     resources: Resources
-    paced: bool = False  # tasks of a batch: a node runs only a few at a time
+    per_core: int = 0  # the most replicas at a time for each core of a node; 0 for no limit
     platforms: tuple[str, ...] = ()  # platforms of its image, where they are known
     ports: frozenset[int] = NO_PORTS  # ports of the node that it uses exclusively
     packages: tuple[Interpreter, ...] = ()  # interpreters that its Python packages are for
@@ -112,8 +112,8 @@ class Demand(NamedTuple):
 
     def most(self, facts: NodeFacts) -> int | None:
         """Return the most concurrent replicas on a node; ``None`` when only its room limits them."""
-        share = TASKS_A_CORE / 4 if facts.strain else TASKS_A_CORE
-        return max(1, int(share * (facts.capacity.cpu or 1))) if self.paced else None
+        share = self.per_core / 4 if facts.strain else self.per_core
+        return max(1, int(share * (facts.capacity.cpu or 1))) if share else None
 
 
 class NodeFacts(NamedTuple):
@@ -203,7 +203,7 @@ def demand_of(spec: WorkloadSpec) -> Demand:
             parse_constraint(text, of_container=spec.kind.needs_engine) for text in spec.constraints
         ),
         resources=spec.resources,
-        paced=spec.mode is Mode.BATCH,
+        per_core=1 if spec.one_per_core else TASKS_A_CORE if spec.mode is Mode.BATCH else 0,
         platforms=() if spec.pushed is None else spec.pushed.platforms,
         ports=own_ports(spec),
         packages=tuple(package.interpreter for package in spec.packages if not package.build),

@@ -279,4 +279,4 @@ def _new_scope(demand: Demand, pool: NodePool) -> EligibleNodes:
 def _lasting(demand: Demand) -> Demand:
     """Return the part of a demand that a node refuses whatever else it runs."""
     resources = Resources(gpus=1) if demand.resources.gpus else Resources()
-    return demand._replace(resources=resources, paced=False, ports=NO_PORTS, stays=False)
+    return demand._replace(resources=resources, per_core=0, ports=NO_PORTS, stays=False)

@@ -34,7 +34,7 @@ from swarmlet.manifests.short_forms import RESTARTS, folder_of, published, volum
 from swarmlet.manifests.validation import refusals, workload_spec
 from swarmlet.manifests.values import parts_of
 from swarmlet.model.spec import Folder, Port, Volume
-from swarmlet.model.workload_requests import MOST_WORKLOADS, SubmitRequest
+from swarmlet.model.workload_requests import MOST_WORKLOADS, NOT_IN_FILES, SubmitRequest
 from swarmlet.tokens.durations import length_of_time
 
 _ID: Final = "0" * 16
@@ -265,7 +265,7 @@ def _struct(kind: type[msgspec.Struct], value: Value, faults: list[Fault]) -> di
     known = {field.encode_name: field.type for field in msgspec.structs.fields(kind)}
     also_known: tuple[str, ...] = ()
     if kind is body.limited(SubmitRequest):
-        del known["name"], known["packages"]
+        known = {name: hint for name, hint in known.items() if name not in NOT_IN_FILES}
         also_known = BROUGHT
     decoded: dict[str, Any] = {}
     if not isinstance(value.content, dict):

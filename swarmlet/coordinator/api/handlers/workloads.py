@@ -11,6 +11,7 @@ from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.control.logs import replica_text, workload_lines
 from swarmlet.coordinator.control.workloads import (
     interpreters,
+    leased,
     one_offs,
     scaling,
     status,
@@ -65,6 +66,16 @@ async def port(call: Call[None]) -> Upgrade:
     """``GET /v1/workloads/{ref}/port``."""
     replica, number = call.query.replica(call.context, call.ref), call.query.number("port", 1, 65535)
     return await streams.port(call.context, call.ref, number, replica)
+
+
+async def worker(call: Call[None]) -> Upgrade:
+    """``GET /v1/workloads/{ref}/worker``."""
+    return await leased.worker(call.context, call.ref, call.query.replica(call.context, call.ref))
+
+
+async def renew(call: Call[Nothing]) -> WorkloadView:
+    """``POST /v1/workloads/{ref}/renew``."""
+    return await leased.renew(call.context, call.ref)
 
 
 async def all_usage(call: Call[None]) -> UsageList:

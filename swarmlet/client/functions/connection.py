@@ -1,0 +1,140 @@
+"""The client's connection to one worker, through the coordinator."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import re
+import selectors
+import socket
+import threading
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from swarmlet.client.functions.outcomes import death_of
+from swarmlet.client.functions.pickling import Function
+from swarmlet.client.functions.worker import wire
+from swarmlet.client.functions.worker.wire import Kind
+from swarmlet.client.transport import Joined
+
+#: Seconds without a sign of life after which a worker is lost.
+_SILENCE_S: Final = 30.0
+#: Bytes of a line after which it is shown without its end.
+_LONGEST_LINE: Final = 64 * 1024
+_PIECE: Final = 64 * 1024
+#: Frames that are read between two calls; a thread on the node may print without end.
+_MOST_PENDING: Final = 100
+
+
+class DiedError(ConnectionError):
+    """The process that called the function has ended; its worker goes on."""
+
+
+class _Socket(io.RawIOBase):
+    """A socket after bytes that were read from it already. A timeout holds for each piece."""
+
+    def __init__(self, connection: socket.socket, earlier: bytes) -> None:
+        self._connection = connection
+        self._earlier = io.BytesIO(earlier)
+
+    def readable(self) -> bool:
+        return True
+
+    def writable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: memoryview) -> int:  # type: ignore[override]
+        return self._earlier.readinto(buffer) or self._connection.recv_into(buffer)
+
+    def write(self, data: memoryview) -> int:  # type: ignore[override]
+        return self._connection.send(data[:_PIECE])
+
+
+class Connection:
+    """Sends calls to a worker, and shows what they print. All methods raise ``OSError`` when it is lost."""
+
+    def __init__(self, joined: Joined, node: str, show: Callable[[str, bool], None]) -> None:
+        """Take a connection to a worker on ``node``; ``show`` gets lines, and whether they are errors."""
+        self._socket = joined[0]
+        self._socket.settimeout(_SILENCE_S)
+        raw = _Socket(*joined)
+        self._stream = io.BufferedRWPair(raw, raw, _PIECE)  # type: ignore[type-var]
+        self._node = node
+        self._show = show
+        self._function: Function | None = None
+        self._begun: dict[int, bytes] = {Kind.OUT: b"", Kind.ERR: b""}
+        self._closing = threading.Lock()
+
+    def authenticate(self, key: str) -> None:
+        """Check that the worker has the key, and wait until it takes frames."""
+        wire.authenticate(self._stream, key, is_client=True)
+        wire.receive(self._stream)
+
+    def initialize(self, initializer: Function) -> tuple[int, memoryview]:
+        """Call the initializer, and return the frame of its outcome."""
+        wire.send(self._stream, Kind.INITIALIZE, [initializer.pickled])
+        return self._results(1)[0]
+
+    def call(
+        self, function: Function, arguments: Sequence[wire.Bytes], *, is_json: bool
+    ) -> list[tuple[int, memoryview]]:
+        """Make calls, and return the frames of their outcomes: those of the first ones, and at least one."""
+        if function != self._function:
+            wire.send(self._stream, Kind.JSON_FUNCTION if is_json else Kind.FUNCTION, [function.pickled])
+            self._function = function
+        wire.send(
+            self._stream, Kind.CALLS, [part for one in arguments for part in wire.frame(Kind.VALUE, one)]
+        )
+        return self._results(len(arguments))
+
+    def read_pending(self) -> None:
+        """Read the frames that an idle worker has sent, and so learn whether it is still there."""
+        with selectors.DefaultSelector() as selector:
+            selector.register(self._socket, selectors.EVENT_READ)
+            for _ in range(_MOST_PENDING):
+                if not selector.select(0):
+                    return
+                self._read_frame()
+
+    def interrupt(self) -> None:
+        """Make the thread that uses this connection fail; the worker ends its function."""
+        with self._closing, contextlib.suppress(OSError):
+            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)  # that of TLS would go on in plain text
+
+    def close(self) -> None:
+        """Close the connection, and drop what is not sent."""
+        self.interrupt()
+        with self._closing, self._socket, contextlib.suppress(OSError, ValueError):
+            self._stream.close()
+
+    def _results(self, most: int) -> list[tuple[int, memoryview]]:
+        try:
+            while (body := self._read_frame()) is None:
+                pass
+        finally:
+            for stream in [one for one, begun in self._begun.items() if begun]:
+                self._print(stream, b"\n")
+        results = [result for result, _ in zip(wire.split(body), range(most + 1), strict=False)]
+        if not 0 < len(results) <= most:
+            raise ConnectionError("it sent results of other calls")
+        return results
+
+    def _read_frame(self) -> bytes | None:
+        """Read a frame, and return its body if it has results."""
+        kind, body = wire.receive(self._stream)
+        if kind == Kind.DIED:
+            raise DiedError(death_of(int(body) if re.fullmatch(rb"-?\d{1,3}", body) else 1))
+        if kind in self._begun:
+            self._print(kind, body)
+        return body if kind == Kind.RESULTS else None
+
+    def _print(self, kind: int, data: bytes) -> None:
+        *lines, begun = (self._begun[kind] + data).split(b"\n")
+        if len(begun) > _LONGEST_LINE:
+            lines, begun = [*lines, begun], b""
+        self._begun[kind] = begun
+        if lines:
+            self._show(
+                "".join(f"[{self._node}] {line.decode(errors='replace')}\n" for line in lines),
+                kind == Kind.ERR,
+            )

@@ -1,0 +1,78 @@
+"""The options of ``map``, ``executor`` and ``each``."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from swarmlet.client.arguments import AnyPath
+from swarmlet.client.functions.pickling import Function, function_of
+from swarmlet.config.parse import near_miss
+from swarmlet.errors import usage_error
+
+#: The fields of a deploy file that workers take.
+FIELDS: Final = (
+    "constraints", "devices", "env", "files", "isolation", "node_type", "priority", "resources", "secret_env",
+    "secret_files", "secrets",
+)  # fmt: skip
+#: The most workers of one call; each takes a thread and a connection here.
+MOST_WORKERS: Final = 512
+
+
+class WorkerOptions(NamedTuple):
+    """What workers are started with; calls with equal options share workers.
+
+    Attributes:
+        workers: Their number; ``None`` for one on each core.
+        initializer: What each calls first.
+        requirements: Their packages; ``None`` for those of the program.
+        is_json: Whether nothing that they send is unpickled.
+        fields: Fields of a deploy file.
+    """
+
+    workers: int | None
+    initializer: Function | None
+    requirements: tuple[str, ...] | None
+    is_json: bool
+    fields: Mapping[str, Any]
+
+
+def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
+    method: str,
+    workers: int | None,
+    initializer: Callable[[], object] | None,
+    requirements: AnyPath | Sequence[AnyPath] | None,
+    results: str,
+    fields: Mapping[str, Any],
+) -> WorkerOptions:
+    """Return the options for the arguments of a method.
+
+    Raises:
+        SwarmletError: ``SWL-400`` for a field that workers do not take, ``SWL-595`` for the initializer.
+    """
+    for name in sorted(fields.keys() - {*FIELDS}):
+        own = (
+            "initializer",
+            "ordered",
+            "progress",
+            "requirements",
+            "results",
+            "retries",
+            "timeout",
+            "workers",
+        )
+        meant = "" if name in own else near_miss(name, (*FIELDS, *own))
+        raise usage_error(
+            f"Swarm.{method} has no argument {name}", meant or f"help(Swarm.{method}) lists them"
+        )
+    if workers is not None and workers > MOST_WORKERS:
+        raise usage_error(f"{workers} workers are too many", f"ask for at most {MOST_WORKERS}")
+    listed = [requirements] if isinstance(requirements, str | os.PathLike) else requirements
+    return WorkerOptions(
+        workers,
+        None if initializer is None else function_of(initializer, "the initializer"),
+        None if listed is None else tuple(os.fspath(one) for one in listed),
+        results == "json",
+        fields,
+    )

@@ -1,0 +1,319 @@
+"""The workers of one workload: a thread for each replica passes calls to it, as the dispatcher decides."""
+
+from __future__ import annotations
+
+import atexit
+import contextlib
+import os
+import threading
+import time
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from swarmlet.client.api import Api
+from swarmlet.client.functions import outcomes, start_faults
+from swarmlet.client.functions.connection import Connection, DiedError
+from swarmlet.client.functions.dispatch import Call, Dispatcher, Job, Worker
+from swarmlet.client.functions.environment import Environment, Prepared
+from swarmlet.client.functions.lease import LeasedWorkload
+from swarmlet.client.functions.options import MOST_WORKERS, WorkerOptions
+from swarmlet.client.functions.outcomes import Outcome
+from swarmlet.client.functions.terminal import TERMINAL
+from swarmlet.client.functions.worker import wire
+from swarmlet.client.log_reporter import logger
+from swarmlet.errors import SwarmletError
+from swarmlet.model.requests import ScaleRequest
+from swarmlet.model.spec import Mode
+from swarmlet.model.views import AssignmentView, WaitsFor
+
+#: Seconds that idle workers stay for another call.
+IDLE_S: Final = 30.0
+#: Seconds between two looks of an idle worker for overdue calls.
+_LOOK_S: Final = 0.25
+#: Seconds after which a function whose result nobody needs is ended.
+_USELESS_S: Final = 1.0
+#: Seconds without a worker after which the reason is logged, and after which running replicas count as deaf.
+_WARN_S, _DEAF_S = 10.0, 120.0
+#: Seconds for a node to report why a worker has gone.
+_REASON_S: Final = 3.0
+#: An initializer that has lost a worker this often ends the pool.
+_INITIALIZER_TRIES: Final = 3
+
+
+class Pool:
+    """Workers that run while this program does. They stop when they are idle, unless somebody keeps them.
+
+    Attributes:
+        options: What they were started with.
+        environment: What they have.
+        files: The files in their directories.
+        keepers: The executors that keep them.
+        failure: Why the pool has closed, if not by being idle or by request.
+    """
+
+    def __init__(
+        self, api: Api, prepared: Prepared, options: WorkerOptions, environment: Environment, calls: int
+    ) -> None:
+        """Start as many workers as ``options`` ask for, else as many as fit, but no more than ``calls``."""
+        self.options = options
+        self.environment = environment
+        self.files = prepared.request.files
+        self.keepers = set[object]()
+        self.failure: Exception | None = None
+        self.is_closed = False
+        #: Called while no node has room for a worker.
+        self.on_full: Callable[[], None] = lambda: None
+        self._api = api
+        self._request = prepared.request
+        self._is_daemon = prepared.request.mode is Mode.DAEMON
+        self._room = options.workers or min(MOST_WORKERS, max(1, sum(group.room for group in prepared.nodes)))
+        self._count = 1 if self._is_daemon else max(1, min(self._room, calls))
+        self._changed = threading.Condition()
+        self._dispatcher = Dispatcher()
+        self._served: set[str] = set()
+        self._connections: dict[Worker, Connection] = {}
+        self._restarts: dict[str, int] = {}
+        self._refusal = ""
+        self._is_warned = False
+        self._began = self._used = self._connected = self._reachable = time.monotonic()
+        self._submit()
+        atexit.register(self.close)
+
+    @property
+    def name(self) -> str:
+        """The name of the workload."""
+        return self._workload.view.name
+
+    def status(self) -> str:
+        """Return the number of workers, or what they wait for."""
+        count = len(self._connections)
+        return f"{count} worker{'s' * (count > 1)}" if count else start_faults.status(self._workload.view)
+
+    def add(self, calls: Sequence[Call]) -> bool:
+        """Queue calls, and start more workers if they have use; return false if the pool has closed."""
+        with self._changed:
+            if self.is_closed:
+                return False
+            for call in calls:
+                self._dispatcher.add(call)
+            self._used = time.monotonic()
+            self._changed.notify(len(self._connections) if self._is_daemon else len(calls))
+            if not self._connections or self._wanted() > self._count:
+                self._workload.look_soon()
+        return True
+
+    def cancel(self, calls: Iterable[Call]) -> int:
+        """Drop calls, and return how many were open; functions that run long for them are ended."""
+        with self._changed:
+            count = sum(map(self._dispatcher.settle, calls))
+        if count:
+            self._workload.look_soon()
+        return count
+
+    def pause(self, job: Job, *, is_paused: bool) -> None:
+        """Hold back the new calls of a job, or let them go on."""
+        with self._changed:
+            job.is_paused = is_paused
+            self._changed.notify_all()
+
+    def close_if_idle(self, for_s: float = 0.0) -> None:
+        """Stop the workers if they have had no calls for some seconds, and nobody keeps them."""
+        with self._changed:
+            if self._dispatcher.open or self.keepers or time.monotonic() - self._used < for_s:
+                return
+            self.is_closed = True
+        self.close()
+
+    def close(self, failure: Exception | None = None) -> None:
+        """Stop the workers; open calls end with ``failure``."""
+        if not self._workload.is_own:
+            return
+        with self._changed:
+            self.failure = self.failure if self.is_closed else failure
+            self.is_closed = True
+            calls = [call for call in self._dispatcher.calls() if self._dispatcher.settle(call)]
+            connections = [*self._connections.values()]
+            self._changed.notify_all()
+        atexit.unregister(self.close)
+        for connection in connections:
+            connection.interrupt()
+        self._workload.stop()
+        closed = failure or start_faults.no_worker("the Swarm was closed", "take the results before that")
+        for call in calls:
+            call.finish(Outcome(failure=closed))
+
+    # ---- the workload; the thread of its lease runs this
+
+    def _submit(self) -> None:
+        name = f"{'each' if self._is_daemon else 'map'}-{os.urandom(4).hex()}"
+        request = replace(self._request, name=name, replicas=self._count)
+        self._workload = LeasedWorkload(self._api, request, self._guarded(self._watch))
+        self._workload.start()
+
+    def _guarded(self, work: Callable[[], None]) -> Callable[[], None]:
+        """Return a function whose failure ends all calls: their callers would wait for ever."""
+
+        def run() -> None:
+            try:
+                work()
+            except Exception as failure:  # noqa: BLE001 - the callers raise it
+                self.close(failure)
+
+        return run
+
+    def _wanted(self) -> int:
+        return 1 if self._is_daemon else min(self._room, self._dispatcher.open)
+
+    def _watch(self) -> None:
+        workload, now = self._workload, time.monotonic()
+        if self.is_closed:
+            workload.stop()
+        elif workload.is_over and workload.has_lapsed and not self._is_daemon:
+            workload.stop()
+            self._submit()
+        elif workload.is_over:
+            self.close(workload.failure or start_faults.of_ended(workload.view))
+        else:
+            self._connect_new(now)
+            self._end_hopeless(now)
+            if (wanted := self._wanted()) > self._count:
+                with contextlib.suppress(SwarmletError):  # the next look tries again
+                    self._api.workloads.scale(workload.view.workload_id, ScaleRequest(replicas=wanted))
+                    self._count = wanted
+            self.close_if_idle(IDLE_S)
+
+    def _connect_new(self, now: float) -> None:
+        """Serve the replicas that have begun to run, and end functions whose results nobody needs."""
+        reachable = start_faults.reachable(self._workload.view)
+        with self._changed:
+            new = [replica for replica in reachable if replica.assignment_id not in self._served]
+            self._served.update(replica.assignment_id for replica in new)
+            for worker in self._dispatcher.useless():
+                if now - worker.since > _USELESS_S:
+                    self._connections[worker].interrupt()
+            self._used = now if self._dispatcher.open else self._used
+            self._connected = now if self._connections or not self._dispatcher.open else self._connected
+            self._reachable = now if self._connections or not reachable else self._reachable
+        for replica in new:
+            serve = self._guarded(partial(self._serve, replica))
+            threading.Thread(target=serve, name=f"{self.name}/{replica.replica}", daemon=True).start()
+
+    def _end_hopeless(self, now: float) -> None:
+        """End the calls that will get no worker, and say why others have none yet."""
+        view = self._workload.view
+        if now - self._reachable > _DEAF_S:
+            raise start_faults.no_worker(f"none answers: {self._refusal}", f"stratoswarm logs {view.name}")
+        if self._is_daemon:
+            with self._changed:
+                waiting = (call for call in self._dispatcher.calls() if not call.holders)
+                faults = (
+                    (one, start_faults.of_node(view, one.job.node, now - self._began)) for one in waiting
+                )
+                ended = [(call, fault) for call, fault in faults if fault and self._dispatcher.settle(call)]
+            for call, fault in ended:
+                call.finish(Outcome(failure=fault))
+        elif not self._connections and (hopeless := start_faults.of_workload(view, self._restarts)):
+            raise hopeless
+        if view.waits_for is WaitsFor.ROOM and not self._connections:
+            self.on_full()
+        if now - self._connected > _WARN_S and view.reason and not self._is_warned:
+            self._is_warned = True
+            TERMINAL.progress("")
+            logger.warning("%s is %s", view.name, start_faults.status(view))
+
+    # ---- one replica; each has a thread
+
+    def _serve(self, replica: AssignmentView) -> None:
+        """Connect to a replica again and again while it runs."""
+        began, deaths = time.monotonic(), 0
+        try:
+            while current := self._current(replica):
+                try:
+                    joined = self._api.workloads.worker(
+                        self._workload.view.workload_id, replica=str(replica.replica)
+                    )
+                    with contextlib.closing(Connection(joined, replica.node, TERMINAL.show)) as connection:
+                        connection.authenticate(self._request.env[wire.KEY_VARIABLE])
+                        self._restarts[replica.assignment_id] = current.restarts
+                        deaths = self._use(connection, current, deaths)
+                    began = time.monotonic()
+                except (OSError, SwarmletError) as refusal:  # its port opens a moment after its start
+                    self._refusal = getattr(refusal, "what", str(refusal))
+                    time.sleep(min(1.0, max(0.005, (time.monotonic() - began) / 10)))
+        finally:
+            with self._changed:
+                self._served.discard(replica.assignment_id)
+
+    def _current(self, replica: AssignmentView) -> AssignmentView | None:
+        running = () if self.is_closed else start_faults.reachable(self._workload.view)
+        return next((one for one in running if one.assignment_id == replica.assignment_id), None)
+
+    def _use(self, connection: Connection, replica: AssignmentView, deaths: int) -> int:
+        """Work over a connection until it ends; return how often in a row the initializer has lost it."""
+        worker, is_initialized = Worker(replica.node), False
+        with self._changed:
+            self._connections[worker] = connection
+        try:
+            self._initialize(connection, replica.node)
+            is_initialized = True
+            while chunk := self._next_chunk(worker, connection):
+                self._call(connection, worker, chunk)
+        except OSError as loss:
+            with self._changed:
+                failed = self._dispatcher.lose(worker)
+                del self._connections[worker]
+                self._changed.notify_all()
+            self._workload.look_soon()
+            is_hopeless = not is_initialized and deaths + 1 >= _INITIALIZER_TRIES
+            why = self._why(loss, replica) if failed or is_hopeless else ""
+            for call in failed:
+                call.finish(Outcome(failure=outcomes.lost(call.subject, call.losses, replica.node, why)))
+            if is_hopeless:
+                self.close(outcomes.lost("the initializer", deaths + 1, replica.node, why))
+        return 0 if is_initialized else deaths + 1
+
+    def _initialize(self, connection: Connection, node: str) -> None:
+        if self.options.initializer is not None:
+            kind, body = connection.initialize(self.options.initializer)
+            if kind != wire.Kind.VALUE:
+                subject = f"the initializer {self.options.initializer.name}"
+                self.close(outcomes.decode(kind, body, subject, node, is_json=self.options.is_json).failure)
+
+    def _next_chunk(self, worker: Worker, connection: Connection) -> list[Call]:
+        """Wait for calls; none when the pool closes. A worker that is lost while idle costs no call a try."""
+        while True:
+            with self._changed:
+                if self.is_closed:
+                    return []
+                if chunk := self._dispatcher.take(worker, time.monotonic()):
+                    return chunk
+                self._changed.wait(_LOOK_S if self._dispatcher.open else wire.PING_S)
+            connection.read_pending()
+
+    def _call(self, connection: Connection, worker: Worker, chunk: list[Call]) -> None:
+        # A call that has been cancelled meanwhile has lost its arguments, and fails unseen.
+        arguments, is_json = [call.arguments for call in chunk], self.options.is_json
+        results = connection.call(chunk[0].job.function, arguments, is_json=is_json)
+        with self._changed:
+            calls = self._dispatcher.answer(worker, len(results), time.monotonic())
+            self._used = time.monotonic()
+            self._changed.notify(len(chunk) - len(results))
+        for call, (kind, body) in zip(calls, results, strict=True):
+            if call is not None:
+                call.finish(outcomes.decode(kind, body, call.subject, worker.node, is_json=is_json))
+
+    def _why(self, loss: OSError, replica: AssignmentView) -> str:
+        """Return why a worker is lost: in its own words, else in those of its node."""
+        until = time.monotonic() + _REASON_S
+        while not isinstance(loss, DiedError) and not self.is_closed and time.monotonic() < until:
+            assignments = self._workload.view.assignments
+            now = next((one for one in assignments if one.assignment_id == replica.assignment_id), replica)
+            if now.node_state is not None and now.node_state is not replica.node_state:
+                return f"the node is {now.node_state.in_words}"
+            if now.reason and (now.state, now.restarts) != (replica.state, replica.restarts):
+                return now.reason
+            time.sleep(_LOOK_S / 2)
+        return "it has not answered for long" if isinstance(loss, TimeoutError) else str(loss)

@@ -1,0 +1,167 @@
+"""Finds workers for calls: running ones that have all that the calls need, or new ones."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, NamedTuple
+from weakref import WeakKeyDictionary
+
+from swarmlet.client.api import Api
+from swarmlet.client.functions.dispatch import Call, Job
+from swarmlet.client.functions.environment import Environment, environment_of
+from swarmlet.client.functions.options import WorkerOptions
+from swarmlet.client.functions.pickling import Function
+from swarmlet.client.functions.pool import Pool
+from swarmlet.client.functions.terminal import TERMINAL
+from swarmlet.client.functions.worker.wire import Bytes
+from swarmlet.client.functions.worker_request import worker_request
+from swarmlet.client.reporter import Reporter
+from swarmlet.model.spec import Mode
+
+
+class Pools:
+    """The pools of one ``Swarm``."""
+
+    def __init__(self, api: Api, reporter: Reporter) -> None:
+        self.api = api
+        self.reporter = reporter
+        self._pools: list[Pool] = []
+        self._lock = threading.Lock()
+
+    def get(self, options: WorkerOptions, environment: Environment, calls: int, reporter: Reporter) -> Pool:
+        """Return a pool with these options and at least this environment, for a number of calls."""
+        # What the fields name is uploaded anew, as the files may have changed.
+        prepared = (
+            worker_request(self.api, options, environment, Mode.SERVICE, reporter)
+            if options.fields.get("files")
+            else None
+        )
+        files = prepared.request.files if prepared else None
+        with self._lock:
+            self._pools = [pool for pool in self._pools if not pool.is_closed]
+            for pool in self._pools:
+                if (
+                    pool.options == options
+                    and pool.environment.covers(environment)
+                    and files in {None, pool.files}
+                ):
+                    return pool
+            prepared = prepared or worker_request(self.api, options, environment, Mode.SERVICE, reporter)
+            pool = Pool(self.api, prepared, options, environment, calls)
+            pool.on_full = self.close_idle
+            self._pools = [*self._pools, pool]
+            return pool
+
+    def close_idle(self) -> None:
+        """Stop the workers that only wait for another call, to make room for others."""
+        for pool in self._pools:
+            pool.close_if_idle()
+
+    def close(self) -> None:
+        """Stop all workers."""
+        for pool in self._pools:
+            pool.close()
+
+
+class Task(NamedTuple):
+    """A call before it has a job; its fields are those of a :class:`Call`."""
+
+    subject: str
+    arguments: Bytes
+    finish: Callable[[Any], None]
+    begin: Callable[[], bool] = lambda: True
+
+
+class _Shown:
+    """Passes progress to a reporter, and to the line of progress."""
+
+    def __init__(self, reporter: Reporter) -> None:
+        self._reporter = reporter
+
+    def say(self, text: str) -> None:
+        TERMINAL.progress("")
+        self._reporter.say(text)
+        TERMINAL.progress(text)
+
+    def warn(self, text: str) -> None:
+        TERMINAL.progress("")
+        self._reporter.warn(text)
+
+
+class Submitter:
+    """Queues the calls of one ``map`` or executor, and changes workers when calls need further modules.
+
+    Attributes:
+        pool: The pool of the last calls.
+    """
+
+    def __init__(
+        self, pools: Pools, options: WorkerOptions, retries: int, *, shows: bool = False, keeps: bool = False
+    ) -> None:
+        """With ``shows`` the line of progress tells of the start; with ``keeps`` idle workers stay."""
+        self._pools = pools
+        self._options = options
+        self._retries = retries
+        self._reporter = _Shown(pools.reporter) if shows else pools.reporter
+        self._shows = shows
+        self._keeps = keeps
+        self._modules = options.initializer.modules if options.initializer else frozenset[str]()
+        self._job: Job | None = None
+        self._pausing = threading.RLock()
+        self._pool_of: WeakKeyDictionary[Job, Pool] = WeakKeyDictionary()
+        self.pool: Pool | None = None
+
+    def submit(
+        self, function: Function, tasks: Sequence[Task], modules: Iterable[str], expected: int
+    ) -> list[Call]:
+        """Queue calls whose arguments need ``modules``; ``expected`` is the number of calls in all.
+
+        Raises:
+            SwarmletError: Workers cannot be started, or have failed.
+        """
+        while True:
+            pool = self.workers_for({*function.modules, *modules}, expected)
+            if self._job is None or self._job.function != function or self._pool_of[self._job] is not pool:
+                with self._pausing:
+                    self.pause(is_paused=False)
+                    self._job = Job(function, self._retries)
+                    self._pool_of[self._job] = pool
+            calls = [Call(self._job, *task) for task in tasks]
+            if pool.add(calls):
+                return calls
+
+    def workers_for(self, modules: set[str], expected: int) -> Pool:
+        """Return workers that have these modules and all earlier ones; else as :meth:`submit`."""
+        if self.pool is not None and self.pool.failure is not None:
+            raise self.pool.failure
+        if self.pool is not None and not self.pool.is_closed and modules <= self._modules:
+            return self.pool
+        try:
+            environment = environment_of(self._modules | modules, self._options.requirements, self._reporter)
+            pool = self._pools.get(self._options, environment, expected, self._reporter)
+        finally:
+            if self._shows:
+                TERMINAL.progress("")
+        self._modules |= modules
+        if pool is not self.pool:
+            self.release()
+            self.pool = pool
+            pool.keepers.update([self] if self._keeps else [])
+        return pool
+
+    def pause(self, *, is_paused: bool) -> None:
+        """Hold back new calls of the last job, or let them go on; its results may follow those of others."""
+        with self._pausing:
+            if self._job is not None and self._job.is_paused != is_paused:
+                self._pool_of[self._job].pause(self._job, is_paused=is_paused)
+
+    def cancel(self, calls: Sequence[Call]) -> int:
+        """Drop calls, and return how many were open."""
+        jobs = {call.job for call in calls}
+        return sum(self._pool_of[job].cancel(call for call in calls if call.job is job) for job in jobs)
+
+    def release(self) -> None:
+        """Let the workers stop when they are idle."""
+        if self.pool is not None:
+            self.pool.keepers.discard(self)

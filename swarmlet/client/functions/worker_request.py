@@ -1,0 +1,49 @@
+"""Makes the request for a workload whose replicas are workers."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Final
+
+import cloudpickle
+from msgspec.structs import replace
+
+from swarmlet.client.api import Api
+from swarmlet.client.functions import own_files, worker
+from swarmlet.client.functions.environment import Environment, Prepared, prepare, python_request
+from swarmlet.client.functions.options import WorkerOptions
+from swarmlet.client.functions.worker.wire import KEY_VARIABLE
+from swarmlet.client.reporter import Reporter
+from swarmlet.model.spec import Mode
+
+_PROGRAM: Final = "_swarmlet_worker"
+#: Libraries would each start a thread for every core, in every worker.
+_THREADS: Final = ("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS")
+
+
+def worker_request(
+    api: Api, options: WorkerOptions, environment: Environment, mode: Mode, reporter: Reporter
+) -> Prepared:
+    """Return the request for workers with a new key, after all that they need is uploaded.
+
+    Raises:
+        SwarmletError: As :func:`~swarmlet.client.functions.environment.prepare`, or a field is wrong.
+    """
+    request = python_request(api, ("-m", _PROGRAM), options.fields, reporter)
+    (program,) = own_files.packed([Path(worker.__file__).parent], reporter.warn)
+    program = program._replace(request=replace(program.request, path=_PROGRAM))
+    pickler = own_files.packed([Path(cloudpickle.__file__).parent], reporter.warn)
+    cpu, is_daemon = request.resources.cpu, mode is Mode.DAEMON
+    threads = (
+        {} if is_daemon or request.resources.gpus else dict.fromkeys(_THREADS, str(max(1, int(cpu or 1))))
+    )
+    request = replace(
+        request,
+        mode=mode,
+        env=threads | request.env | {KEY_VARIABLE: os.urandom(32).hex()},
+        one_per_core=options.workers is None and not is_daemon,
+        stop_grace_s=2.0,
+    )
+    files = {file.request.path: file for file in (*environment.files, program, *pickler)}
+    return prepare(api, request, environment._replace(files=tuple(files.values())), reporter)
