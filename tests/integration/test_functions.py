@@ -201,7 +201,7 @@ def test_the_inputs_of_a_lost_node_run_again_and_each_result_comes_once(world: W
     assert seen == list(range(200))
     answers = swarm.each(lambda: 1)
     assert (answers["pi"], answers["laptop"].code) == (1, Code.NO_WORKER)
-    world.stratoswarm_ok("nodes", "rm", "laptop", "--yes")
+    world.stratoswarm_ok("nodes", "rm", "laptop")
 
 
 def test_a_timeout_raises_and_workers_that_somebody_stops_end_the_map(world: World, swarm: Swarm) -> None:

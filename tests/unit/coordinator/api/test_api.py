@@ -233,6 +233,8 @@ NEEDED = {
     ("GET", "/v1/workloads/{ref}/lines"): Role.VIEWER,
     ("GET", "/v1/nodes/{ref}/lines"): Role.VIEWER,
     ("GET", "/v1/workloads/{ref}/port"): Role.OPERATOR,
+    ("GET", "/v1/workloads/{ref}/worker"): Role.OPERATOR,
+    ("POST", "/v1/workloads/{ref}/renew"): Role.OPERATOR,
     ("POST", "/v1/interpreters"): Role.OPERATOR,
     ("GET", "/v1/coordinators"): Role.VIEWER,
     ("GET", "/v1/agents/update"): Role.VIEWER,

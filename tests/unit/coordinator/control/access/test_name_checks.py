@@ -29,7 +29,7 @@ PLAIN = {
     "WorkloadSpec": """kind command env replicas resources restart on_partition node_type stop_grace_s mode
         priority parallel retries deadline_s port user scratch stop_signal files health update ports pushed
         packages logs secrets volumes schedule isolation container folders backup pull pulled before
-        one_off""",
+        one_off lease_s one_per_core""",
     "Resources": "cpu memory_mb gpus",
     "File": "path size executable unpack most_bytes most_files access listing",
     "Listing": "size",

@@ -41,6 +41,8 @@ OPEN = {
     ("GET", "/v1/workloads/{ref}/logs"),
     ("GET", "/v1/workloads/{ref}/lines"),
     ("GET", "/v1/workloads/{ref}/port"),
+    ("GET", "/v1/workloads/{ref}/worker"),
+    ("POST", "/v1/workloads/{ref}/renew"),
     ("GET", "/v1/workloads/{ref}/usage"),
     ("POST", "/v1/workloads/{ref}/exec"),
     ("POST", "/v1/workloads/{ref}/files"),

@@ -1,0 +1,83 @@
+"""Which packages and own modules go to the nodes."""
+
+from __future__ import annotations
+
+import subprocess
+import tarfile
+from importlib import metadata
+from io import BytesIO
+from pathlib import Path
+
+import pytest
+
+from swarmlet.client.functions import imports, installed, own_files, requirement_sources
+from swarmlet.client.functions.pickling import function_of
+
+
+def write(folder: Path, files: dict[str, str]) -> None:
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+
+
+def test_a_function_needs_what_it_refers_to_and_what_it_imports() -> None:
+    def work() -> object:
+        def inner() -> object:
+            from yaml import nodes  # noqa: PLC0415
+
+            return nodes
+
+        return inner, pytest.approx
+
+    needed = imports.resolve(function_of(work).modules)
+    assert (needed.installed, needed.own) == ({"yaml", "pytest", "cloudpickle"}, set())
+
+
+def test_imports_are_followed_through_own_modules_alone(tmp_path: Path) -> None:
+    write(tmp_path, {
+        "train.py": "import json, nowhere\nfrom shop.prices import tea",
+        "shop/__init__.py": "",
+        "shop/prices.py": "from . import tax\ndef tea():\n    import beside",
+        "shop/tax.py": "from .deep.er import x",
+        "shop/deep/er.py": "import yaml",
+        "shop/test_prices.py": "import pytest",
+        "beside.py": "syntax error(",
+        "unused.py": "",
+    })  # fmt: skip
+    needed = imports.resolve(imports.in_source(tmp_path / "train.py"), tmp_path)
+    assert needed == ({"yaml"}, {tmp_path / "shop", tmp_path / "beside.py"})
+
+
+def test_a_package_travels_without_hidden_compiled_and_ignored_files(tmp_path: Path) -> None:
+    names = ("__init__.py", "_version.py", "data/a.txt", "data/b.csv", ".env", "fast.so", "__pycache__/a.pyc")
+    write(tmp_path, {".gitignore": "*.csv\n_version.py\n"} | {f"shop/{name}": "" for name in names})
+    subprocess.run(["git", "init", "-q"], cwd=tmp_path, check=True)
+    warnings: list[str] = []
+    (package,) = own_files.packed([tmp_path / "shop"], warnings.append)
+    with tarfile.open(fileobj=BytesIO(b"".join(package.read()))) as archive:
+        assert archive.getnames() == ["__init__.py", "_version.py", "data", "data/a.txt"]
+    assert "fast.so is compiled" in warnings[0]
+
+
+def test_installed_versions_are_pinned_with_what_they_need_on_linux() -> None:
+    def pin(name: str) -> str:
+        return f"{name}=={metadata.version(name)}"
+
+    pins = installed.pinned(["PyTest>=1"])
+    assert {pin("pytest"), pin("pluggy")} <= {*pins}
+    assert not any(line.startswith(("colorama", "hypothesis")) for line in pins)
+    assert installed.pinned(["pytest", "pluggy==0.1", "more.txt"]) == [
+        pin("pytest"),
+        "pluggy==0.1",
+        "more.txt",
+    ]
+
+
+def test_the_argument_comes_before_the_block_and_that_before_what_is_installed(tmp_path: Path) -> None:
+    script = tmp_path / "main.py"
+    script.write_text('# /// script\n# dependencies = ["swarmlet[client]", "apples==1"]\n# ///\n')
+    assert requirement_sources.chosen(["pears"], script, ["yaml"], print).requirements == ("pears",)
+    assert requirement_sources.chosen(None, script, ["yaml"], print).requirements == ("apples==1",)
+    script.write_text("")
+    source = requirement_sources.chosen(None, script, ["yaml"], print)
+    assert source == ((f"pyyaml=={metadata.version('pyyaml')}",), "this environment")
