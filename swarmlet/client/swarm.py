@@ -113,7 +113,7 @@ class Swarm:
 
         Args:
             command: A program with its arguments, or the arguments of ``python``. A text is split into words.
-            python: A script of this machine, which runs with the node's Python.
+            python: A script of this machine, which comes with the modules and packages that it imports.
             name: The name of the workload; by default the cluster chooses one.
             fields: Fields of a deploy file, with its units, such as ``resources={"memory": "1g"}``.
 
@@ -123,6 +123,10 @@ class Swarm:
         from swarmlet.client.deploy.single import request_of  # noqa: PLC0415 - loads the readers of files
 
         request = request_of(self.api, _workload_fields(command, python, name, fields), self._reporter)
+        if python is not None:
+            from swarmlet.client.functions.environment import with_needs_of  # noqa: PLC0415 - for scripts
+
+            request = with_needs_of(self.api, request, Path(python), fields, self._reporter)
         return Workload(self.api, self.api.workloads.submit(request))
 
     @checked
@@ -221,9 +225,8 @@ class Swarm:
 
     def _pools(self, method: str) -> Pools:
         """Return the workers of this program; raise ``SWL-403`` without the extra ``client``."""
-        for package in ("cloudpickle", "packaging"):
-            if package not in sys.modules and importlib.util.find_spec(package) is None:
-                raise missing_extra(f"Swarm.{method}", package, "client")
+        if importlib.util.find_spec("cloudpickle") is None:
+            raise missing_extra(f"Swarm.{method}", "cloudpickle", "client")
         from swarmlet.client.functions.pools import Pools  # noqa: PLC0415 - needs that extra
 
         with self._lock:

@@ -322,3 +322,28 @@ os.kill(os.getpid(), 9)
     (left,) = swarm.workloads()
     left.wait(timeout=60)
     assert left.view.state == "stopped"
+
+
+def test_a_script_of_run_brings_the_modules_beside_it_and_what_is_locked_or_installed(
+    world: World,
+    swarm: Swarm,
+    tmp_path: Path,
+    index: Path,  # noqa: F811
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    for version in ("1.0", "2.0", "3.0"):
+        make_wheel(index, "apples", "py3-none-any", version=version)
+    install(tmp_path, index, "apples")
+    (tmp_path / "fruit.py").write_text("from apples import WORDS")
+    (tmp_path / "report.py").write_text("import fruit\nprint(fruit.WORDS)")
+    program = "from swarmlet.client import Swarm\nprint(Swarm().run(python='report.py').output(), end='')"
+    assert (done := run(tmp_path, program)).stdout == "apples 1.0\n", done.stderr
+
+    project = (
+        '[project]\nname = "shop"\nversion = "1"\nrequires-python = ">=3.11"\ndependencies = ["apples<3"]\n'
+    )
+    (tmp_path / "pyproject.toml").write_text(project)
+    monkeypatch.setenv("UV", uv := str(Path(sys.executable).with_name("uv")))
+    subprocess.run([uv, "lock", "--no-index", "-f", index, "--python", sys.executable], check=True)
+    assert world.stratoswarm_ok("run", "--attach", "--python", str(tmp_path / "report.py")) == "apples 2.0\n"
+    assert list(swarm.map(lambda name: __import__(name).WORDS, ["apples"])) == ["apples 2.0"]

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import os
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from swarmlet.client.api import Api
 from swarmlet.client.inputs import descriptor_of, open_input
+from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Local, Uploads, bring, brought, from_bytes, look
 from swarmlet.errors import usage_error
 from swarmlet.model.workload_requests import SubmitRequest
@@ -55,7 +56,7 @@ def with_script(  # noqa: PLR0913 - as packages()
     request: SubmitRequest,
     script: str,
     requirements: Sequence[str],
-    say: Callable[[str], None],
+    reporter: Reporter,
     *,
     python_version: str = "",
     send: bool = True,
@@ -67,6 +68,7 @@ def with_script(  # noqa: PLR0913 - as packages()
             coordinator's refusal.
     """
     from swarmlet.client.deploy.packages import packages  # noqa: PLC0415 - loads what runs pip
+    from swarmlet.client.functions.script_needs import needs_of  # noqa: PLC0415 - as above
     from swarmlet.manifests.deploy_file.requirements import MAIN, requirements_of  # noqa: PLC0415 - as above
 
     local = _script_at(script) if descriptor_of(script) is None else _piped_script(script)
@@ -78,7 +80,16 @@ def with_script(  # noqa: PLR0913 - as packages()
     except ValueError as fault:
         raise usage_error(f"{main.name}: {fault}", "correct the  # /// script  block of that file") from None
     wheels = Uploads(".")
-    request = packages(api, request, asked, wheels, say)
+    if descriptor_of(script) is None:
+        taken = [file.path for file in request.files]
+        needs = needs_of(
+            Path(script), taken, reporter.warn, has_requirements=bool(requirements), is_library=False
+        )
+        request = replace(request, files=(*request.files, *map(wheels.add, needs.files)))
+        if needs.packages is not None:
+            reporter.say(f"takes {len(needs.packages.requirements)} packages from {needs.packages.origin}")
+            asked = asked._replace(packages=needs.packages.requirements)
+    request = packages(api, request, asked, wheels, reporter.say)
     if send:
         wheels.bring(api)
         bring(api, local)

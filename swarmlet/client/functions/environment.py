@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import sys
 from collections.abc import Iterable, Mapping, Sequence
@@ -14,6 +13,7 @@ from msgspec.structs import replace
 from swarmlet.client.api import Api
 from swarmlet.client.deploy import python_builds
 from swarmlet.client.functions import imports, own_files, package_cache, requirement_sources
+from swarmlet.client.functions.script_needs import needs_of
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Local, Uploads, bring
 from swarmlet.errors import Code, SwarmletError, error
@@ -49,7 +49,7 @@ class Prepared(NamedTuple):
 
 
 def environment_of(
-    modules: Iterable[str], requirements: Sequence[str] | None, reporter: Reporter, script: Path | None = None
+    modules: Iterable[str], requirements: Sequence[str] | None, reporter: Reporter
 ) -> Environment:
     """Return the environment for code that imports ``modules``.
 
@@ -57,20 +57,21 @@ def environment_of(
         modules: Names of modules, own and installed ones.
         requirements: The packages; ``None`` for those of the script's block, ``uv.lock`` or this Python.
         reporter: Takes warnings.
-        script: The script that nodes run; by default the code is part of this program.
 
     Raises:
         SwarmletError: An own module or a list of requirements cannot be read.
     """
-    needed = imports.resolve(modules, script and script.parent)
-    source = requirement_sources.chosen(requirements, script or _main_file(), needed.installed, reporter.warn)
+    needed = imports.resolve(modules)
+    source = requirement_sources.chosen(requirements, _main_file(), needed.installed, reporter.warn)
     return Environment(*source, tuple(own_files.packed(needed.own, reporter.warn)))
 
 
 def _main_file() -> Path | None:
+    """Return the user's script; ``None`` in a notebook, or under an installed program such as pytest."""
     file = getattr(sys.modules.get("__main__"), "__file__", None)
-    is_own = isinstance(file, str) and "site-packages" not in file and os.path.isfile(file)  # noqa: PTH113
-    return Path(str(file)).absolute() if is_own else None
+    path = Path(file).absolute() if isinstance(file, str) else Path()
+    is_installed = "site-packages" in path.parts or path.parent == Path(sys.executable).parent
+    return path if path.is_file() and not is_installed else None
 
 
 def python_request(
@@ -88,6 +89,26 @@ def python_request(
     return request_of(api, {**fields, "kind": "python", "command": [*command]}, reporter)
 
 
+def with_needs_of(
+    api: Api, request: SubmitRequest, script: Path, fields: Mapping[str, Any], reporter: Reporter
+) -> SubmitRequest:
+    """Return the request for a script with the modules and packages that it imports, and upload them.
+
+    Raises:
+        SwarmletError: As :func:`prepare`.
+    """
+    taken, has_requirements = [file.path for file in request.files], "requirements" in fields
+    files, packages = needs_of(
+        script, taken, reporter.warn, has_requirements=has_requirements, is_library=True
+    )
+    if packages is not None:  # their versions are known to have wheels only for this Python
+        version = str(fields.get("python_version", VERSION))
+        return prepare(api, request, Environment(*packages, files), reporter, version).request
+    for file in files:
+        bring(api, file)
+    return replace(request, files=(*request.files, *(file.request for file in files)))
+
+
 def prepare(
     api: Api, request: SubmitRequest, environment: Environment, reporter: Reporter, version: str = VERSION
 ) -> Prepared:
@@ -98,7 +119,7 @@ def prepare(
         request: A Python workload.
         environment: What it needs.
         reporter: Takes progress.
-        version: The minor version of Python that it needs; empty for any.
+        version: The minor version of Python that it needs.
 
     Raises:
         SwarmletError: ``SWL-406``: no node fits, or some can get no such Python or no wheel of a package.

@@ -16,20 +16,22 @@ _CLIENT, _CLIENT_NEEDS = "swarmlet", "msgspec"
 
 
 class Imports(NamedTuple):
-    """Top-level modules: the names of installed ones, and the files and folders of the program's own."""
+    """Top-level modules: the names of installed and of missing ones, and the paths of the program's own."""
 
     installed: frozenset[str]
     own: frozenset[Path]
+    missing: frozenset[str]
 
 
-def resolve(modules: Iterable[str], beside: Path | None = None) -> Imports:
+def resolve(modules: Iterable[str], beside: Path | None = None, *, only_beside: bool = False) -> Imports:
     """Return what modules need, with all that own modules import; nothing is imported for that.
 
     Args:
-        modules: Names such as ``shop.prices``. Those that do not exist here are left out.
+        modules: Names such as ``shop.prices``.
         beside: A folder that is searched first, as that of a script is.
+        only_beside: Whether the path of this Python is left out, as it is not the user's.
     """
-    installed, own, seen, pending = set[str](), set[Path](), set[str](), [*modules]
+    installed, own, missing, seen, pending = set[str](), set[Path](), set[str](), set[str](), [*modules]
     while pending:
         name = pending.pop()
         top = name.partition(".")[0]
@@ -37,7 +39,9 @@ def resolve(modules: Iterable[str], beside: Path | None = None) -> Imports:
             continue
         seen.add(name)
         pending.append(name.rpartition(".")[0])
-        for path in _paths_of(top, beside):
+        paths = _paths_of(top, beside, only_beside=only_beside)
+        missing.update(() if paths else [top])
+        for path in paths:
             if top == _CLIENT:
                 own.add(path)
                 installed.add(_CLIENT_NEEDS)
@@ -46,7 +50,7 @@ def resolve(modules: Iterable[str], beside: Path | None = None) -> Imports:
             else:
                 own.add(path)
                 pending += _imported_by(name, path)
-    return Imports(frozenset(installed), frozenset(own))
+    return Imports(frozenset(installed), frozenset(own), frozenset(missing))
 
 
 def loaded_own() -> list[str]:
@@ -74,11 +78,17 @@ def in_source(file: Path, package: str = "") -> Iterator[str]:
             yield from (f"{base}.{alias.name}" for alias in node.names if base)
 
 
-def _paths_of(top: str, beside: Path | None) -> list[Path]:
+def _paths_of(top: str, beside: Path | None, *, only_beside: bool) -> list[Path]:
     """Return the file of a top-level module, or the folders of a package."""
-    for path in (beside / top / "__init__.py", beside / f"{top}.py", beside / top) if beside else ():
-        if path.is_file() or (path.is_dir() and not _paths_of(top, None)):
-            return [path.parent if path.name == "__init__.py" else path]
+    if beside is not None and (beside / top / "__init__.py").is_file():
+        return [beside / top]
+    if beside is not None and (beside / f"{top}.py").is_file():
+        return [beside / f"{top}.py"]
+    found = [] if only_beside else _on_path(top)
+    return found or ([beside / top] if beside is not None and any((beside / top).glob("*.py")) else [])
+
+
+def _on_path(top: str) -> list[Path]:
     try:
         spec = importlib.util.find_spec(top)
     except (ImportError, ValueError):

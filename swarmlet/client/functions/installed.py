@@ -10,9 +10,14 @@ from importlib import metadata
 from pathlib import Path
 from typing import Final
 
-from packaging.requirements import InvalidRequirement, Requirement
-from packaging.utils import canonicalize_name
-from packaging.version import InvalidVersion, Version
+from swarmlet.system.pip_commands import missing_extra
+
+try:
+    from packaging.requirements import InvalidRequirement, Requirement
+    from packaging.utils import canonicalize_name
+    from packaging.version import InvalidVersion, Version
+except ImportError:
+    raise missing_extra("sending installed packages", "packaging", "client") from None
 
 _LINUX: Final = {"os_name": "posix", "platform_system": "Linux", "sys_platform": "linux"}
 #: Extras for a package's own developers; what they name is no optional part of it.
@@ -54,7 +59,9 @@ def pinned(requirements: Sequence[str], *, with_loaded: bool = False) -> list[st
         with_loaded: Whether optional dependencies count that are imported, as pandas imports pyarrow.
     """
     parsed = {line: _parsed(line) for line in requirements}
-    satisfied = {line: wanted for line, wanted in parsed.items() if wanted and _satisfying(wanted)}
+    satisfied = {
+        line: wanted for line, wanted in parsed.items() if wanted and not wanted.url and _satisfying(wanted)
+    }
     lines = [_pin(satisfied[line]) if line in satisfied else line for line in parsed]
     if len(satisfied) < len(parsed):
         return lines

@@ -41,7 +41,7 @@ class _Scanner(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
             self._modules.add(value.__name__)
         elif isinstance(value, CodeType):
             self._modules.update(_imported_in(value))
-            # cloudpickle would drop the name of its file, which tracebacks need. This form is always the same.
+            # cloudpickle would drop the name of its file, which tracebacks need. This form is stable.
             return marshal.loads, (marshal.dumps(value, 2),)
         elif isinstance(value, type | FunctionType | BuiltinFunctionType):
             self._modules.update([value.__module__] if _is_importable(value) else [])

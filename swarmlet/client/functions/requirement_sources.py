@@ -18,10 +18,8 @@ _CLIENT: Final = re.compile(r"swarmlet(?![\w.-])", re.IGNORECASE)
 _EXPORT: Final = (
     "export", "--frozen", "--no-dev", "--no-hashes", "--no-header", "--no-emit-workspace", "--prune=swarmlet",
 )  # fmt: skip
-#: A line of ``uv export`` for a package of an index, with the local part of its version apart.
-_LOCKED: Final = re.compile(
-    r"^([\w.-]+==[\w.!]+)(?:\+[\w.]+)?( ;.*)?$|^([\w.-]+) @ \S+( ;.*)?$", re.MULTILINE
-)
+#: A line of ``uv export`` for a package of an index, without the local part of its version; or for a URL.
+_LOCKED: Final = re.compile(r"^(?:([\w.-]+==[\w.!]+)(?:\+[\w.]+)?( ;.*)?|([\w.-]+ @ .+))$", re.MULTILINE)
 
 
 class Source(NamedTuple):
@@ -47,9 +45,9 @@ def chosen(
     """
     if given is not None:
         return Source(_pinned(given), "requirements")
-    if script is not None and (listed := _of_script(script)) is not None:
+    if script is not None and (listed := of_script(script)) is not None:
         return Source(_pinned(listed), f"the block of {script.name}")
-    if (locked := of_lock(script.parent if script else Path.cwd(), warn)) is not None:
+    if (locked := _of_lock(script.parent if script else Path.cwd(), warn)) is not None:
         return Source(locked, "uv.lock")
     if not modules:
         return Source((), "this environment")
@@ -66,7 +64,8 @@ def _pinned(requirements: Sequence[str]) -> tuple[str, ...]:
     return tuple(installed.pinned(others))
 
 
-def _of_script(script: Path) -> tuple[str, ...] | None:
+def of_script(script: Path) -> tuple[str, ...] | None:
+    """Return the dependencies in the block of a script, if it has one; raise ``SWL-400`` for its faults."""
     try:
         with script.open("rb") as file:
             block = metadata(file.read(MOST_SCRIPT_BYTES).decode(errors="replace"))
@@ -77,7 +76,7 @@ def _of_script(script: Path) -> tuple[str, ...] | None:
     return block and block.dependencies
 
 
-def of_lock(folder: Path, warn: Callable[[str], None]) -> tuple[str, ...] | None:
+def _of_lock(folder: Path, warn: Callable[[str], None]) -> tuple[str, ...] | None:
     """Return the packages of the nearest ``uv.lock`` in or above a folder; ``None`` without one.
 
     Raises:

@@ -104,7 +104,7 @@ def _with_files(
     if args.python is not None:
         version = args.python_version or ""
         request = programs.with_script(
-            api, request, args.python, args.requirements, render.say, python_version=version, send=send
+            api, request, args.python, args.requirements, render, python_version=version, send=send
         )
     return request
 

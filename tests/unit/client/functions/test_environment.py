@@ -45,7 +45,7 @@ def test_imports_are_followed_through_own_modules_alone(tmp_path: Path) -> None:
         "unused.py": "",
     })  # fmt: skip
     needed = imports.resolve(imports.in_source(tmp_path / "train.py"), tmp_path)
-    assert needed == ({"yaml"}, {tmp_path / "shop", tmp_path / "beside.py"})
+    assert needed == ({"yaml"}, {tmp_path / "shop", tmp_path / "beside.py"}, {"nowhere"})
 
 
 def test_a_package_travels_without_hidden_compiled_and_ignored_files(tmp_path: Path) -> None:
