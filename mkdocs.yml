@@ -36,6 +36,7 @@ nav:
       - Programs and scripts: docs/scripts.md
       - Rollouts: docs/rollouts.md
       - Images: docs/images.md
+      - Results of tasks: docs/results.md
       - Schedules: docs/schedules.md
       - Devices, folders and GPUs: docs/devices.md
       - Secrets: docs/secrets.md

@@ -838,6 +838,21 @@ class Code:
         "what was copied until then stays",
         "{hint}",
     )
+    OUTPUT_NOT_KEPT: Final = _entry(
+        "SWL-562", WorkError, Exit.FAILED,
+        "{path} is not among the kept outputs of {workload}: {detail}",
+        "nothing was copied", "{hint}",
+    )
+    OUTPUTS_GONE: Final = _entry(
+        "SWL-563", NotFoundError, Exit.NOT_FOUND,
+        "the outputs of {workload} are gone: {detail}",
+        "the cluster still knows how the task ended", "{hint}",
+    )
+    OUTPUTS_AWAY: Final = _entry(
+        "SWL-564", WorkError, Exit.UNREACHABLE,
+        "the outputs of {workload} are on the node {node}, which cannot be asked for them: {detail}",
+        "the node keeps them until {until}", "stratoswarm nodes inspect {node};  copy them when it is back",
+    )
     NO_NODE_FOR_APPLICATION: Final = _entry(
         "SWL-528", WorkError, Exit.NO_NODE_FITS,
         "no node can run all of {app} ({workloads}): {reasons}",

@@ -24,8 +24,10 @@ from swarmlet.client.transport import query_of
 from swarmlet.errors import Code, error
 from swarmlet.model.exec_frames import Part, read_exit
 from swarmlet.model.log_lines import PARTS, Line, LineKind
+from swarmlet.model.outputs import is_output
 from swarmlet.model.requests import ExecRequest, ScaleRequest
 from swarmlet.model.views import WorkloadView
+from swarmlet.model.workload import AssignmentState
 from swarmlet.system.portable import with_slashes
 
 _OUT: Final = frozenset({LineKind.OUT, LineKind.OUT_PART})
@@ -81,6 +83,13 @@ class Workload:
             SwarmletError: ``SWL-584``: a part of the output is gone; as :meth:`wait`.
         """
         code, lines = self.wait(timeout), list(self._lines(**_WHOLE))
+        newest = {task.assignment_id for task in file_copy.newest_tasks(self.view)}
+        earlier = {
+            f"{task.replica}.{task.epoch}"
+            for task in self.view.assignments
+            if task.assignment_id not in newest
+        }
+        lines = [line for line in lines if line.tag not in earlier]  # of tasks that were lost or retried
         lines.sort(key=lambda line: line.replica)
         stdout, stderr = (
             b"".join(map(_bytes_of, (line for line in lines if line.kind in kinds))).decode(errors="replace")
@@ -156,19 +165,50 @@ class Workload:
         sources, refusals = file_copy.usable_sources([os.fspath(source)])
         if refusals:
             raise refusals[0]
-        remote, left_out = self._remote(target, replica, into=True), list[str]()
+        self._wait_for(lambda view: view.running > 0, None)
+        ref, left_out = self.view.workload_id, list[str]()
+        remote = file_copy.Remote(self._api, self.name, _text_of(target), replica, into=True, ref=ref)
         file_copy.upload(sources, remote, left_out, several=False)
         remote.refuse_incomplete(left_out)
 
     @checked
-    def download(self, source: AnyPath, target: AnyPath = ".", *, replica: int | None = None) -> None:
-        """Copy a file or a folder out of a replica; else as :meth:`upload`."""
+    def download(
+        self,
+        source: AnyPath,
+        target: AnyPath = ".",
+        *,
+        replica: int | None = None,
+        wait: bool = True,
+        timeout: float | None = None,
+    ) -> None:
+        """Copy a file or a folder out of a replica, or from the outputs of a task; else as :meth:`upload`.
+
+        For an output it first waits for the end of the task. Without ``wait`` it copies from a running task.
+
+        Raises:
+            SwarmletError: ``SWL-562`` the path was not kept, ``SWL-563`` the outputs are gone.
+        """
         file_copy.refuse_target(os.fspath(target), 1)
-        remote, remarks = self._remote(source, replica, into=False), Remarks([], [])
+        path = _text_of(source)
+        if wait and is_output(self.view.spec, path):
+            self._wait_for(partial(_is_task_over, replica=replica), timeout)
+        else:
+            self._wait_for(lambda view: view.running > 0, timeout)
+        remote = file_copy.open_source(self._api, self.view, path, replica, self._reporter.warn)
+        remarks = Remarks([], [])
         file_copy.download(remote, os.fspath(target), remarks)
         for link in remarks.links:
             self._reporter.warn(f"{link}, which was not copied along")
         remote.refuse_incomplete(remarks.left_out)
+
+    @checked
+    def retry(self) -> None:
+        """Run the failed tasks of a batch again, under their numbers; :meth:`wait` waits for them.
+
+        Raises:
+            UsageError: No task has failed, or the workload was stopped.
+        """
+        self.view = self._api.workloads.retry(self.view.workload_id)
 
     @checked
     def scale(self, replicas: int, *, wait: bool = True, timeout: float | None = None) -> None:
@@ -183,11 +223,6 @@ class Workload:
         self.view = self._api.workloads.stop(self.view.workload_id)
         if wait:
             self._wait_for(lambda _view: False, timeout)
-
-    def _remote(self, path: AnyPath, replica: int | None, *, into: bool) -> file_copy.Remote:
-        self._wait_for(lambda view: view.running > 0, None)
-        text = path if isinstance(path, str) else with_slashes(os.fspath(path))
-        return file_copy.Remote(self._api, self.name, text, replica, into=into, ref=self.view.workload_id)
 
     def _lines(self, **query: str) -> Iterator[Line]:
         with python_errors():  # a generator runs after its method has returned
@@ -208,6 +243,19 @@ class Workload:
         )
         if not is_ready(self.view) and wait.is_hopeless(self.view):
             raise wait.no_node_fits(self.view)
+
+
+def _text_of(path: AnyPath) -> str:
+    return path if isinstance(path, str) else with_slashes(os.fspath(path))
+
+
+def _is_task_over(view: WorkloadView, replica: int | None) -> bool:
+    """Return whether a task has ended by itself; true at once if ``replica`` names none, which is refused."""
+    number = 0 if replica is None and view.wanted == 1 else replica
+    if number is None or not 0 <= number < view.wanted:
+        return True
+    ended = {AssignmentState.SUCCEEDED, AssignmentState.FAILED}
+    return any(task.state in ended for task in file_copy.newest_tasks(view, number))
 
 
 def _bytes_of(line: Line) -> bytes:

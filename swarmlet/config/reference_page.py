@@ -126,6 +126,7 @@ Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call the
 | what was deployed to a folder: `deployed` beside its volume, `.swarmlet-deployed` in a backup | 1 | 0.3.0; \
 an older agent restores it as a file of the volume |
 | the paths that a node may mount in place: `in-place/` | 1 | 0.3.0; an older agent does not read it |
+| the outputs of ended tasks: `results/` | 1 | 0.3.0; an older agent neither reads nor removes it |
 | backup of an application's volumes | 1 | `32b09f17`; a newer format is refused (`SWL-574`) |
 | backup of an application's volumes, with holes and extended attributes | 2 | 0.3.0 |
 

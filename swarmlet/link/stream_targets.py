@@ -62,6 +62,17 @@ class FilesTarget(StreamTarget, frozen=True, tag="files"):
     into: bool = False
 
 
+class OutputsTarget(StreamTarget, frozen=True, tag="outputs"):
+    """A path among the outputs of an ended task, to copy out as by :class:`FilesTarget`.
+
+    ``workload`` is the task's name for errors: the node no longer has its specification.
+    """
+
+    assignment_id: str
+    path: str
+    workload: str
+
+
 class UsageTarget(StreamTarget, frozen=True, tag="usage"):
     """The current usage of all replicas on the node: one ``model/usage.py: NodeUsage``, and then the end."""
 
@@ -230,7 +241,7 @@ class MarkTarget(StreamTarget, frozen=True, tag="mark"):
 TransferTarget = ExportTarget | ReceiveTarget | InstallTarget | ArchiveTarget | FetchTarget | MarkTarget
 #: Targets in one replica, and those that concern all workloads of a node.
 ReplicaTarget = PortTarget | DatagramsTarget | CommandTarget | FilesTarget
-NodeTarget = UsageTarget | VolumesTarget | ImageTarget | TransferTarget
+NodeTarget = UsageTarget | VolumesTarget | ImageTarget | TransferTarget | OutputsTarget
 #: Targets that the workloads of a node serve.
 WorkTarget = ReplicaTarget | NodeTarget | ContentTarget
 #: Every kind of target.

@@ -11,6 +11,7 @@ import msgspec
 
 from swarmlet.errors import invalid_request
 from swarmlet.manifests.contradictions import FieldFault, contradictions
+from swarmlet.manifests.output_validation import output_faults
 from swarmlet.manifests.step_validation import step_faults, variable_faults
 from swarmlet.model.assignment_size import fits
 from swarmlet.model.classification import NODE_CLASSES, parse_class
@@ -70,6 +71,7 @@ def refusals(request: SubmitRequest) -> Iterator[FieldFault]:
     yield from contradictions(request)
     yield from variable_faults(request.secret_env or {}, request.env, "secret_env", "secret_env")
     yield from step_faults(request)
+    yield from output_faults(request)
     for text in request.constraints:
         try:
             parse_constraint(text)

@@ -269,6 +269,13 @@ class FilesRequest(msgspec.Struct, frozen=True, kw_only=True):
     replica: Annotated[int, limits(ge=0, le=2 * MOST_REPLICAS, flag="--replica")] | None = None
 
 
+class OutputsRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """``POST /v1/workloads/{ref}/outputs``: copy ``path`` from the outputs of an ended task."""
+
+    path: Annotated[str, limits(min_length=1, max_length=4096, flag="NAME:PATH")]
+    replica: Annotated[int, limits(ge=0, le=2 * MOST_REPLICAS, flag="--replica")] | None = None
+
+
 class EventRequest(msgspec.Struct, frozen=True, kw_only=True):
     """``POST /v1/events``: send ``text`` to every member once, at most 512 bytes of UTF-8."""
 

@@ -161,6 +161,8 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         pushed: The image of the cluster that ``image`` names, if there is one.
         packages: Python packages beside the standard library, for each interpreter that nodes have.
         logs: Whether the coordinator keeps the output.
+        outputs: Files and folders that the node keeps after the end of a task (``model/outputs.py``).
+        outputs_keep_s: Seconds for which the node keeps them; at most as long as the cluster knows the task.
         devices: Devices of the node that the workload may use, by their owners' names or by their paths.
         secrets: Secrets that replicas find as files; as stored, all secrets that the workload uses.
         volumes: Directories that outlive the replicas.
@@ -278,6 +280,16 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     secret_env: Annotated[dict[Variable, Called], limits(max_length=256, flag="--secret-env")] | UnsetType = (
         UNSET
     )
+    outputs: (
+        Annotated[
+            tuple[Annotated[str, limits(min_length=1, max_length=512)], ...],
+            limits(max_length=32, flag="--outputs"),
+        ]
+        | UnsetType
+    ) = UNSET
+    outputs_keep_s: (
+        Annotated[int, limits(ge=1, le=7 * DAY_S, flag="--outputs-keep", takes="1s to 7d")] | UnsetType
+    ) = UNSET
     before: Annotated[tuple[Step, ...], limits(max_length=16, flag="--before")] | UnsetType = UNSET
     one_off: Annotated[OneOff | UnsetType, SET_BY_COORDINATOR] = UNSET
 

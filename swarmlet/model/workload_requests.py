@@ -74,6 +74,7 @@ class SubmitRequest(WorkloadFields, frozen=True, kw_only=True, omit_defaults=Tru
             "secrets": tuple(map(Secret, (*self.secrets, *dict.fromkeys(implied)))),
             "secret_files": both | files if both else self.secret_files,
             "secret_env": self.secret_env or msgspec.UNSET,
+            "outputs": self.outputs or msgspec.UNSET,
             "before": self.steps() or msgspec.UNSET,
             "lease_s": self.lease_s or msgspec.UNSET,
             "one_per_core": self.one_per_core or msgspec.UNSET,

@@ -32,10 +32,15 @@ if TYPE_CHECKING:
     from swarmlet.workloads.containers.images.prefetch import Fetcher
     from swarmlet.workloads.containers.storage.layers import Layers
     from swarmlet.workloads.containers.storage.volumes import EngineVolumes
+    from swarmlet.workloads.results.store import Results
     from swarmlet.workloads.streams.transfers import Transfers
 
 Runs = Callable[[], Mapping[str, Run]]
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
+
+
+def _no_engine() -> Engine:
+    raise error(Code.ENGINE_MISSING, detail="this node runs no containers")
 
 
 def _no_fetcher() -> Fetcher:
@@ -44,6 +49,10 @@ def _no_fetcher() -> Fetcher:
 
 def _no_transfers(_runs: Runs) -> Transfers:
     raise error(Code.TRANSFER_FAILED, detail="this node keeps no volumes")
+
+
+def _no_results() -> Results:
+    raise error(Code.INTERNAL, detail="this node keeps no outputs")
 
 
 def _unnamed(processes: ProcessDriver, work: WorkDirs) -> dict[str, int]:
@@ -81,6 +90,10 @@ class Drivers:
         self.fetcher: Callable[[], Fetcher] = _no_fetcher
         #: Returns what copies volumes, for a function that returns the running replicas.
         self.transfers: Callable[[Runs], Transfers] = _no_transfers
+        #: Returns the store of the outputs of ended tasks.
+        self.results: Callable[[], Results] = _no_results
+        #: Returns the container engine, which it connects to when first used.
+        self.engine: Callable[[], Engine] = _no_engine
 
     @staticmethod
     def real(settings: Settings, work: WorkDirs, contents: Contents, spawn: Spawn) -> Drivers:
@@ -157,7 +170,7 @@ class Drivers:
         )
         work.unnamed = partial(_unnamed, processes, work)
         drivers = Drivers({Kind.PROCESS: processes, Kind.PYTHON: processes}, containers, guard, volumes)
-        drivers.fetcher, drivers.transfers = fetcher, transfers
+        drivers.fetcher, drivers.transfers, drivers.engine = fetcher, transfers, engine
         drivers.devices, drivers.secrets = devices, secrets
         drivers.used_engine = lambda: engine() if engine.cache_info().currsize else None
         return drivers

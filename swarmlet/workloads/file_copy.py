@@ -211,7 +211,8 @@ def as_text(path: str) -> str:
     return re.sub("[\udc80-\udcff]", lambda found: chr(ord(found[0]) - 0xDC00 + _BYTES), path)
 
 
-def _as_bytes(text: str) -> bytes:
+def as_bytes(text: str) -> bytes:
+    """Return the bytes of a path that :func:`as_text` has made."""
     escaped = _STANDS_FOR_BYTE.sub(lambda found: chr(ord(found[0]) - _BYTES + 0xDC00), text)
     return escaped.encode("utf-8", "surrogateescape")
 
@@ -230,7 +231,7 @@ def commands(
     """
     script, word = _APART + (_INTO if into else _OUT), path
     if _STANDS_FOR_BYTE.search(path):
-        script, word = _UNESCAPE + script, "".join(f"\\0{byte:03o}" for byte in _as_bytes(path))
+        script, word = _UNESCAPE + script, "".join(f"\\0{byte:03o}" for byte in as_bytes(path))
     by_shell: tuple[str, ...] = ("sh", "-c", script, "sh", word)
     if kind.needs_engine:
         return (by_shell,)
@@ -239,4 +240,4 @@ def commands(
     by_shell += tuple(place.removeprefix(folder) for place in places if place.startswith(folder))
     words = ("in" if into else "out", path, *places)
     # If this agent is installed in a user's home, no workload can run its interpreter.
-    return (python, "-I", "-S", "-c", _PYTHON, *(_as_bytes(word).hex() for word in words)), by_shell
+    return (python, "-I", "-S", "-c", _PYTHON, *(as_bytes(word).hex() for word in words)), by_shell

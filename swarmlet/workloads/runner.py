@@ -21,6 +21,7 @@ from swarmlet.link.stream_targets import (
     DatagramsTarget,
     ImageTarget,
     NodeTarget,
+    OutputsTarget,
     PortTarget,
     ReplicaTarget,
     TransferTarget,
@@ -49,6 +50,9 @@ _DISK_FULL = Code.DISK_FULL
 
 #: Seconds between two reports about a file that is being received.
 COMING_S = 3.0
+
+#: Most outputs of one run that its log names as missing.
+_MOST_REMARKS = 5
 
 _TIMER_EVENTS: dict[ev.Timer, type[ev.Attempted]] = {
     ev.Timer.GRACE: ev.GraceOver,
@@ -150,11 +154,11 @@ class Runner:
             case ev.Clean():
                 self._finish(key, assignment)
                 self.removing.add(key)
-                self._spawn(self._remove(key, self._drivers[assignment.spec.kind].clean(assignment)))
+                self._spawn(self._remove(replica, self._drivers[assignment.spec.kind].clean(assignment)))
             case ev.Remove():
                 self._finish(key, assignment)
                 self.removing.add(key)
-                self._spawn(self._remove(key, self._drivers[assignment.spec.kind].remove(assignment)))
+                self._spawn(self._remove(replica, self._drivers[assignment.spec.kind].remove(assignment)))
 
     async def end_processes(self, grace: float) -> None:
         """End every process within ``grace`` seconds, by force after it; containers run on."""
@@ -227,6 +231,10 @@ class Runner:
             return self._drivers.fetcher().serve(target)
         if isinstance(target, TransferTarget):
             return self._drivers.transfers(self._runs).serve(target)
+        if isinstance(target, OutputsTarget):
+            from swarmlet.workloads.results import sender  # noqa: PLC0415 - most agents are never asked
+
+            return sender.serve(self._drivers.results(), target)
         from swarmlet.workloads.usage import measurement  # noqa: PLC0415 - most agents are never asked
 
         if isinstance(target, VolumesTarget):
@@ -304,6 +312,7 @@ class Runner:
         activity.run = run
         if run.ended.done():  # after a boot: others must not see it run, not even for a moment
             outcome = await run.wait()
+            await self._keep_outputs(replica, activity, run)
             self._feed(key, ev.Adopted(attempt, run.note))
             self._exited(key, activity, outcome, attempt)
             return
@@ -323,7 +332,22 @@ class Runner:
         finally:
             for watch in watches:
                 watch.cancel()
+        await self._keep_outputs(replica, activity, run)
         self._exited(replica.key, activity, outcome, attempt)
+
+    async def _keep_outputs(self, replica: Replica, activity: _Activity, run: Run) -> None:
+        """Keep the outputs of an ended program before its end is reported; its log names missing ones."""
+        if not activity.spec.outputs or replica.step or self._closing:
+            return
+        _stop_health_check(activity)
+        if deadline := activity.timers.pop(ev.Timer.DEADLINE, None):
+            deadline.cancel()  # the time of the copy is not the task's
+        try:
+            faults = await self._drivers.results().keep(replica.assignment, run)
+        except Exception as failure:  # noqa: BLE001 - the replica must not hang after any failure
+            faults = {"/": _sentence(failure)}
+        for place, why in list(faults.items())[:_MOST_REMARKS]:
+            self._logs.open(replica.key.assignment_id).note(f"the output {place[1:]} is not kept: {why}")
 
     def _exited(self, key: Key, activity: _Activity, outcome: Exit, attempt: int) -> None:
         if (reason := activity.out_of_memory) and not outcome.success:
@@ -399,11 +423,13 @@ class Runner:
             )
         )
 
-    async def _remove(self, key: Key, removal: Coroutine[Any, Any, None]) -> None:
+    async def _remove(self, replica: Replica, removal: Coroutine[Any, Any, None]) -> None:
         try:
             await removal
+            if replica.assignment.spec.outputs:
+                await self._drivers.results().release(replica.key.assignment_id)
         finally:
-            self.removing.discard(key)
+            self.removing.discard(replica.key)
             self._removed()
 
     def _failed(self, key: Key, attempt: int, failure: Exception) -> None:

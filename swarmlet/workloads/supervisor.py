@@ -13,7 +13,7 @@ from collections.abc import AsyncGenerator, Callable, Coroutine, Mapping
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from swarmlet.clock import Clock
 from swarmlet.errors import SwarmletError
@@ -42,6 +42,9 @@ from swarmlet.workloads.runner import Runner
 from swarmlet.workloads.start_faults import NO_ENGINE, StartFaults
 from swarmlet.workloads.tasks import Notifier, begun, lasting
 from swarmlet.workloads.usage.storage import StorageWatch, watch_volumes
+
+if TYPE_CHECKING:
+    from swarmlet.workloads.results.store import Results
 
 __all__ = ["Settings", "Supervisor"]
 
@@ -89,12 +92,13 @@ class Supervisor:
         work = WorkDirs(str(Path(settings.data_dir, "work")))
         self._work = work
         self._outbox = Outbox(lambda callback: asyncio.get_running_loop().call_later(BEGINNING_S, callback))
-        room = Room(settings.limits, lambda: sum(work.usage().values()))
+        self._store: Results | None = None
+        self._room = room = Room(settings.limits, lambda: sum(work.usage().values()))
         self.contents = contents = Contents(Path(settings.data_dir, "content"), self._outbox.notify, room)
         self._drivers = (
             Drivers.real(settings, work, contents, self._spawn) if drivers is None else Drivers(drivers, None)
         )
-        self.volumes = self._drivers.volumes
+        self.volumes, self._drivers.results = self._drivers.volumes, self._results
         self._journal = Journal(str(Path(settings.data_dir, "journal")), contents.sealed.key)
         self._committer = Committer(self._journal, self._state, self._saved, self._goes_unrecorded)
         self.logs = ReplicaLogs(Path(settings.data_dir, "output"), settings.node.name, self._spawn, now_ms)
@@ -153,6 +157,8 @@ class Supervisor:
         self._main = asyncio.create_task(self._serve(ready), name="workloads")
         await ready.wait()
         lease_until = await self._drivers.begin()
+        if self._work.path_of("results").exists():
+            self._results()  # they count and expire from now on
         await self.logs.recall(state.replicas)
         for journalled in state.replicas:
             self._containers_seen |= journalled.assignment.spec.kind.needs_engine
@@ -292,6 +298,8 @@ class Supervisor:
         for kind in self._kinds_seen():
             await self._drivers[kind].sweep(list)
         await self.logs.forget()
+        if self._store is not None:
+            await asyncio.to_thread(self._store.clear)
 
     def hurry(self) -> None:
         """End the grace of all replicas that are stopping."""
@@ -342,6 +350,16 @@ class Supervisor:
             work.close()
             raise RuntimeError("the supervisor was not started")
         return begun(self._group, work)
+
+    def _results(self) -> Results:
+        """Return the store of outputs, which is loaded when first needed."""
+        if self._store is None:
+            from swarmlet.workloads.results.store import Results  # noqa: PLC0415 - most nodes have none
+
+            results = Results(self._settings, self._work, self.contents, self._drivers.engine, self._now_ms)
+            self._store = self._room.results = results
+            self._spawn(lasting(results.run))
+        return self._store
 
     def _running(self) -> dict[str, Key]:
         return {key.assignment_id: key for key, item in self._replicas.items() if item.phase is Phase.RUNNING}

@@ -11,6 +11,7 @@ The program does what its arguments say, one after the other:
     read PATH               print the beginning of a file, or why not
     fill PATH MEGABYTES     write a large file, and say whether that worked
     mkdir PATH              make a directory, and say whether that worked
+    link TARGET PATH        make a symbolic link, and say whether that worked
     drop UID PATH           as root give a file to a user and go on as that one, as entry points do
     ignore                  ignore SIGTERM from here on
     flood BYTES             write that many bytes
@@ -189,6 +190,7 @@ int main(int argc, char **argv) {
         }
         else if (!strcmp(verb, "fill")) { fill(word, atol(argv[n + 2])); n += 2; }
         else if (!strcmp(verb, "mkdir")) { said("mkdir", mkdir(word, 0700)); n++; }
+        else if (!strcmp(verb, "link")) { said("link", symlink(word, argv[n + 2])); n += 2; }
         else if (!strcmp(verb, "drop")) {
             int user = atoi(word);
             if (!getuid() && (chown(argv[n + 2], user, user) || setgid(user) || setuid(user))) {

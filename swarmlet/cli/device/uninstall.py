@@ -30,6 +30,7 @@ _OF_AGENT = frozenset(
         "output",
         "packages",
         "programs",
+        "results",
         "secrets",
         "work",
     }

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
         FilesRequest,
         MigrateRequest,
         OneOffRequest,
+        OutputsRequest,
         ScaleRequest,
         SteerRequest,
     )
@@ -62,6 +63,10 @@ class WorkloadsRoutes(Routes):
         """Run a scheduled workload now, or an ended batch again."""
         return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/trigger")
 
+    def retry(self, ref: str) -> WorkloadView:
+        """Run the failed tasks of a batch again, under their numbers."""
+        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/retry")
+
     def stop(self, ref: str) -> WorkloadView:
         """Stop a workload."""
         return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/stop")
@@ -101,6 +106,10 @@ class WorkloadsRoutes(Routes):
     def attach(self, ref: str, request: AttachRequest) -> Joined:
         """Start a one-off task, and connect to it (``model/exec_frames.py``)."""
         return self._transport.join(f"/v1/workloads/{part(ref)}/attach", request)
+
+    def outputs(self, ref: str, request: OutputsRequest) -> Joined:
+        """Start a copy from the outputs of an ended task, and connect to it, as :meth:`files`."""
+        return self._transport.join(f"/v1/workloads/{part(ref)}/outputs", request)
 
     def files(self, ref: str, request: FilesRequest) -> Joined:
         """Start a copy into a replica or out of it, and connect to it (``model/exec_frames.py``)."""

@@ -7,7 +7,8 @@ import posixpath
 import re
 import shlex
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
 
 from swarmlet.client.api import Api
@@ -20,7 +21,10 @@ from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model import exec_frames
 from swarmlet.model.exec_frames import Part
 from swarmlet.model.names import few
-from swarmlet.model.requests import FilesRequest
+from swarmlet.model.outputs import is_output, undeclared
+from swarmlet.model.requests import FilesRequest, OutputsRequest
+from swarmlet.model.views import AssignmentView, WorkloadView
+from swarmlet.model.workload import TERMINAL, AssignmentState, ends_by_itself
 from swarmlet.system import portable
 from swarmlet.workloads.file_copy import as_text
 
@@ -30,6 +34,8 @@ _MOST_WORDS = 64 * 1024
 _NO_FAULT = re.compile(
     "Exiting with failure|Error is not recov|error exit delayed|Removing leading|time stamp"
 )
+#: Refusals of a copy out of a running replica that do not hold for the outputs of an ended one.
+_CLOSED = frozenset({Code.NONE_RUNS, Code.EXEC_NOT_ALLOWED, Code.NOT_GRANTED, Code.WORKLOAD_NOT_FOUND})
 
 
 class Remote:
@@ -41,9 +47,19 @@ class Remote:
     """
 
     def __init__(  # noqa: PLR0913 - as the request
-        self, api: Api, name: str, path: str, replica: int | None, *, into: bool, ref: str = ""
+        self,
+        api: Api,
+        name: str,
+        path: str,
+        replica: int | None,
+        *,
+        into: bool,
+        ref: str = "",
+        kept: bool = False,
     ) -> None:
         """Open ``path`` in the workload ``name``, or in the one of that name with the id ``ref``.
+
+        With ``kept`` the path is among the outputs of an ended task.
 
         Raises:
             SwarmletError: It cannot be opened, or there is no such path.
@@ -52,8 +68,14 @@ class Remote:
         self.name = name
         self.faults: list[str] = []
         self._into = into
-        request = FilesRequest(path=as_text(path), into=into, replica=replica)
-        self.far, buffered = api.workloads.files(ref or name, request)
+        self._is_kept = kept
+        if kept:
+            joined = api.workloads.outputs(ref or name, OutputsRequest(path=as_text(path), replica=replica))
+        else:
+            joined = api.workloads.files(
+                ref or name, FilesRequest(path=as_text(path), into=into, replica=replica)
+            )
+        self.far, buffered = joined
         self._output = self._bytes(received(self.far, buffered, name, api))
         self._buffer = b""
         try:
@@ -98,6 +120,8 @@ class Remote:
         """Return the error of a failed copy, with advice; ``here`` says that the fault is on this machine."""
         if here:
             hint = "mend that on this machine if you need it, and run the same command again"
+        elif self._is_kept:
+            hint = f"stratoswarm logs {self.name}"
         elif why.startswith("there is no folder "):
             folder = why.removeprefix("there is no folder ")
             why += f" in {self.name}"
@@ -135,6 +159,41 @@ class Remote:
         """
         for _ in self._output:
             pass
+
+
+def newest_tasks(view: WorkloadView, replica: int | None = None) -> list[AssignmentView]:
+    """Return the newest assignment of each replica that has one, or only that of ``replica``."""
+    newest = {task.replica: task for task in sorted(view.assignments, key=lambda task: task.epoch)}
+    return [task for number, task in newest.items() if replica in {None, number}]
+
+
+def open_source(
+    api: Api, view: WorkloadView, path: str, replica: int | None, warn: Callable[[str], None]
+) -> Remote:
+    """Open a path to copy from: among the outputs of an ended task, else inside a running replica.
+
+    ``warn`` gets a sentence for an output of a task that has not succeeded.
+
+    Raises:
+        SwarmletError: As :class:`Remote`; ``SWL-562`` for a path that an ended task does not keep.
+    """
+    open_remote = partial(Remote, api, view.name, path, replica, into=False, ref=view.workload_id)
+    states = {task.state for task in newest_tasks(view, replica)}
+    has_ended = bool(states) and states <= TERMINAL and ends_by_itself(view.spec)
+    if not is_output(view.spec, path):
+        if has_ended:
+            raise undeclared(view.name, view.spec, path)
+        return open_remote()
+    try:
+        # The coordinator refuses a request that names none of several tasks.
+        remote = open_remote(kept=has_ended or (replica is None and view.wanted > 1))
+    except SwarmletError as failure:
+        if has_ended or failure.code not in _CLOSED:
+            raise
+        return open_remote(kept=True)  # says that the task has not ended, unless it has by now
+    if states != {AssignmentState.SUCCEEDED}:
+        warn(f"{path} may be incomplete: its task {'did not succeed' if has_ended else 'still runs'}")
+    return remote
 
 
 def download(remote: Remote, target: str, remarks: Remarks) -> None:

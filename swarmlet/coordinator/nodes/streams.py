@@ -29,6 +29,7 @@ from swarmlet.link.stream_targets import (
     FilesTarget,
     ImageTarget,
     MetricsTarget,
+    OutputsTarget,
     TransferTarget,
     UpdateTarget,
     UsageTarget,
@@ -39,6 +40,7 @@ from swarmlet.model.features import (
     DATAGRAMS,
     FETCHES,
     METRICS,
+    OUTPUTS,
     STREAMS,
     TRANSFERS,
     UPDATES,
@@ -55,7 +57,7 @@ logger = logging.getLogger("swarmlet.coordinator.members.streams")
 _KNOWN_BY: Mapping[type[AnyTarget], str] = {
     CommandTarget: COMMANDS, FilesTarget: COMMANDS, UsageTarget: USAGE, VolumesTarget: VOLUMES,
     MetricsTarget: METRICS, DatagramsTarget: DATAGRAMS, ImageTarget: FETCHES, UpdateTarget: UPDATES,
-    **dict.fromkeys(get_args(TransferTarget), TRANSFERS),
+    OutputsTarget: OUTPUTS, **dict.fromkeys(get_args(TransferTarget), TRANSFERS),
 }  # fmt: skip
 
 Spawn = Callable[[Coroutine[Any, Any, None]], object]

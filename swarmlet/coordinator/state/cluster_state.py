@@ -283,6 +283,7 @@ class ClusterState:
             )
         if before is not None and before.version == workload.version and before.spec != workload.spec:
             self._unsealed_specs.pop((workload.workload_id, workload.version), None)
+            self._node_specs.pop((workload.workload_id, workload.version), None)  # a retry renews secrets
         if workload.workload_id not in self._replicas:
             self._replicas[workload.workload_id] = Replicas(workload.numbers, workload.version)
         self.replicas(workload.workload_id).want(workload.numbers, workload.version)

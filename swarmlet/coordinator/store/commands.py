@@ -25,6 +25,7 @@ from swarmlet.coordinator.store.work_commands import (
     RemoveImage,
     RemoveSecret,
     ReportObserved,
+    RetryTasks,
     SetSecret,
     SteerWorkload,
     StopWorkload,
@@ -392,6 +393,7 @@ AnyCommand = (
     | SuspectClone
     | SubmitWorkload
     | StopWorkload
+    | RetryTasks
     | Deploy
     | SteerWorkload
     | PushImage

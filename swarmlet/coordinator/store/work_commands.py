@@ -9,6 +9,7 @@ from swarmlet.coordinator.store.command import Command
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Rollout
+from swarmlet.model.spec import Secret
 from swarmlet.model.workload import ClosedEnv, Observation, WorkloadSpec
 
 
@@ -27,6 +28,13 @@ class StopWorkload(Command, frozen=True, kw_only=True, tag="stop-workload"):
     """Stop a workload."""
 
     workload_id: str
+
+
+class RetryTasks(Command, frozen=True, kw_only=True, tag="retry-tasks"):
+    """Run the failed tasks of a workload again, with these versions of its secrets."""
+
+    workload_id: str
+    secrets: tuple[Secret, ...] = ()
 
 
 class Asked(msgspec.Struct, frozen=True, omit_defaults=True):

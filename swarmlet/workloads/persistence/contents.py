@@ -67,7 +67,7 @@ class Contents:
         ``changed`` is called when there is a file or secret to request.
         """
         self._directory = directory
-        self._room = room
+        self.room = room
         #: Returns the digests of files that replicas need for their next start.
         self.needed: Callable[[], Collection[str]] = frozenset
         #: Digests of files that each assignment needs again at every start, because they lie in volumes.
@@ -92,9 +92,9 @@ class Contents:
             received = await asyncio.to_thread(self._look, digest)
             if received is None:
                 return path
-            if self._room is not None:
+            if self.room is not None:
                 needed = {digest, *self._in_use()}
-                await asyncio.to_thread(self._room.make, self._directory, size - received, needed)
+                await asyncio.to_thread(self.room.make, self._directory, size - received, needed)
             wanted = self._wanted.setdefault(digest, _Wanted(size, received))
             self._changed()
         wanted.waiting += 1
@@ -140,8 +140,9 @@ class Contents:
         return ""
 
     async def fit(self, limit: int) -> int:
-        """Remove unused files until all take at most ``limit`` bytes; return the bytes that they take."""
-        return await asyncio.to_thread(fit, self._directory, limit, self._in_use())
+        """Remove unused files, then outputs of tasks, until all fit into ``limit``; return their bytes."""
+        shrink = fit if self.room is None else self.room.fit
+        return await asyncio.to_thread(shrink, self._directory, limit, self._in_use())
 
     async def run(self) -> None:
         """Remove files that were unused for a while, until cancelled."""

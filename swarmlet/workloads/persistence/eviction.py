@@ -1,7 +1,7 @@
 """Makes space for files that the cluster sends, within the node's limits, by removing unused files.
 
-The oldest unused files are removed first, and never a file that a replica needs for its next start. Blocks on
-the disk.
+The oldest unused files are removed first, and never a file that a replica needs for its next start. The
+outputs of ended tasks follow last, since nobody can send them again. Blocks on the disk.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import os
 import time
 from collections.abc import Callable, Collection, Iterator
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from swarmlet.errors import Code, error
 from swarmlet.workloads.limits import STORAGE_KEY, Limits
@@ -31,6 +31,18 @@ class _Kept(NamedTuple):
     path: Path
 
 
+class Evictable(Protocol):
+    """Stored files that give way to running work."""
+
+    def used(self) -> int:
+        """Return the bytes that they take."""
+        ...
+
+    def evict(self, wanted: int) -> int:
+        """Free ``wanted`` bytes, if that is possible; return the freed bytes."""
+        ...
+
+
 class Room:
     """Limits the size of a directory of files."""
 
@@ -38,6 +50,8 @@ class Room:
         """Stay within ``limits``; ``beside`` returns the bytes that private directories use of them."""
         self._limits = limits
         self._beside = beside
+        #: The outputs of ended tasks, once this node has any.
+        self.results: Evictable | None = None
 
     def make(self, directory: Path, missing: int, needed: Collection[str]) -> None:
         """Make space for ``missing`` more bytes.
@@ -47,15 +61,28 @@ class Room:
         """
         status = os.statvfs(directory)
         missing_space = missing + SPARE - status.f_bavail * status.f_frsize
-        if missing_space > 0 and _free(directory, missing_space, needed) < missing_space:
+        if missing_space > 0 and self._free(directory, missing_space, needed) < missing_space:
             raise error(Code.DISK_FULL, path=str(directory))
         if self._limits.storage_gb is not None:
             lent = int(self._limits.storage_gb * 1e9)
-            excess = self._beside() + used(directory) + missing - lent
-            if excess > 0 and _free(directory, excess, needed) < excess:
+            excess = self._beside() + self._outputs() + used(directory) + missing - lent
+            if excess > 0 and self._free(directory, excess, needed) < excess:
                 beside = f"other files here take {(lent - missing + excess) / 1e6:.1f} MB"
                 wanted = f"its files need {missing / 1e6:.1f} MB more while {beside}"
                 raise error(Code.OVER_LIMIT, wanted=wanted, limit=f"{lent / 1e6:g} MB", key=STORAGE_KEY)
+
+    def fit(self, directory: Path, limit: int, needed: Collection[str]) -> int:
+        """Remove unused files and outputs until all take less than ``limit`` bytes; return their bytes."""
+        outputs = self._outputs()
+        total = outputs + fit(directory, max(0, limit - outputs), needed)
+        return total - self.results.evict(total - limit + 1) if self.results and total >= limit else total
+
+    def _outputs(self) -> int:
+        return self.results.used() if self.results else 0
+
+    def _free(self, directory: Path, wanted: int, needed: Collection[str]) -> int:
+        freed = _free(directory, wanted, needed)
+        return freed + self.results.evict(wanted - freed) if self.results and freed < wanted else freed
 
 
 def used(directory: Path) -> int:

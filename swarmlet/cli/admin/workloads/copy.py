@@ -19,7 +19,14 @@ from swarmlet.client.api import Api
 from swarmlet.client.inputs import open_input, output_descriptor_of
 from swarmlet.client.streams import copy_in
 from swarmlet.client.streams.copy_out import Remarks, fetch_content
-from swarmlet.client.streams.file_copy import Remote, download, refuse_target, upload, usable_sources
+from swarmlet.client.streams.file_copy import (
+    Remote,
+    download,
+    open_source,
+    refuse_target,
+    upload,
+    usable_sources,
+)
 from swarmlet.errors import Code, Exit, SwarmletError, usage_error
 from swarmlet.system import portable
 
@@ -38,7 +45,9 @@ def add_cp(parser: Parser) -> None:
         metavar="PATH",
         help="what to copy, and where to; NAME:PATH is inside a workload, - is a tar archive in a pipe",
     )
-    parser.add_argument("--replica", type=whole, metavar="N", help="which replica (the first that runs)")
+    parser.add_argument(
+        "--replica", type=whole, metavar="N", help="which replica or task (the first that runs)"
+    )
     parser.add_argument("-r", "-R", action="store_true", help="as for cp; folders are copied without it too")
     parser.set_defaults(run=copy)
 
@@ -49,28 +58,33 @@ def copy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     destination = _parse_remote(target)
     remotes = (source for source in sources if not (destination and os.path.lexists(source)))
     places = [place for source in remotes if (place := _parse_remote(source))]
-    open_remote = partial(_remote, api, args.replica)
     if destination is not None and sources and not places:
         with _explaining(render, f"{target} may have a part of a file; run the same command again"):
             send = _upload_archive if sources == ["-"] else partial(_upload_files, sources)
-            return send(partial(open_remote, destination, into=True), render)
+            return send(partial(_open_target, api, args.replica, destination), render)
     if destination is None and sources and len(places) == len(sources):
-        opens = [partial(open_remote, place, into=False) for place in places]
+        opens = [partial(_open_source, api, args.replica, place, render) for place in places]
         if (descriptor := output_descriptor_of(target)) is not None:
             return _download_stream(opens, target, descriptor, render)
         refuse_target(target, len(sources))
         with _explaining(render, f"what is in {target} of it is whole, and the rest is missing"):
-            return max(_download(open_source, target, render) for open_source in opens)
+            return max(_download(open_remote, target, render) for open_remote in opens)
     hint = "stratoswarm cp FILE... NAME:PATH, or  stratoswarm cp NAME:PATH FOLDER"
     if destination is not None and places:
         hint += f"; if {target} is a file here, write {shlex.quote(f'./{target}')}"
     raise usage_error("cp copies from here into a workload, or from there to here", hint)
 
 
-def _remote(api: Api, number: int | None, place: tuple[str, str], *, into: bool) -> Remote:
-    """Open a path inside a workload; the workload's name may include the replica."""
+def _open_source(api: Api, number: int | None, place: tuple[str, str], render: Renderer) -> Remote:
+    """Open a path inside a replica or among its outputs; warn of an output that may be unfinished."""
     name, replica = replicas.meant(api, place[0], number)
-    return Remote(api, name, place[1], replica, into=into)
+    return open_source(api, api.workloads.get(name), place[1], replica, render.warn)
+
+
+def _open_target(api: Api, number: int | None, place: tuple[str, str]) -> Remote:
+    """Open a path to copy to; the workload's name may include the replica."""
+    name, replica = replicas.meant(api, place[0], number)
+    return Remote(api, name, place[1], replica, into=True)
 
 
 @contextlib.contextmanager
@@ -116,7 +130,7 @@ def _download(open_remote: Callable[[], Remote], target: str, render: Renderer) 
         remote = open_remote()
         download(remote, target, remarks)
     except SwarmletError as failure:
-        if failure.code not in {Code.COPY_FAILED, Code.USAGE}:
+        if failure.code not in {Code.COPY_FAILED, Code.OUTPUT_NOT_KEPT, Code.USAGE}:
             raise
         return render.fail(failure)
     for link in remarks.links[:_MOST_LINKS]:

@@ -163,6 +163,7 @@ def _show_replicas(
         workload is None
         or name
         or workload.spec.logs is not None
+        or workload.spec.outputs  # remarks name the missing ones
         or args.timestamps
         or args.since is not None
     ):

@@ -256,6 +256,18 @@ def _add_purpose(parser: Parser) -> None:
     add("--parallel", **_COUNT, help="how many tasks to run at a time (as many as fit)")
     add("--retries", **_COUNT, help="how often to run a failed task again (0)")
     add("--deadline", dest="deadline_s", **_TIME, help="the most time a task may take; then it has failed")
+    add(
+        "--outputs",
+        **_MANY,
+        metavar="PATH",
+        help="a file or folder that the node keeps after a task ends, for  stratoswarm cp  (repeat for more)",
+    )
+    add(
+        "--outputs-keep",
+        dest="outputs_keep_s",
+        **_TIME,
+        help="how long the node keeps them, at most 7d (24h)",
+    )
     add("--priority", **_COUNT, help="waiting work with a higher number starts first (0)")
 
 

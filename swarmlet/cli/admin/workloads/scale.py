@@ -170,6 +170,11 @@ def add_trigger(parser: Parser) -> None:
     """Add the options of ``trigger``."""
     add_common(parser)
     parser.add_argument("workload", nargs="+", help=_WORKLOAD)
+    parser.add_argument(
+        "--failed",
+        action="store_true",
+        help="run only the failed tasks of a batch again; the others keep their logs and outputs",
+    )
     parser.set_defaults(run=trigger)
 
 
@@ -177,9 +182,11 @@ def trigger(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Run scheduled workloads once outside their schedule, and ended batches again."""
 
     def trigger_one(name: str) -> None:
-        item = api.workloads.trigger(name)
+        item = api.workloads.retry(name) if args.failed else api.workloads.trigger(name)
         replica = next((replica for replica in item.assignments if replica.state not in TERMINAL), None)
-        if ends_by_itself(item.spec):
+        if args.failed:
+            when = f"runs its failed tasks again; {item.succeeded} of {item.wanted} have succeeded"
+        elif ends_by_itself(item.spec):
             when = "runs again"
         elif replica is None:
             when = "runs as soon as a node can take it"

@@ -13,6 +13,7 @@ from swarmlet.coordinator.control.workloads import (
     interpreters,
     leased,
     one_offs,
+    outputs,
     scaling,
     status,
     streams,
@@ -28,6 +29,7 @@ from swarmlet.model.requests import (
     FilesRequest,
     MigrateRequest,
     OneOffRequest,
+    OutputsRequest,
     ScaleRequest,
     SteerRequest,
 )
@@ -108,6 +110,11 @@ async def files(call: Call[FilesRequest]) -> Upgrade:
     return await streams.files(call.context, call.ref, call.body)
 
 
+async def download(call: Call[OutputsRequest]) -> Upgrade:
+    """``POST /v1/workloads/{ref}/outputs``."""
+    return await outputs.download(call.context, call.ref, call.body)
+
+
 async def submit(call: Call[SubmitRequest]) -> WorkloadView:
     """``POST /v1/workloads``."""
     return await submissions.submit(call.context, call.body)
@@ -136,6 +143,11 @@ async def migrate(call: Call[MigrateRequest]) -> WorkloadView:
 async def trigger(call: Call[Nothing]) -> WorkloadView:
     """``POST /v1/workloads/{ref}/trigger``."""
     return await scaling.trigger(call.context, call.ref)
+
+
+async def retry(call: Call[Nothing]) -> WorkloadView:
+    """``POST /v1/workloads/{ref}/retry``."""
+    return await submissions.retry(call.context, call.ref)
 
 
 async def stop(call: Call[Nothing]) -> WorkloadView:

@@ -27,6 +27,7 @@ from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import (
     Deploy,
     EnterReplica,
+    RetryTasks,
     Steer,
     SteerWorkload,
     StopWorkload,
@@ -125,7 +126,7 @@ def _changed_workloads(command: AnyCommand, section: Section) -> tuple[list[str]
     match command:
         case SubmitWorkload():
             return [], [command.spec]
-        case StopWorkload() | EnterReplica():
+        case StopWorkload() | EnterReplica() | RetryTasks():
             return [command.workload_id], []
         case SteerWorkload():
             steer = command.steer

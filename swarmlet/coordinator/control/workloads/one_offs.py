@@ -46,7 +46,7 @@ _SINGLE_RUN: Final = {
     "mode": Mode.BATCH, "replicas": 1, "restart": RestartPolicy.NEVER, "retries": 0, "parallel": None,
     "deadline_s": None, "schedule": None, "on_partition": OnPartition.KEEP, "update": UpdatePolicy(),
     "port": None, "ports": (), "health": None, "logs": None, "backup": UNSET, "before": UNSET, "pull": UNSET,
-    "app": "", "service": UNSET, "together": UNSET,
+    "app": "", "service": UNSET, "together": UNSET, "outputs": UNSET, "outputs_keep_s": UNSET,
 }  # fmt: skip
 
 

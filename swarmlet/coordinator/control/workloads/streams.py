@@ -71,7 +71,7 @@ async def execute(context: Context, ref: str, request: ExecRequest) -> Upgrade:
     row = lookup.workload(context, ref)
     record = running(context, row, request.replica)
     # A command line may hold a secret: its first word and its length say enough.
-    await _record_entry(context, record, row.spec.name, request.command[0], len(request.command))
+    await record_entry(context, record, row.spec.name, request.command[0], len(request.command))
     size = None if request.terminal is None else (request.terminal[0], request.terminal[1])
     target = CommandTarget(record.assignment_id, request.command, size)
     return Upgrade(_opened(context, row, record, target), ends_with_caller=True)
@@ -84,7 +84,7 @@ async def attach(context: Context, ref: str, request: AttachRequest) -> Upgrade:
         hint = f"stratoswarm exec {row.spec.name} -- COMMAND"
         raise invalid_request(f"{row.spec.name} is no one-off task of yours", hint)
     record = running(context, row, None)
-    await _record_entry(context, record, row.spec.name, next(iter(row.spec.command), "its own command"))
+    await record_entry(context, record, row.spec.name, next(iter(row.spec.command), "its own command"))
     rows, columns = request.terminal or (0, 0)
     target = CommandTarget(record.assignment_id, (), (rows, columns) if row.spec.one_off.terminal else None)
     return Upgrade(_opened(context, row, record, target), ends_with_caller=True)
@@ -94,14 +94,14 @@ async def files(context: Context, ref: str, request: FilesRequest) -> Upgrade:
     """Copy files into a replica or out of it, as archives."""
     row = lookup.workload(context, ref)
     record = running(context, row, request.replica)
-    await _record_entry(
+    await record_entry(
         context, record, row.spec.name, f"cp {'to' if request.into else 'from'} {request.path}"
     )
     target = FilesTarget(record.assignment_id, request.path, request.into)
     return Upgrade(_opened(context, row, record, target), ends_with_caller=True)
 
 
-async def _record_entry(
+async def record_entry(
     context: Context, record: AssignmentRecord, name: str, program: str, words: int = 0
 ) -> None:
     """Record who enters a replica, before the user enters it."""

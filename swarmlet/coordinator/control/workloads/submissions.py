@@ -13,8 +13,10 @@ from swarmlet.coordinator.control.images.pushed import with_image
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
 from swarmlet.coordinator.host import time_zones
+from swarmlet.coordinator.sealing.copied_values import FORM
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.store.work_commands import StopWorkload, SubmitWorkload
+from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store.work_commands import RetryTasks, StopWorkload, SubmitWorkload
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
@@ -23,7 +25,7 @@ from swarmlet.model.steps import all_env
 from swarmlet.model.views import (
     WorkloadView,
 )
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself, pushed_images
 from swarmlet.model.workload_requests import SubmitRequest
 
 
@@ -77,6 +79,44 @@ async def stop(context: Context, ref: str) -> WorkloadView:
         )
     )
     return show_workload(context, context.services.cluster.workloads[row.workload_id])
+
+
+async def retry(context: Context, ref: str) -> WorkloadView:
+    """Run the failed tasks of a batch again under their numbers, with today's values of its secrets.
+
+    The workload keeps its id, and the other tasks keep their results, logs and outputs.
+
+    Raises:
+        SwarmletError: ``SWL-608``: no task has failed, or the workload cannot go on; ``SWL-736``.
+    """
+    row, services = lookup.workload(context, ref), context.services
+    name = shown_name(services.cluster, row.spec)
+    if not ends_by_itself(row.spec) or row.spec.one_off:
+        raise invalid_request(f"{name} is no batch, and has no tasks to retry", f"stratoswarm why {name}")
+    if obstacle := "was stopped" if row.stopping else await _lost_image(context, row.spec):
+        raise invalid_request(f"{name} {obstacle}, and cannot go on", "run or deploy it anew")
+    (allowed,) = await permitted(context, [services.cluster.whole_spec(row.workload_id)], is_repeated=True)
+    spec = await with_secrets(context.reader, allowed)
+    services.publishing.refuse_taken([spec])
+    if services.group is not None:
+        await services.group.prepare(FORM, ())
+    command = RetryTasks(
+        at_ms=context.now_ms(),
+        actor=context.actor,
+        key=context.key,
+        workload_id=row.workload_id,
+        secrets=spec.secrets,
+    )
+    await context.writer.apply(command)
+    return show_workload(context, services.cluster.workloads[row.workload_id])
+
+
+async def _lost_image(context: Context, spec: WorkloadSpec) -> str:
+    """Return the words for a pushed image of a workload that the cluster no longer has; else nothing."""
+    pushed = pushed_images(spec)
+    stored = {image.digest for image in await context.reader.read(queries.images)} if pushed else set()
+    lost = next((name for name, image in pushed.items() if image.digest not in stored), "")
+    return lost and f"ran an image {lost} that was replaced or removed since"
 
 
 async def run_again(context: Context, row: WorkloadRecord) -> WorkloadView:

@@ -84,6 +84,7 @@ _HANDLERS: Final[dict[type[Command], Callable[[sqlite3.Connection, Any, Effects]
     commands.SuspectClone: nodes.suspect_clone,
     work_commands.SubmitWorkload: workloads.submit_workload,
     work_commands.StopWorkload: workloads.stop_workload,
+    work_commands.RetryTasks: workloads.retry_tasks,
     work_commands.Deploy: deployments.deploy,
     work_commands.SteerWorkload: deployments.steer_workload,
     work_commands.PushImage: images.push_image,

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import sqlite3
 
+from msgspec.structs import replace
+
 from swarmlet.coordinator.store import queries, rows
 from swarmlet.coordinator.store.apply.removal import end
 from swarmlet.coordinator.store.apply.rollouts import ask_to_stop, steer
@@ -19,6 +21,7 @@ from swarmlet.coordinator.store.work_commands import (
     Place,
     PlanAssignments,
     ReportObserved,
+    RetryTasks,
     StopWorkload,
     SubmitWorkload,
 )
@@ -105,6 +108,38 @@ def stop(db: sqlite3.Connection, workload_id: str, effects: Effects) -> None:
     live = queries.assignments(db, workload_id=workload_id, live=True)
     for assignment in live:
         ask_to_stop(db, assignment, effects)
+
+
+def retry_tasks(db: sqlite3.Connection, command: RetryTasks, effects: Effects) -> None:
+    """Mark the failed tasks of a workload as stopped, so that the scheduler places them again."""
+    workload = queries.workload(db, command.workload_id)
+    if workload is None or workload.stopping:
+        raise error(Code.WORKLOAD_NOT_FOUND, name=command.workload_id)
+    spec = replace(workload.spec, secrets=command.secrets)
+    newer = "SELECT 1 FROM workload WHERE name = ? AND workload_id <> ? AND created_ms >= ?"
+    if db.execute(newer, (spec.name, workload.workload_id, workload.created_ms)).fetchone():
+        detail = f"a newer workload has the name {spec.name}, and this run stays as it ended"
+        raise invalid_request(detail, f"stratoswarm inspect {spec.name}")
+    failed = db.execute(
+        """
+        SELECT assignment_id, node_uid, reason
+        FROM assignment JOIN replica USING (workload_id, replica, epoch)
+        WHERE workload_id = ? AND state = 'failed' ORDER BY replica
+        """,
+        (workload.workload_id,),
+    ).fetchall()
+    if not failed:
+        hint = f"stratoswarm trigger {spec.name}  runs all tasks again once they have ended"
+        raise invalid_request(f"no task of {spec.name} has failed", hint)
+    check_needs(db, spec)
+    db.execute("UPDATE workload SET spec = ? WHERE workload_id = ?", (rows.text(spec), workload.workload_id))
+    effects.workload(workload.workload_id)
+    for assignment_id, node_uid, reason in failed:
+        db.execute(
+            "UPDATE assignment SET state = 'stopped', reason = ? WHERE assignment_id = ?",
+            (f"it failed and was retried: {reason}", assignment_id),
+        )
+        effects.assignment(assignment_id, node_uid, desired=False)
 
 
 def plan_assignments(db: sqlite3.Connection, command: PlanAssignments, effects: Effects) -> None:

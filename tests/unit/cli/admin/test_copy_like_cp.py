@@ -21,6 +21,8 @@ from swarmlet.cli.admin.workloads import copy
 from swarmlet.cli.output import replicas
 from swarmlet.cli.render import Renderer
 from swarmlet.client.streams import copy_in
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.views.workloads import workload_view
 from swarmlet.errors import Exit, SwarmletError
 from swarmlet.model import exec_frames
 from swarmlet.model.exec_frames import Part
@@ -28,6 +30,7 @@ from swarmlet.model.requests import FilesRequest
 from swarmlet.model.workload import Kind
 from swarmlet.workloads.file_copy import commands
 from tests.fakes.api import FakeApi
+from tests.fakes.records import CLUSTER, workload
 
 NAMES = ["a b", "-rf", "two\nlines\n", "caf\udce9", "\uef80", "n" * 255, "*", "back\\n", "..dots", "a:b"]
 #: Sources and target, as ``cp`` gets them.
@@ -94,6 +97,11 @@ class Replica(FakeApi):
         self.home = folder
         self.volumes: list[str] = []
         self.threads: list[threading.Thread] = []
+
+    def get(self, _kind: type[Any], _route: str, **_query: str) -> Any:
+        cluster = ClusterState(CLUSTER)
+        cluster.load([], [workload()], [])
+        return workload_view(cluster, workload(), ())
 
     def join(self, _route: str, request: FilesRequest) -> tuple[socket.socket, bytes]:
         request.path.encode()  # a message carries only text

@@ -288,6 +288,8 @@ NEEDED = {
     ("POST", "/v1/workloads/{ref}/restart"): Role.OPERATOR,
     ("POST", "/v1/workloads/{ref}/update"): Role.OPERATOR,
     ("POST", "/v1/workloads/{ref}/trigger"): Role.OPERATOR,
+    ("POST", "/v1/workloads/{ref}/retry"): Role.OPERATOR,
+    ("POST", "/v1/workloads/{ref}/outputs"): Role.OPERATOR,
     ("POST", "/v1/workloads/{ref}/migrate"): Role.OPERATOR,
     ("GET", "/v1/audit"): Role.VIEWER,
     ("GET", "/v1/me"): Role.SCRAPER,

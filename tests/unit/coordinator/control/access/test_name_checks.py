@@ -27,7 +27,8 @@ from tests.unit.coordinator.control.access.test_scopes import WORD, Lab, lab
 #: The fields that name nothing of the cluster. A field that does belongs into ``references.FIELDS``.
 PLAIN = {
     "WorkloadSpec": """kind command env replicas resources restart on_partition node_type stop_grace_s mode
-        priority parallel retries deadline_s port user scratch stop_signal files health update ports pushed
+        priority parallel retries deadline_s
+        outputs outputs_keep_s port user scratch stop_signal files health update ports pushed
         packages logs secrets volumes schedule isolation container folders backup pull pulled before
         one_off lease_s one_per_core""",
     "Resources": "cpu memory_mb gpus",
@@ -74,6 +75,7 @@ PLAIN = {
     "AttachRequest": "terminal",
     "OneOff": "of app together terminal",
     "FilesRequest": "path into replica",
+    "OutputsRequest": "path replica",
     "DeployRequest": "workloads prune dry_run pull every timezone found compose idle",
     "Finding": "digest is_new before",
     "ObjectsRequest": "deployment together spread without",

@@ -1,0 +1,43 @@
+"""The outputs of a task: files that its node keeps after its end. Pure."""
+
+from __future__ import annotations
+
+import posixpath
+from typing import Final
+
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.paths import from_root, is_in
+from swarmlet.model.spec import DAY_S
+from swarmlet.model.workload import WorkloadFields
+
+#: Seconds for which a node keeps outputs unless their workload sets another time.
+KEEP_S: Final = DAY_S
+
+
+def keep_s(spec: WorkloadFields) -> int:
+    """Return the seconds for which nodes keep the outputs of a workload."""
+    return spec.outputs_keep_s or KEEP_S
+
+
+def place_of(path: str) -> str:
+    """Return the place of a path among the kept outputs: ``out/a`` and ``/out/a`` both have ``/out/a``."""
+    return posixpath.normpath(from_root(path))
+
+
+def overlap(first: str, second: str) -> bool:
+    """Return whether two places are the same, or one lies in the other."""
+    return is_in(first, second) or is_in(second, first)
+
+
+def is_output(spec: WorkloadFields, path: str) -> bool:
+    """Return whether a path is an output of a workload, lies in one, or is a folder that has some."""
+    leaves = posixpath.normpath(path).split("/")[0] == ".."
+    return not leaves and any(overlap(place_of(path), place_of(output)) for output in spec.outputs or ())
+
+
+def undeclared(workload: str, spec: WorkloadFields, path: str) -> SwarmletError:
+    """Return the error for a path of an ended task that is none of its outputs."""
+    outputs = ", ".join(spec.outputs or ())
+    detail = f"the task has ended, and only its outputs are kept: {outputs or 'it names none'}"
+    hint = "name the path in  outputs  (--outputs PATH), and run the task again"
+    return error(Code.OUTPUT_NOT_KEPT, workload=workload, path=path, detail=detail, hint=hint)

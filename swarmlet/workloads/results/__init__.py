@@ -1,0 +1,1 @@
+"""Keeps the outputs of ended tasks, and sends them. Loaded on nodes that have any."""

@@ -1,0 +1,143 @@
+"""Reads the outputs of an ended container through its engine. Blocks on the engine and the disk.
+
+The engine resolves paths inside the container, and reads as root. So all that the node has mounted there
+(lent folders, secrets, read-only volumes) is left out, also where a link leads to it.
+"""
+
+from __future__ import annotations
+
+import binascii
+import contextlib
+import posixpath
+import socket
+import tarfile
+from collections.abc import Iterable, Iterator, Mapping
+from http import HTTPStatus
+from typing import IO, Any, Final
+from urllib.parse import quote
+
+import msgspec
+
+from swarmlet import decoding
+from swarmlet.model.engine_http import message_of, request_head, status_of
+from swarmlet.model.outputs import place_of
+from swarmlet.model.paths import is_in
+from swarmlet.model.tar_limits import BoundedTar
+from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.stream import LIMIT
+from swarmlet.workloads.results.tree import NEVER_WRITTEN, NO_FILE, NotKeptError, Tree
+
+#: Seconds that a busy engine may be silent.
+_SILENT_S: Final = 120
+#: Most links on the way to one output, as in Linux.
+_MOST_LINKS: Final = 40
+_STAT_HEADER: Final = b"x-docker-container-path-stat"
+_MOUNTED: Final = "the node has mounted it into the container"
+
+
+class _Stat(msgspec.Struct, frozen=True, rename="camel"):
+    link_target: str = ""
+
+
+class ContainerFiles:
+    """The files of one ended container."""
+
+    def __init__(self, engine: Engine, container_id: str, inspected: Mapping[str, Any]) -> None:
+        """Read from a connected ``engine``; ``inspected`` is its description of the container."""
+        self._engine = engine
+        self._container_id = container_id
+        self._directory = (inspected.get("Config") or {}).get("WorkingDir") or "/"
+        self._in_memory = tuple((inspected.get("HostConfig") or {}).get("Tmpfs") or ())
+        self._mounted = tuple(
+            place_of(mount["Destination"])
+            for mount in inspected.get("Mounts") or ()
+            if mount.get("Type") == "bind" or not mount.get("RW")
+        )
+
+    def collect(self, tree: Tree, outputs: Iterable[str]) -> None:
+        """Add the outputs to ``tree``; a relative path begins in the working directory."""
+        for output in outputs:
+            with tree.output(place_of(output)):
+                path = self._resolved(place_of(posixpath.join(self._directory, output)))
+                try:
+                    with self._archive("GET", path) as (_, body):
+                        self._unpack(tree, place_of(output), path, body)
+                except tarfile.TarError as failure:
+                    raise NotKeptError(f"the container engine did not send all of it ({failure})") from None
+
+    def _resolved(self, path: str) -> str:
+        """Return a path without links; raise if it is not among the container's own files."""
+        resolved, names, links = "/", path.split("/")[1:], 0
+        while names:
+            candidate = place_of(f"{resolved}/{names.pop(0)}")
+            if any(is_in(candidate, mounted) for mounted in self._mounted):
+                raise NotKeptError(_MOUNTED)
+            with self._archive("HEAD", candidate) as (headers, _):
+                target = _link_target(headers)
+            target = place_of(posixpath.join(resolved, target)) if target else candidate
+            if target == candidate:
+                resolved = candidate
+            elif (links := links + 1) > _MOST_LINKS or target == "/":
+                raise NotKeptError("its links lead to no file or folder of the task")
+            else:
+                resolved, names = "/", [*target.split("/")[1:], *names]
+        return resolved
+
+    def _unpack(self, tree: Tree, place: str, path: str, body: IO[bytes]) -> None:
+        """Add the archive of ``path`` at ``place``."""
+        with BoundedTar.open(fileobj=body, mode="r|") as archive:
+            for member in archive:
+                below = _below_first(member.name)
+                if mounted := next((one for one in self._mounted if is_in(path + below, one)), None):
+                    tree.leave_out(place + mounted.removeprefix(path), _MOUNTED)
+                elif member.isdir():
+                    tree.add_folder(place + below)
+                elif member.issym():
+                    tree.add_link(place + below, member.linkname)
+                elif member.islnk():
+                    tree.add_again(place + below, place + _below_first(member.linkname))
+                elif member.isreg() and (content := archive.extractfile(member)):
+                    tree.add_copy(place + below, content, member.size, member.mode, member.mtime)
+                else:
+                    tree.leave_out(place + below, NO_FILE)
+
+    @contextlib.contextmanager
+    def _archive(self, method: str, path: str) -> Iterator[tuple[dict[bytes, bytes], IO[bytes]]]:
+        """Yield the headers and the body of the engine's answer about a path."""
+        address, target = self._engine.place(f"/containers/{self._container_id}/archive?path={quote(path)}")
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.settimeout(_SILENT_S)
+            connection.connect(address)
+            connection.sendall(request_head(method, target, {}))
+            with connection.makefile("rb") as answer:
+                status, headers = status_of(answer.readline(LIMIT)), {}
+                while line := answer.readline(LIMIT).strip():
+                    name, _, value = line.partition(b":")
+                    headers[name.lower()] = value.strip()
+                if status == HTTPStatus.NOT_FOUND:
+                    in_memory = any(is_in(path, folder) for folder in self._in_memory)
+                    raise NotKeptError(
+                        "it lay in memory, and ended with the container" if in_memory else NEVER_WRITTEN
+                    )
+                if status != HTTPStatus.OK:
+                    raise NotKeptError(
+                        f"the container engine cannot read it: {message_of(answer.read(4096))}"
+                    )
+                yield headers, answer
+
+
+def _link_target(headers: Mapping[bytes, bytes]) -> str:
+    """Return the target of a link from the engine's answer; for other files nothing, or their own path."""
+    try:
+        text = (
+            headers[_STAT_HEADER].replace(b"-", b"+").replace(b"_", b"/")
+        )  # Podman has the alphabet of URLs
+        return decoding.from_json(binascii.a2b_base64(text), _Stat).link_target
+    except (KeyError, ValueError, msgspec.MsgspecError):
+        raise NotKeptError("the container engine does not say what kind of file it is") from None
+
+
+def _below_first(name: str) -> str:
+    """Return the name of a member without its first part, which stands for the requested path."""
+    _, slash, rest = place_of(name)[1:].partition("/")
+    return slash + rest
