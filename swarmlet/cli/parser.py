@@ -95,6 +95,8 @@ class Parser(argparse.ArgumentParser):
         detail = f"{option} {str(value)[:40]!r} is not one of {', '.join(choices)}"
         near = _nearest(str(value), choices)
         hint = f"did you mean  {action.option_strings[0]} {near} ?" if near else f"{self.prog} --help"
+        if not near and action.dest == "output" and any(other.dest == "outputs" for other in self.options):
+            hint = "--outputs PATH  names a file to keep after the task's end"
         raise usage_error(detail, hint)
 
 

@@ -81,6 +81,7 @@ def test_the_command_line_copies_files_and_folders_of_a_failed_task_and_names_wh
     assert (done.returncode, "never: the task did not write it" in done.stderr) == (1, True)
     assert sorted(path.name for path in (tmp_path / "all").iterdir()) == ["last", "out"]
     assert "the output never is not kept" in world.stratoswarm_ok("logs", "half")
+    assert "--outputs PATH" in world.stratoswarm("run", "--output", "model.pt", "--", "true").stderr
     assert "only its outputs are kept: out/, last" in world.stratoswarm("cp", "half:other", ".").stderr
 
 
