@@ -44,6 +44,7 @@ nav:
       - Application backups: docs/backups.md
       - Python library: docs/library.md
       - Python functions: docs/functions.md
+      - Dask: docs/dask.md
   - Operate:
       - Users: docs/remote.md
       - Several coordinators: docs/coordinators.md

@@ -1026,6 +1026,11 @@ class Code:
         "the project and its data are as they were",
         "docker compose up -d  gives the data to the image of now; adopt the project when that works",
     )
+    DASK_NOT_STARTED: Final = _entry(
+        "SWL-568", WorkError, Exit.FAILED,
+        "cannot start Dask: {detail}",
+        "other workloads go on", "{hint}",
+    )
     VOLUME_FULL: Final = _entry(
         "SWL-590", WorkError, Exit.FAILED,
         "it wrote more than its volume {name} may hold: {size} of {limit}",

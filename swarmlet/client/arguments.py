@@ -56,6 +56,10 @@ def _is_iterable(value: Any) -> bool:
     return isinstance(value, Iterable) or hasattr(value, "__getitem__")
 
 
+def _is_ports(value: Any) -> bool:
+    return isinstance(value, range) and bool(value) and all(0 < value[end] < 65536 for end in (0, -1))
+
+
 def _is_plan(value: Any) -> bool:
     from swarmlet.client.deploy.plan import Plan  # noqa: PLC0415 - loads the readers of files
 
@@ -85,6 +89,12 @@ _RULES: Final[dict[str, _Rule]] = {
     "input": (_of(bytes, bytearray, str), "bytes or a text"),
     "overwrite": (_one_or_list_of(_of(str), _of(str)), "a list of volumes"),
     "plan": (_is_plan, "what Swarm.plan returns"),
+    "dashboard": (_of(bool, int), "True or False"),
+    "memory": (_of(str), 'a size such as "2g"'),
+    "n_workers": (lambda value: _of(int)(value) and value >= 0, "a whole number from 0 on"),
+    "ports": (_is_ports, "a range of ports, such as range(20000, 20100)"),
+    "swarm": (lambda value: hasattr(value, "api"), "a Swarm"),
+    "threads": (lambda value: _of(int)(value) and value >= 1, "a whole number from 1 on"),
     "timeout": (_is_seconds, "a number of seconds"),
     "without": (_one_or_list_of(_of(str), _of(str)), "a list of keys"),
     "words": (_is_words, 'each word of a command as a text of its own, as in exec("ls", "-l")'),

@@ -28,6 +28,7 @@ NAMES = (
     "failover",
     "submit",
     "tasks",
+    "swarm_cluster",
     "containers",
     "rush",
     "placing",

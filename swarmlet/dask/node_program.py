@@ -1,0 +1,244 @@
+"""Runs Dask's scheduler or one worker on a node. The client sends this file, so it imports no Swarmlet.
+
+The program listens on loopback. Everybody reaches it at a published port of the coordinator, by TLS with the
+one key of this Dask cluster. Its only argument is JSON, with the fields of :class:`Settings`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import socket
+import sys
+import time
+from collections.abc import Sequence
+from typing import Any, Final, NamedTuple, NoReturn
+
+import dask
+import distributed
+from distributed import versions
+from distributed.comm import registry, tcp
+from distributed.comm.addressing import parse_host_port, unparse_host_port
+from distributed.core import Status
+from tornado.iostream import IOStream
+
+#: The variables with the certificate and its key; the cluster stores variables encrypted.
+CERTIFICATE: Final = "TLS_CERTIFICATE_OF_DASK"
+KEY: Final = "TLS_KEY_OF_DASK"
+#: The operation of the scheduler that turns a connection into one to its dashboard.
+DASHBOARD: Final = "swarmlet_dashboard"
+#: Exit codes, which the client explains.
+UNREACHABLE: Final = 68
+OUT_OF_MEMORY: Final = 71
+
+_CONNECT_S: Final = 3.0
+_ROUNDS: Final = 3
+#: Seconds for which a worker may pause for lack of memory while it runs no task.
+_PAUSED_S: Final = 30
+#: The share of its memory above which Dask spills all data; a worker that begins there cannot work.
+_SPILL_SHARE: Final = 0.7
+
+
+class Settings(NamedTuple):
+    """The settings of one program.
+
+    Attributes:
+        hosts: The coordinator's addresses. Dask's addresses name the first one, whichever a node uses.
+        scheduler_port: The published port of the scheduler.
+        port: The published port of this program.
+        name: The name of the worker.
+        threads: The threads of the worker.
+        memory: The memory limit of the worker, in bytes.
+        dashboard: Whether the scheduler serves the dashboard.
+    """
+
+    hosts: Sequence[str]
+    scheduler_port: int = 0
+    port: int = 0
+    name: str = ""
+    threads: int = 1
+    memory: int = 0
+    dashboard: bool = False
+
+
+def address_of(host: str, port: int) -> str:
+    """Return Dask's address of a published port."""
+    return f"tls://{unparse_host_port(host, port)}"
+
+
+def security_of(certificate: str, key: str) -> distributed.Security:
+    """Return TLS settings by which both sides of every connection have to show this key."""
+    roles = ("client", "scheduler", "worker")
+    return distributed.Security(
+        require_encryption=True,
+        tls_ca_file=certificate,
+        **{f"tls_{role}_cert": certificate for role in roles},
+        **{f"tls_{role}_key": key for role in roles},
+    )
+
+
+def reachable_host(hosts: Sequence[str], port: int) -> str | None:
+    """Return the first host that accepts connections at a port; try each a few times."""
+    for attempt in range(_ROUNDS):
+        time.sleep(attempt)
+        for host in hosts:
+            with contextlib.suppress(OSError), socket.create_connection((host, port), _CONNECT_S):
+                return host
+    return None
+
+
+async def relay(comm: Any, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    """Pass bytes between a connection of Dask and a plain one until either ends; then close both."""
+
+    async def send() -> None:
+        with contextlib.suppress(OSError):
+            while data := await reader.read(1 << 16):
+                await comm.write(data)
+
+    async def receive() -> None:
+        with contextlib.suppress(OSError):
+            while True:
+                writer.write(await comm.read())
+                await writer.drain()
+
+    tasks = [asyncio.create_task(send()), asyncio.create_task(receive())]
+    try:
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+        writer.close()
+        await comm.close()
+
+
+def _use_reachable_host(settings: Settings) -> None:
+    """Send Dask's connections to the address of the coordinator that this node reaches."""
+    hosts, probed_port = settings.hosts, settings.scheduler_port
+    chosen = reachable_host(hosts, probed_port)
+    if chosen is None:
+        _exit(UNREACHABLE, f"port {probed_port} of {', '.join(hosts)} cannot be reached")
+
+    class Connector(tcp.TLSConnector):
+        async def connect(self, address: str, *args: Any, **kwargs: Any) -> Any:
+            nonlocal chosen
+            host, port = parse_host_port(address)
+            target = unparse_host_port(chosen if host == hosts[0] else host, port)
+            try:
+                return await super().connect(target, *args, **kwargs)
+            except OSError:
+                if len(hosts) > 1:  # another coordinator may have taken over
+                    chosen = await asyncio.to_thread(reachable_host, hosts, probed_port) or chosen
+                raise
+
+    class Backend(tcp.TLSBackend):
+        _connector_class = Connector
+
+    registry.backends["tls"] = Backend()
+
+
+def _compare_only_shared_packages() -> None:
+    """Keep Dask from warning of another patch release of Python, and of packages that were not brought."""
+    compare = versions.error_message
+
+    def error_message(scheduler: Any, workers: Any, source: Any, *args: Any, **kwargs: Any) -> Any:
+        names = [name for name, version in scheduler["packages"].items() if version and name != "python"]
+
+        def shared(side: Any) -> Any:
+            return side and {"packages": {name: side["packages"].get(name) for name in names}}
+
+        workers = {address: shared(worker) for address, worker in workers.items()}
+        return compare(shared(scheduler), workers, shared(source), *args, **kwargs)
+
+    versions.error_message = error_message
+
+
+async def _run_scheduler(settings: Settings, **listening: Any) -> None:
+    _compare_only_shared_packages()
+    scheduler = distributed.Scheduler(dashboard=settings.dashboard, **listening)
+    scheduler.http_server.stop()  # every program of the node could open that port
+
+    async def serve_dashboard(comm: Any) -> Any:
+        near, far = socket.socketpair()
+        scheduler.http_server.handle_stream(IOStream(far), ("127.0.0.1", 0))
+        await relay(comm, *await asyncio.open_connection(sock=near))
+        return Status.dont_reply
+
+    scheduler.handlers[DASHBOARD] = serve_dashboard
+    await scheduler
+    await scheduler.finished()
+
+
+async def _run_worker(settings: Settings, **listening: Any) -> None:
+    published = address_of(settings.hosts[0], settings.port)
+
+    class Worker(distributed.Worker):
+        address = published  # shuffles and actors give this to others, whatever ``contact_address`` is
+
+    worker = Worker(
+        address_of(settings.hosts[0], settings.scheduler_port),
+        name=settings.name,
+        nthreads=settings.threads,
+        memory_limit=settings.memory,
+        contact_address=published,
+        local_directory=os.environ["HOME"],
+        dashboard=False,
+        **listening,
+    )
+    _measure_as_the_limit_does(worker.monitor)
+    if worker.monitor.get_process_memory() > _SPILL_SHARE * settings.memory:
+        _exit(OUT_OF_MEMORY, "Dask itself needs most of this worker's memory")
+    await worker
+    worker.http_server.stop()
+    watch = asyncio.create_task(_exit_when_stuck(worker))
+    await worker.finished()
+    watch.cancel()
+
+
+def _measure_as_the_limit_does(monitor: Any) -> None:
+    """Make Dask spill in time on a node without control groups, whose limit counts untouched memory too."""
+    import resource  # noqa: PLC0415 - a client on Windows imports this file
+
+    def used() -> int:
+        memory = monitor.proc.memory_info()
+        return int(max(memory.rss, memory.data))
+
+    if resource.getrlimit(resource.RLIMIT_DATA)[0] != resource.RLIM_INFINITY:
+        monitor.get_process_memory = used
+
+
+async def _exit_when_stuck(worker: Any) -> None:
+    """End a worker whose memory stays full although it runs nothing: Dask would pause it for ever."""
+    seconds = 0
+    while seconds < _PAUSED_S:
+        await asyncio.sleep(1)
+        seconds = seconds + 1 if worker.status == Status.paused and not worker.state.executing else 0
+    _exit(OUT_OF_MEMORY, "this worker's memory is full of data that Dask cannot write to disk")
+
+
+def _exit(code: int, message: str) -> NoReturn:
+    """End at once; the thread of a task may never return."""
+    sys.stdout.flush()
+    sys.stderr.write(f"{message}\n")
+    sys.stderr.flush()
+    os._exit(code)
+
+
+async def _main(settings: Settings) -> None:
+    security = security_of(os.environ.pop(CERTIFICATE), os.environ.pop(KEY))
+    dask.config.update_defaults({"distributed": {"scheduler": {"no-workers-timeout": "10 minutes"}}})
+    _use_reachable_host(settings)
+    await (_run_worker if settings.name else _run_scheduler)(
+        settings,
+        protocol="tls",
+        host="127.0.0.1",
+        port=int(os.environ["SWARM_PORT"]),
+        dashboard_address="127.0.0.1:0",
+        security=security,
+    )
+    _exit(0, "Dask has closed")
+
+
+if __name__ == "__main__":
+    asyncio.run(_main(Settings(**json.loads(sys.argv[1]))))

@@ -1,0 +1,121 @@
+"""Makes the request for a Dask worker with this program's environment, and uploads its files."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from swarmlet.client.api import Api
+from swarmlet.client.functions import imports, installed
+from swarmlet.client.functions.environment import (
+    Environment,
+    Prepared,
+    environment_of,
+    prepare,
+    python_request,
+)
+from swarmlet.client.reporter import Reporter
+from swarmlet.client.uploads import from_bytes
+from swarmlet.dask import node_program
+from swarmlet.dask.failures import no_room, not_started
+from swarmlet.errors import usage_error
+from swarmlet.model.workload import OnPartition, RestartPolicy
+
+#: The name of ``node_program.py`` on nodes.
+PROGRAM: Final = "_swarmlet_dask.py"
+_LEAST_MB: Final = 100
+#: Fields of a deploy file that make a workload a Dask worker, or something else.
+_RESERVED: Final = frozenset({
+    "command", "deadline", "image", "kind", "mode", "name", "on_partition", "parallel", "port", "ports",
+    "python_version", "replicas", "restart", "retries", "schedule",
+})  # fmt: skip
+#: Modules that nodes always get if they are installed here. A scheduler without joblib ignores joblib's
+#: tasks, and one without lz4 cannot read compressed messages.
+_ALWAYS: Final = ("dask", "distributed", "joblib", "lz4")
+#: Modules that Dask's collections import; they come along unless the program lists its packages.
+_COLLECTIONS: Final = ("numpy", "pandas", "pyarrow")
+#: Mostly the variables that Dask's nanny gives its workers. Shuffles need the same hashes on all of them.
+_ENV: Final = {
+    "ARROW_DEFAULT_MEMORY_POOL": "system",  # Arrow's own allocator reserves memory, which some limits count
+    "MALLOC_TRIM_THRESHOLD_": "65536",
+    "MKL_NUM_THREADS": "1",
+    "OMP_NUM_THREADS": "1",
+    "OPENBLAS_NUM_THREADS": "1",
+    "PYTHONHASHSEED": "6640",
+}
+
+
+def worker_request(
+    api: Api,
+    fields: Mapping[str, Any],
+    requirements: Sequence[str] | None,
+    reporter: Reporter,
+    *,
+    bokeh: bool,
+) -> Prepared:
+    """Return the request for a worker, without its name, port and key.
+
+    Args:
+        api: The cluster.
+        fields: Fields of a deploy file.
+        requirements: The program's packages; ``None`` to find them.
+        reporter: Takes progress.
+        bokeh: Whether to bring the packages of the dashboard.
+
+    Raises:
+        SwarmletError: ``SWL-400``: a field is wrong. ``SWL-568``: the user may publish no port, or no node is
+            large enough. ``SWL-406``: some nodes cannot get this Python or a package.
+    """
+    if reserved := sorted(_RESERVED & fields.keys()):
+        raise usage_error(f"SwarmCluster sets {', '.join(reserved)} by itself", "leave that argument out")
+    if scope := api.users.me().scope:
+        detail = f"it needs published ports, and a user who is limited to {scope} may publish none"
+        raise not_started(
+            detail, "ask for access to the whole cluster, or use Swarm.map, which needs no port"
+        )
+    request = python_request(api, [PROGRAM], fields, reporter)
+    if (request.resources.memory_mb or 0) < _LEAST_MB:
+        raise usage_error(
+            f"Dask itself needs {_LEAST_MB} MB in each worker", 'give more, as in memory="500m"'
+        )
+    nodes = api.deployments.interpreters(request).items
+    if nodes and not any(group.room for group in nodes):
+        raise no_room(request.resources)
+    request = replace(
+        request,
+        env=_ENV | dict(request.env),
+        restart=RestartPolicy.ALWAYS,
+        on_partition=OnPartition.STOP,  # a node that is cut off would not hear that the client has gone
+    )
+    return prepare(api, request, _environment(requirements, reporter, bokeh=bokeh), reporter)
+
+
+def _environment(requirements: Sequence[str] | None, reporter: Reporter, *, bokeh: bool) -> Environment:
+    """Return the program's environment, with Dask and the program for nodes."""
+    modules = {name for name in _used_modules() if name.partition(".")[0] != "swarmlet"}
+    own = environment_of([*modules, *_ALWAYS, *_COLLECTIONS], requirements, reporter)
+    named = {installed.name_of(line) for line in own.requirements}
+    of_dask = installed.pinned(installed.providers([*_ALWAYS, *(["bokeh"] if bokeh else [])]))
+    further = (line for line in of_dask if installed.name_of(line) not in named)
+    program = from_bytes(Path(node_program.__file__).read_bytes(), PROGRAM)
+    return own._replace(requirements=(*own.requirements, *further), files=(*own.files, program))
+
+
+def _used_modules() -> Iterator[str]:
+    """Yield the modules that the main script names, or that a notebook has imported so far."""
+    yield from imports.loaded_own()
+    main = vars(sys.modules["__main__"])
+    if isinstance(file := main.get("__file__"), str) and "site-packages" not in file:
+        yield from imports.in_source(Path(file))
+    for name, value in [*main.items()]:
+        if name.startswith("_") or name == "get_ipython":
+            continue
+        if inspect.ismodule(value):
+            yield value.__name__
+        elif inspect.isclass(value) or inspect.isfunction(value):
+            yield value.__module__ or ""

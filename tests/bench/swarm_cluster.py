@@ -1,0 +1,78 @@
+"""``SwarmCluster`` on two agents, against Dask's ``LocalCluster`` with TLS."""
+
+from __future__ import annotations
+
+import json
+import os
+import statistics
+import subprocess
+import venv
+from collections.abc import Iterator
+from pathlib import Path
+
+from tests.bench import cluster
+from tests.bench.measure import Figure, Plan, spread
+from tests.integration.interpreters import use_open_python
+
+_AGENTS = 2
+_PEER = "LocalCluster with TLS"
+_PACKAGES = ("dask", "distributed", "numpy", "cryptography", "msgspec")
+#: The title of each measurement, and the most that it may take of the peer's time.
+_BARS = {"calls": ("SwarmCluster, {} calls", 1.0), "array": ("SwarmCluster, an array of {} tasks", 1.5)}
+
+
+def figures(plan: Plan) -> Iterator[Figure]:
+    """Measure both in turn, from one program."""
+    if plan.trial:
+        yield Figure("SwarmCluster", None, "s", note="a trial fetches no packages")
+        return
+    lines = _measure(plan, _install(plan.directory / "swarm-cluster-client"))
+    for name, (title, bar) in _BARS.items():
+        tasks, ours, theirs = zip(*(line[1:] for line in lines if line[0] == name), strict=True)
+        ratio = statistics.median(one / other for one, other in zip(ours, theirs, strict=True))
+        yield Figure(
+            title.format(f"{tasks[0]:,}"),
+            statistics.median(ours),
+            "s",
+            peer=_PEER,
+            peer_value=statistics.median(theirs),
+            ratio=ratio,
+            bar=f"{bar:g}x",
+            met=ratio <= bar,
+            note=f"medians, measured in turn; ours: {spread(ours, 's')}; the peer: {spread(theirs, 's')}; "
+            f"{_AGENTS} warm workers of one thread each, no dashboard; all our bytes pass published ports",
+        )
+
+
+def _install(directory: Path) -> Path:
+    """Make an environment with Dask; return its interpreter."""
+    venv.create(directory, with_pip=True)
+    python = directory / "bin" / "python"
+    install = [str(python), "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
+    subprocess.run([*install, *_PACKAGES], check=True, capture_output=True, timeout=240)
+    return python
+
+
+def _measure(plan: Plan, python: Path) -> list[list]:
+    world = plan.world("swarm-cluster")
+    try:
+        world.start_coordinator()
+        use_open_python(world)
+        token = cluster.token(world, uses=_AGENTS)
+        for number in range(_AGENTS):
+            world.device(f"worker-{number}", token=token)
+        for number in range(_AGENTS):
+            world.wait_state(f"worker-{number}", "ready")
+        script = Path(__file__).with_name("dask_pair.py")
+        env = os.environ | {
+            "PYTHONPATH": str(script.parents[2]),
+            "STRATOSWARM_DATA_DIR": str(world.cluster_dir),
+            "XDG_CACHE_HOME": str(plan.directory / "cache"),
+        }
+        words = [str(python), "-P", str(script), str(_AGENTS), "1000", str(plan.pick(7, 2))]
+        done = subprocess.run(words, env=env, capture_output=True, text=True, check=False, cwd=plan.directory)
+        if done.returncode:
+            raise RuntimeError(done.stderr[-300:])
+        return [json.loads(line) for line in done.stdout.splitlines()]
+    finally:
+        world.end()

@@ -1,0 +1,134 @@
+"""``SwarmCluster`` on an agent of this checkout. ``tests/fleet`` has the longer cases."""
+
+from __future__ import annotations
+
+import os
+import platform
+import subprocess
+import sys
+import textwrap
+import zipfile
+from collections.abc import Callable, Iterator
+from importlib import metadata
+from pathlib import Path
+
+import pytest
+
+from swarmlet.client.functions import installed
+from tests.integration.harness import World, eventually, free_port
+from tests.integration.hostile import seen_off
+from tests.integration.interpreters import use_open_python
+
+pytestmark = [
+    pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="nodes would get a standalone Python"),
+    pytest.mark.timeout(240),
+]
+
+Run = Callable[..., list[str]]
+
+
+def pack_installed(name: str, folder: Path) -> None:
+    """Make a wheel of an installed package."""
+    package = metadata.distribution(name)
+    tags = (line[5:] for line in (package.read_text("WHEEL") or "").splitlines() if line.startswith("Tag: "))
+    wheel = folder / f"{name.replace('-', '_')}-{package.version}-{max(tags)}.whl"
+    with zipfile.ZipFile(wheel, "w") as archive:
+        for file in package.files or ():
+            if not {"..", "__pycache__", "tests", "test"} & {*file.parts}:
+                archive.write(file.locate(), file.as_posix())
+
+
+@pytest.fixture(scope="module")
+def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
+    with seen_off(World(tmp_path_factory.mktemp("dask"))) as made:
+        made.start_coordinator("--api", f"127.0.0.1:{free_port()}")
+        use_open_python(made)
+        made.device("pi", token=made.token())
+        made.wait_state("pi", "ready")
+        yield made
+
+
+@pytest.fixture
+def run(world: World, tmp_path: Path) -> Run:
+    """Runs a program as an operator, with no packages to be had but the wheels in its folder."""
+    name = f"user-{os.urandom(4).hex()}"
+    env = os.environ | {
+        "STRATOSWARM_ACCESS": world.stratoswarm_ok("users", "token", name, "--role", "operator", "--access"),
+        "PIP_CONFIG_FILE": os.devnull,
+        "PIP_NO_INDEX": "1",
+        "PIP_FIND_LINKS": str(tmp_path),
+        "XDG_CACHE_HOME": str(tmp_path / "cache"),
+    }
+
+    def run(program: str, *words: str) -> list[str]:
+        (tmp_path / "main.py").write_text(textwrap.dedent(program))
+        command = [sys.executable, "main.py", *words]
+        done = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, check=False)
+        assert (done.returncode, done.stderr) == (0, ""), done.stdout + done.stderr
+        return done.stdout.splitlines()
+
+    return run
+
+
+WORK = """
+import socket, sys, urllib.request
+from swarmlet.dask import SwarmCluster
+from prices import double
+
+taken = socket.create_server(("127.0.0.1", 0))
+ports = range(taken.getsockname()[1], taken.getsockname()[1] + 8)
+cluster = SwarmCluster(1, memory="300m", ports=ports)
+client = cluster.get_client()
+print(client.gather(client.map(double, range(3))), cluster.scheduler_address[:6])
+print(urllib.request.urlopen(cluster.dashboard_link.replace("/status", "/health")).read().decode())
+cluster.scale(0)
+print(client.nthreads())
+print(cluster.security.tls_client_key.splitlines()[2])
+"""
+
+
+def test_a_function_of_a_second_file_runs_and_nothing_is_left(world: World, run: Run, tmp_path: Path) -> None:
+    for line in installed.pinned(["distributed"]):
+        pack_installed(installed.name_of(line), tmp_path)
+    (tmp_path / "prices.py").write_text("def double(price):\n    return 2 * price\n")
+    *lines, key = run(WORK)
+    assert lines == ["[0, 2, 4] tls://", "ok", "{}"]
+    eventually(lambda: not world.ask("/v1/workloads")["items"], "the end of all workloads")
+    files = (file for file in world.directory.rglob("*") if "packages" not in file.parts and file.is_file())
+    assert [file for file in files if key.encode() in file.read_bytes()] == []
+
+
+REFUSED = """
+import sys
+from swarmlet.client import Swarm, SwarmletError
+from swarmlet.dask import SwarmCluster
+
+for arguments in (
+    {"n_workers": -1},
+    {"memry": "1g"},
+    {"replicas": 2},
+    {"memory": "9000g"},
+    {"constraints": ["name==other"]},
+    {"swarm": Swarm(access=sys.argv[1])},
+):
+    try:
+        SwarmCluster(**arguments)
+    except SwarmletError as failure:
+        print(failure, "next:", failure.next)
+"""
+
+
+def test_what_cannot_work_is_refused_before_anything_starts(world: World, run: Run) -> None:
+    limited = world.stratoswarm_ok("users", "token", "bo", "--role", "operator", "--on", "team=a", "--access")
+    before = len(world.ask("/v1/workloads?all=true")["items"])
+    expected = (
+        "SWL-400: SwarmCluster cannot take this int as n_workers",
+        "memry",
+        "SWL-400: SwarmCluster sets replicas by itself",
+        "no node fits a worker with 9000000 MB of memory next: ask for less",
+        "there is no node that this could run on",
+        "limited to team=a may publish none next: ask for access to the whole cluster",
+    )
+    for line, words in zip(run(REFUSED, limited.strip()), expected, strict=True):
+        assert words in line
+    assert len(world.ask("/v1/workloads?all=true")["items"]) == before
