@@ -28,6 +28,7 @@ NAMES = (
     "failover",
     "submit",
     "tasks",
+    "functions",
     "swarm_cluster",
     "containers",
     "rush",

@@ -26,7 +26,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
     if plan.trial:
         yield Figure("SwarmCluster", None, "s", note="a trial fetches no packages")
         return
-    lines = _measure(plan, _install(plan.directory / "swarm-cluster-client"))
+    lines = measure_pair(plan, "dask_pair.py")
     for name, (title, bar) in _BARS.items():
         tasks, ours, theirs = zip(*(line[1:] for line in lines if line[0] == name), strict=True)
         ratio = statistics.median(one / other for one, other in zip(ours, theirs, strict=True))
@@ -53,8 +53,9 @@ def _install(directory: Path) -> Path:
     return python
 
 
-def _measure(plan: Plan, python: Path) -> list[list]:
-    world = plan.world("swarm-cluster")
+def measure_pair(plan: Plan, program: str) -> list[list]:
+    """Run a program of this folder with Dask, against a cluster of two agents; return its lines."""
+    python, world = _install(plan.directory / "swarm-cluster-client"), plan.world(Path(program).stem)
     try:
         world.start_coordinator()
         use_open_python(world)
@@ -63,7 +64,7 @@ def _measure(plan: Plan, python: Path) -> list[list]:
             world.device(f"worker-{number}", token=token)
         for number in range(_AGENTS):
             world.wait_state(f"worker-{number}", "ready")
-        script = Path(__file__).with_name("dask_pair.py")
+        script = Path(__file__).with_name(program)
         env = os.environ | {
             "PYTHONPATH": str(script.parents[2]),
             "STRATOSWARM_DATA_DIR": str(world.cluster_dir),

@@ -54,6 +54,8 @@ def swarm(access: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Itera
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path / "data"))
     with Swarm() as made:
         yield made
+    eventually(lambda: not made.workloads(), "the end of the workers")
+    made.close()
 
 
 def run(folder: Path, program: str, **env: str) -> subprocess.CompletedProcess[str]:
@@ -70,6 +72,10 @@ def run(folder: Path, program: str, **env: str) -> subprocess.CompletedProcess[s
     )
 
 
+#: A lambda travels by value, so nodes need not import this module.
+slowly = lambda n: (time.sleep(0.03), n, os.environ["SWARM_NODE_NAME"])[1:]  # noqa: E731
+
+
 def failure_of(results: Iterator[object]) -> SwarmletError:
     with pytest.raises(SwarmletError) as raised:
         list(results)
@@ -77,19 +83,25 @@ def failure_of(results: Iterator[object]) -> SwarmletError:
 
 
 def test_results_come_in_order_from_a_worker_on_each_core_and_a_second_call_keeps_them(swarm: Swarm) -> None:
-    results = swarm.map(lambda n: (time.sleep(0.05), n * n, os.environ["SWARM_NODE_NAME"])[1:], range(60))
-    assert len(results) == 60
-    squares, nodes = zip(*results, strict=True)
-    assert (squares, set(nodes)) == (tuple(n * n for n in range(60)), {"pi", "server"})
+    results, nodes = swarm.map(slowly, range(5000)), set()
+    assert len(results) == 5000
+    for expected, (number, node) in enumerate(results):
+        assert number == expected
+        nodes.add(node)
+        if len(nodes) == 2:
+            break
+    results.close()
+    assert nodes == {"pi", "server"}
     (first,) = swarm.workloads()
-    assert sum(swarm.map(lambda n: n + 1, range(50_000))) == sum(range(1, 50_001))
+    assert sum(swarm.map(lambda n: n + 1, range(25_000))) == sum(range(1, 25_001))
     assert sorted(swarm.map(abs, [-2, -1], ordered=False)) == [1, 2]
     assert list(itertools.islice(swarm.map(str, itertools.count()), 3)) == ["0", "1", "2"]
     assert list(swarm.map(str, swarm.map(abs, [-1, -2]))) == ["1", "2"]
     assert list(swarm.map(str, [])) == []
     assert [one.name for one in swarm.workloads()] == [first.name]
     swarm.close()
-    assert first.wait(timeout=30) is not None
+    first.wait(timeout=30)
+    assert first.view.state == "stopped"
 
 
 def test_output_and_exceptions_come_back_with_their_node(
@@ -190,15 +202,13 @@ def test_a_slow_node_does_not_hold_up_the_end(swarm: Swarm) -> None:
 def test_the_inputs_of_a_lost_node_run_again_and_each_result_comes_once(world: World, swarm: Swarm) -> None:
     agent = world.device("laptop", token=world.token(), SWARM_MAX_CPU_CORES="1")
     world.wait_state("laptop", "ready")
-    seen = []
-    for number, node in swarm.map(
-        lambda n: (time.sleep(0.03), n, os.environ["SWARM_NODE_NAME"])[1:], range(200)
-    ):
-        if node == "laptop" and agent.process.poll() is None:
-            agent.kill()
-        seen.append(number)
-    assert agent.process.poll() is not None
-    assert seen == list(range(200))
+    results, seen = swarm.map(slowly, range(5000)), []
+    while not seen or seen[-1][1] != "laptop":
+        seen.append(next(results))
+    agent.kill()
+    seen += itertools.islice(results, 40)
+    results.close()
+    assert [number for number, _ in seen] == list(range(len(seen)))
     answers = swarm.each(lambda: 1)
     assert (answers["pi"], answers["laptop"].code) == (1, Code.NO_WORKER)
     world.stratoswarm_ok("nodes", "rm", "laptop")

@@ -7,6 +7,7 @@ import tarfile
 from collections.abc import Callable
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from swarmlet.agent.voting.log import VOTES, Log
@@ -32,6 +33,7 @@ from swarmlet.model.node_updates import Stage
 from swarmlet.model.people import Granted, PrincipalKind, Proof
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Access
+from swarmlet.model.workload import WorkloadSpec
 from swarmlet.system.restore_copy import displacement
 from swarmlet.tokens.access import read_token
 from swarmlet.workloads.persistence.journal import Journal
@@ -296,3 +298,10 @@ def test_a_node_knows_that_it_was_removed_until_it_leaves(tmp_path: Path) -> Non
     assert vault.was_removed
     vault.wipe()
     assert not Vault(str(tmp_path)).was_removed
+
+
+def test_a_workload_keeps_its_standalone_python_and_its_lease() -> None:
+    spec = msgspec.json.decode((RELEASED / "python-workload-1.json").read_bytes(), type=WorkloadSpec)
+    (bundle,) = spec.packages
+    assert (bundle.build.path, bundle.interpreter.abi) == ("cpython-3.12-x86_64.tar.gz", "cp312")
+    assert (spec.lease_s, spec.one_per_core) == (30, True)

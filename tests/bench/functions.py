@@ -1,0 +1,38 @@
+"""``Swarm.map`` on two agents, against Dask's ``LocalCluster`` without TLS."""
+
+from __future__ import annotations
+
+import statistics
+from collections.abc import Iterator
+
+from tests.bench.measure import Figure, Plan, spread
+from tests.bench.swarm_cluster import measure_pair
+
+#: The title of each measurement, its peer, the most that it may take of the peer's time, and a note.
+_BARS = {
+    "calls": ("Swarm.map, 1,000 short calls", "LocalCluster", 0.3, "two warm workers each"),
+    "first": ("Swarm.map, to its first result", "LocalCluster's start", 0.1, "no worker runs before"),
+    "cold": ("the same, in a new program and cluster", "LocalCluster's start", None, "once, with imports"),
+}
+
+
+def figures(plan: Plan) -> Iterator[Figure]:
+    """Measure both in turn, from one program."""
+    if plan.trial:
+        yield Figure("Swarm.map", None, "s", note="a trial fetches no packages")
+        return
+    lines = measure_pair(plan, "map_pair.py")
+    for name, (title, peer, bar, note) in _BARS.items():
+        ours, theirs = zip(*(line[1:] for line in lines if line[0] == name), strict=True)
+        ratio = statistics.median(one / other for one, other in zip(ours, theirs, strict=True))
+        yield Figure(
+            title,
+            statistics.median(ours),
+            "s",
+            peer=peer,
+            peer_value=statistics.median(theirs),
+            ratio=ratio,
+            bar=f"{bar:g}x" if bar else "",
+            met=bar and ratio <= bar,
+            note=f"{note}; ours: {spread(ours, 's')}; the peer: {spread(theirs, 's')}",
+        )
