@@ -1,6 +1,6 @@
 """Embeds texts on the nodes with a small model, and prints the one that is nearest to a question.
 
-It needs  pip install 'swarmlet[client]' huggingface_hub numpy onnxruntime tokenizers
+It needs  pip install 'swarmlet[client]' huggingface_hub numpy onnxruntime 'tokenizers>=1'
 """
 
 import numpy as np
@@ -24,7 +24,7 @@ loaded = {}
 def load() -> None:
     """Load the model, once in each worker."""
     loaded["session"] = onnxruntime.InferenceSession("model.onnx")
-    loaded["tokenizer"] = Tokenizer.from_file("tokenizer.json")
+    loaded["tokenizer"] = Tokenizer.from_file("tokenizer.json").compile()
 
 
 def embed(text: str) -> np.ndarray:

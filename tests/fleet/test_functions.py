@@ -46,6 +46,11 @@ for n in 0 1; do
 done
 exec "$@"
 """
+#: Makes a machine lose all packets without a word, and ends that.
+RULES = {
+    "down": "table ip cut { chain o { type filter hook output priority 0; oifname eth0 drop; }; }\n",
+    "up": "delete table ip cut\n",
+}
 
 
 def stored_bytes(fleet: Fleet) -> int:
@@ -99,6 +104,12 @@ def test_every_result_comes_once_whatever_is_lost(fleet: Fleet, client: Client, 
         for number, node in Swarm().map(work, range(200)):
             print(number, node)
     """
+
+    def set_link(state: str) -> None:
+        subprocess.run(
+            fleet.hosts["right"].command(["nft", "-f", "-"]), input=RULES[state], text=True, check=True
+        )
+
     with client.start(program) as process:
         lines = [process.stdout.readline()]
         while lines[-1] and "right" not in lines[-1]:
@@ -106,7 +117,7 @@ def test_every_result_comes_once_whatever_is_lost(fleet: Fleet, client: Client, 
         if fault == "killed":
             fleet.agents["right"].kill()
         elif fault == "unplugged":
-            fleet.hosts["right"].unplug()
+            set_link("down")
         else:
             fleet.cut_power()
             fleet.up("--no-node", "--api", "0.0.0.0")  # noqa: S104 - in a namespace
@@ -114,7 +125,8 @@ def test_every_result_comes_once_whatever_is_lost(fleet: Fleet, client: Client, 
         assert process.wait() == 0, process.stderr.read()
     if fault == "killed":
         fleet.start_agent("right")
-    fleet.hosts["right"].plug()
+    if fault == "unplugged":
+        set_link("up")
     fleet.wait_state("right", "ready", 120)
     assert [int(line.split()[0]) for line in lines] == list(range(200))
     eventually(lambda: not fleet.replica_processes(), "the end of all workers", 120)
@@ -174,7 +186,7 @@ def test_the_template_for_gpus_deploys_with_a_package_that_needs_glibc(
     """``GPU_PACKAGE=torch`` takes the real one, with several GB."""
     client, package = fleet.client("3.13", tmp_path), os.environ.get("GPU_PACKAGE", "onnxruntime")
     add_packages(client, package)
-    fleet.stratoswarm("template", "gpu-batch", str(tmp_path / "batch"), admin=False).check_returncode()
+    fleet.stratoswarm("template", "use", "gpu-batch", str(tmp_path / "batch"), admin=False).check_returncode()
     file, main = tmp_path / "batch/deploy.yaml", tmp_path / "batch/work/__main__.py"
     file.write_text(file.read_text().replace("# requirements: [torch==2.9.1]", f"requirements: [{package}]"))
     main.write_text(main.read_text() + f"import {package}\nprint('has', {package}.__name__)\n")
