@@ -57,15 +57,18 @@ def stored_bytes(fleet: Fleet) -> int:
     return sum(file.stat().st_size for file in (fleet.cluster_dir / "content").rglob("*") if file.is_file())
 
 
+def pip(client: Client, *words: str | Path) -> None:
+    """Run the pip of a client on this machine, which reaches an index."""
+    env = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
+    python = shutil.which("python", path=client.env["PATH"])
+    subprocess.run([python, "-m", "pip", "--quiet", *words], check=True, env=env)
+
+
 def add_packages(client: Client, *names: str) -> None:
     """Install packages for the programs of a client, and let its pip find their wheels."""
-    python, home = shutil.which("python", path=client.env["PATH"]), client.env["HOME"]
-    pip, target = (str(python), "-m", "pip", "--quiet"), client.folder / "site-packages"
-    env = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
-    subprocess.run([*pip, "download", "--only-binary=:all:", "--dest", home, *names], check=True, env=env)
-    subprocess.run(
-        [*pip, "install", "--no-index", "-f", home, "--target", target, *names], check=True, env=env
-    )
+    home, target = client.env["HOME"], client.folder / "site-packages"
+    pip(client, "download", "--only-binary=:all:", "--dest", home, *names)
+    pip(client, "install", "--no-index", "--find-links", home, "--target", target, *names)
     client.env["PYTHONPATH"] = str(target)
 
 
@@ -185,7 +188,7 @@ def test_the_template_for_gpus_deploys_with_a_package_that_needs_glibc(
 ) -> None:
     """``GPU_PACKAGE=torch`` takes the real one, with several GB."""
     client, package = fleet.client("3.13", tmp_path), os.environ.get("GPU_PACKAGE", "onnxruntime")
-    add_packages(client, package)
+    pip(client, "download", "--only-binary=:all:", "--dest", client.env["HOME"], package)
     fleet.stratoswarm("template", "use", "gpu-batch", str(tmp_path / "batch"), admin=False).check_returncode()
     file, main = tmp_path / "batch/deploy.yaml", tmp_path / "batch/work/__main__.py"
     file.write_text(file.read_text().replace("# requirements: [torch==2.9.1]", f"requirements: [{package}]"))

@@ -7,6 +7,7 @@ import dis
 import functools
 import inspect
 import marshal
+import operator
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType
@@ -17,6 +18,7 @@ import cloudpickle
 from swarmlet.client.functions.worker import wire
 from swarmlet.errors import Code, SwarmletError, error
 
+_CACHED: Final = type(functools.cache(abs))
 _INSTEAD_OF_LARGE: Final = "send it in parts, or put it into  files=[...]  and pass its name"
 
 
@@ -26,6 +28,16 @@ class Function(NamedTuple):
     name: str
     pickled: bytes
     modules: frozenset[str]
+
+
+class _CacheDecorator(NamedTuple):
+    """Is unpickled as the decorator that ``functools.lru_cache`` returns."""
+
+    maxsize: int | None
+    typed: bool
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return functools.lru_cache, tuple(self)
 
 
 class _Scanner(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
@@ -45,8 +57,12 @@ class _Scanner(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
             return marshal.loads, (marshal.dumps(value, 2),)
         elif isinstance(value, type | FunctionType | BuiltinFunctionType):
             self._modules.update([value.__module__] if _is_importable(value) else [])
-        else:  # such as a ufunc, which is pickled as a name
-            self._modules.update([type(value).__module__] if _is_importable(type(value)) else [])
+        elif isinstance(value, _CACHED) and (value.__module__ == "__main__" or not _is_importable(value)):
+            # Its name would mean nothing on a node. The copy begins with an empty cache.
+            return operator.call, (_CacheDecorator(**value.cache_parameters()), value.__wrapped__)
+        else:  # a ufunc or a decorated function is pickled as a name, which no class of the pickle tells
+            named = (one for one in (value, type(value)) if callable(one) and _is_importable(one))
+            self._modules.update(one.__module__ for one in named)
         return super().reducer_override(value)
 
 
@@ -127,8 +143,8 @@ def _pickles(value: object) -> bool:
 
 def _is_importable(value: Any) -> bool:
     """Return whether a function or a class is pickled as its name."""
-    found: object = sys.modules.get(getattr(value, "__module__", None) or "")
-    for name in value.__qualname__.split("."):
+    found: object = sys.modules.get(str(getattr(value, "__module__", "")))
+    for name in str(getattr(value, "__qualname__", "")).split("."):
         found = getattr(found, name, None)
     return found is value
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from swarmlet.client import wait
+from swarmlet.client.python_wording import in_python
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.membership import NodeState
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadState, WorkloadView
@@ -27,7 +28,7 @@ def of_workload(view: WorkloadView, restarts: Mapping[str, int]) -> SwarmletErro
     """Return why no worker will ever run; ``restarts`` has each replica's count at its last connection."""
     if wait.is_hopeless(view):
         hint = (
-            view.remedy
+            in_python(view.remedy or "")
             or "change the constraints or resources;  stratoswarm nodes ls -o wide  shows the nodes"
         )
         return no_worker(f"no node fits: {view.reason}", hint)

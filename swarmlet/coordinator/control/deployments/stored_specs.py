@@ -56,11 +56,11 @@ async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Seale
     """Return the sealer for some workloads; it sets no marks while another coordinator is older.
 
     Raises:
-        SwarmletError: ``SWL-736``: such a coordinator lacks outputs, or an option of their containers.
+        SwarmletError: ``SWL-736``: such a coordinator lacks outputs, leases or an option of containers.
     """
     specs = list(specs)
     is_newer = any(getattr(spec.container, name, None) for spec in specs for name in _NEWER_OPTIONS)
-    is_newer = is_newer or any(spec.outputs for spec in specs)
+    is_newer = is_newer or any(spec.outputs or spec.lease_s for spec in specs)
     if services.group is not None and is_newer and await older_coordinator(services):
         await services.group.prepare(copied_values.FORM, ())
     older = await older_coordinator(services) if _with_copies(services, specs) else ""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import functools
+import pickle
 import subprocess
 import tarfile
 from importlib import metadata
@@ -10,8 +12,9 @@ from pathlib import Path
 
 import pytest
 
+from swarmlet.client.deploy import pip
 from swarmlet.client.functions import imports, installed, own_files, requirement_sources
-from swarmlet.client.functions.pickling import function_of
+from swarmlet.client.functions.pickling import arguments_of, function_of
 
 
 def write(folder: Path, files: dict[str, str]) -> None:
@@ -81,3 +84,13 @@ def test_the_argument_comes_before_the_block_and_that_before_what_is_installed(t
     script.write_text("")
     source = requirement_sources.chosen(None, script, ["yaml"], print)
     assert source == ((f"pyyaml=={metadata.version('pyyaml')}",), "this environment")
+
+
+def test_a_cached_function_of_the_program_travels_by_value_and_one_of_a_module_by_its_name() -> None:
+    @functools.lru_cache(maxsize=7)
+    def fibonacci(n: int) -> int:
+        return n if n < 2 else fibonacci(n - 1) + fibonacci(n - 2)
+
+    copy = pickle.loads(arguments_of("it", (fibonacci,), {}, set()))[0][0]  # noqa: S301
+    assert (copy(30), copy.cache_info().maxsize, fibonacci.cache_info().misses) == (832040, 7, 0)
+    assert "swarmlet.client.deploy.pip" in function_of(pip.find).modules
