@@ -47,6 +47,11 @@ class _Scanner(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
         super().__init__(file)
         self._modules = modules
 
+    def dump(self, value: Any) -> None:
+        """Pickle a value; cloudpickle itself is part of every worker."""
+        super().dump(value)
+        self._modules -= {"cloudpickle", "cloudpickle.cloudpickle"}
+
     def reducer_override(self, value: Any) -> Any:
         """Note the modules of a value, and pickle it as cloudpickle does."""
         if isinstance(value, ModuleType):

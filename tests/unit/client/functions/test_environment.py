@@ -33,7 +33,11 @@ def test_a_function_needs_what_it_refers_to_and_what_it_imports() -> None:
         return inner, pytest.approx
 
     needed = imports.resolve(function_of(work).modules)
-    assert (needed.installed, needed.own) == ({"yaml", "pytest", "cloudpickle"}, set())
+    assert (needed.installed, needed.own) == ({"yaml", "pytest"}, set())
+
+
+def test_a_plain_lambda_needs_no_package() -> None:
+    assert imports.resolve(function_of(lambda n: n + 1).modules) == (set(), set(), set())
 
 
 def test_imports_are_followed_through_own_modules_alone(tmp_path: Path) -> None:
