@@ -21,11 +21,12 @@ from swarmlet.client.streams.copy_out import Remarks
 from swarmlet.client.streams.exec_stream import PartSender, received
 from swarmlet.client.streams.log_stream import follow_lines
 from swarmlet.client.transport import query_of
-from swarmlet.errors import Code, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.exec_frames import Part, read_exit
 from swarmlet.model.log_lines import PARTS, Line, LineKind
 from swarmlet.model.outputs import is_output
 from swarmlet.model.requests import ExecRequest, ScaleRequest
+from swarmlet.model.spec import Mode
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import AssignmentState
 from swarmlet.system.portable import with_slashes
@@ -196,7 +197,13 @@ class Workload:
             self._wait_for(lambda view: view.running > 0, timeout)
         remote = file_copy.open_source(self._api, self.view, path, replica, self._reporter.warn)
         remarks = Remarks([], [])
-        file_copy.download(remote, os.fspath(target), remarks)
+        try:
+            file_copy.download(remote, os.fspath(target), remarks)
+        except SwarmletError as refusal:
+            if refusal.code != Code.NOT_GRANTED or self.view.spec.mode is not Mode.BATCH:
+                raise
+            hint = f"name it in  outputs=[{path!r}],  which needs no such right;  or  {refusal.next}"
+            raise error(refusal.code, **{**refusal.fields, "instead": hint}) from None
         for link in remarks.links:
             self._reporter.warn(f"{link}, which was not copied along")
         remote.refuse_incomplete(remarks.left_out)

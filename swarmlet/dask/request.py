@@ -34,6 +34,8 @@ _RESERVED: Final = frozenset({
     "command", "deadline", "image", "kind", "mode", "name", "on_partition", "parallel", "port", "ports",
     "python_version", "replicas", "restart", "retries", "schedule",
 })  # fmt: skip
+#: Arguments of ``LocalCluster``, and their names here.
+_MEANT: Final = {"dashboard_address": "dashboard", "memory_limit": "memory", "threads_per_worker": "threads"}
 #: Modules that nodes always get if they are installed here. A scheduler without joblib ignores joblib's
 #: tasks, and one without lz4 cannot read compressed messages.
 _ALWAYS: Final = ("dask", "distributed", "joblib", "lz4")
@@ -71,6 +73,8 @@ def worker_request(
         SwarmletError: ``SWL-400``: a field is wrong. ``SWL-568``: the user may publish no port, or no node is
             large enough. ``SWL-406``: some nodes cannot get this Python or a package.
     """
+    for name in sorted(_MEANT.keys() & fields.keys()):
+        raise usage_error(f"SwarmCluster has no argument {name}", f"did you mean {_MEANT[name]}?")
     if reserved := sorted(_RESERVED & fields.keys()):
         raise usage_error(f"SwarmCluster sets {', '.join(reserved)} by itself", "leave that argument out")
     if scope := api.users.me().scope:

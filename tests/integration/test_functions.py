@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import os
+import random
 import shutil
 import signal
 import subprocess
@@ -238,6 +240,26 @@ def test_an_executor_is_one_of_concurrent_futures(swarm: Swarm) -> None:
     eventually(lambda: not swarm.workloads(), "the workers to stop")
 
 
+def test_ctrl_c_ends_the_calls_of_an_executor(swarm: Swarm) -> None:
+    with contextlib.suppress(KeyboardInterrupt), swarm.executor(1) as pool:
+        running, waiting = pool.submit(time.sleep, 600), pool.submit(time.sleep, 600)
+        eventually(running.running, "the start of the call")
+        raise KeyboardInterrupt
+    assert (type(running.exception()), waiting.cancelled()) == (futures.CancelledError, True)
+
+
+def test_random_numbers_do_not_repeat_in_functions_or_inputs(swarm: Swarm) -> None:
+    assert len({*swarm.map(lambda draw: draw(), [random.random] * 20)}) == 20
+
+
+def test_a_download_without_the_right_to_exec_advises_outputs(swarm: Swarm) -> None:
+    job = swarm.run(["sleep", "600"])
+    with pytest.raises(SwarmletError) as raised:
+        job.download("model.pt")
+    job.stop()
+    assert "outputs=['model.pt']" in raised.value.next
+
+
 def test_an_initializer_that_fails_ends_the_calls_with_its_own_exception(swarm: Swarm) -> None:
     with pytest.raises(ZeroDivisionError):
         list(swarm.map(abs, range(5), initializer=lambda: 1 / 0, return_exceptions=True))
@@ -272,13 +294,18 @@ model = None
 
 def load():
     global model
-    model = "loaded"
+    model, Item.tax = "loaded", "!"
+
+class Item:
+    tax = None
+    def name(self):
+        return "tea" if model else None
 
 def work(item):
     import late
-    return model, apples.WORDS, shop.prices.of(item), late.WORDS
+    return model + Item.tax, apples.WORDS, shop.prices.of(item.name()), late.WORDS
 
-print(*Swarm().map(work, ["tea"], initializer=load, progress=True))
+print(*Swarm().map(work, [Item()], initializer=load, progress=True))
 """
 
 
@@ -306,7 +333,7 @@ def test_a_script_brings_its_installed_versions_and_its_own_modules_and_then_nee
     )
     for _ in range(2):
         done = run(tmp_path, PROGRAM)
-        assert done.stdout == "('loaded', 'apples 1.0', '3', 'pears 1.0, private 1.0')\n", done.stderr
+        assert done.stdout == "('loaded!', 'apples 1.0', '3', 'pears 1.0, private 1.0')\n", done.stderr
         assert "work: 0 of 1 done, " in done.stderr
         shutil.rmtree(index, ignore_errors=True)
     eventually(lambda: not swarm.workloads(), "the workers of ended programs to stop")

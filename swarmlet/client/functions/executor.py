@@ -28,7 +28,7 @@ class SwarmExecutor(futures.Executor):
         self._submitter = submitter
         self._max_workers = workers or MOST_WORKERS  # Dask reads this name of the standard executors
         self._lock = threading.Lock()
-        self._open: set[futures.Future[Any]] = set()
+        self._open: dict[futures.Future[Any], Call] = {}
         self._is_shut_down = False
         weakref.finalize(self, submitter.release)
 
@@ -47,7 +47,7 @@ class SwarmExecutor(futures.Executor):
             if self._is_shut_down:
                 raise RuntimeError("cannot schedule new futures after shutdown")
             (call,) = self._submitter.submit(function, [task], modules, self._max_workers)
-            self._open.add(future)
+            self._open[future] = call
         future.add_done_callback(partial(self._forget, call))
         return future
 
@@ -64,8 +64,15 @@ class SwarmExecutor(futures.Executor):
         if self._submitter.pool is not None:
             self._submitter.pool.close_if_idle()
 
+    def __exit__(self, kind: type[BaseException] | None, *_failure: object) -> None:
+        """Shut down; Ctrl-C ends the open calls first, as it does those of local processes."""
+        for future, call in self._open.copy().items() if kind is KeyboardInterrupt else ():
+            if not future.cancel() and self._submitter.cancel([call]):
+                future.set_exception(futures.CancelledError())
+        self.shutdown()
+
     def _forget(self, call: Call, future: futures.Future[Any]) -> None:
-        self._open.discard(future)
+        self._open.pop(future, None)
         if future.cancelled() and self._submitter.cancel([call]):
             future.set_running_or_notify_cancel()  # wakes those who wait for it
 

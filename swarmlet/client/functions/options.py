@@ -16,6 +16,13 @@ FIELDS: Final = (
     "constraints", "devices", "env", "files", "isolation", "node_type", "priority", "resources", "secret_env",
     "secret_files", "secrets",
 )  # fmt: skip
+#: What to write for the arguments of other libraries.
+_MEANT: Final = {
+    **{name: f'write  resources={{"{name}": ...}}' for name in ("cpu", "gpus", "memory")},
+    "chunksize": "leave it out: chunks follow the time that calls take",
+    "initargs": "write  initializer=functools.partial(FUNCTION, ARGUMENTS)",
+    "max_workers": "did you mean workers?",
+}
 #: The most workers of one call; each takes a thread and a connection here.
 MOST_WORKERS: Final = 512
 
@@ -62,7 +69,7 @@ def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
             "timeout",
             "workers",
         )
-        meant = "" if name in own else near_miss(name, (*FIELDS, *own))
+        meant = "" if name in own else _MEANT.get(name) or near_miss(name, (*FIELDS, *own))
         raise usage_error(
             f"Swarm.{method} has no argument {name}", meant or f"help(Swarm.{method}) lists them"
         )

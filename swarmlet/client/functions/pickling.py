@@ -18,6 +18,9 @@ import cloudpickle
 from swarmlet.client.functions.worker import wire
 from swarmlet.errors import Code, SwarmletError, error
 
+#: The generators behind ``random.random`` and ``numpy.random.rand``, by their classes. Each worker uses its
+#: own: copies would all draw the same numbers.
+_SHARED_GENERATORS: Final = {"Random": ("random", "_inst"), "RandomState": ("numpy.random.mtrand", "_rand")}
 _CACHED: Final = type(functools.cache(abs))
 _INSTEAD_OF_LARGE: Final = "send it in parts, or put it into  files=[...]  and pass its name"
 
@@ -62,6 +65,8 @@ class _Scanner(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
             return marshal.loads, (marshal.dumps(value, 2),)
         elif isinstance(value, type | FunctionType | BuiltinFunctionType):
             self._modules.update([value.__module__] if _is_importable(value) else [])
+        elif (shared := _SHARED_GENERATORS.get(type(value).__name__)) and value is _attribute(*shared):
+            return getattr, (sys.modules[shared[0]], shared[1])
         elif isinstance(value, _CACHED) and (value.__module__ == "__main__" or not _is_importable(value)):
             # Its name would mean nothing on a node. The copy begins with an empty cache.
             return operator.call, (_CacheDecorator(**value.cache_parameters()), value.__wrapped__)
@@ -108,7 +113,9 @@ def arguments_of(
     """
     buffer = wire.BoundedBuffer()
     try:
-        _Scanner(buffer, modules).dump((args, keywords))
+        (scanner := _Scanner(buffer, modules)).dump((args, keywords))
+        if scanner.globals_ref:  # they have code of the program, for which the slower pickler is needed
+            _FunctionPickler(buffer := wire.BoundedBuffer(), modules).dump((args, keywords))
     except Exception as failure:
         raise _not_sent(
             subject, failure, "", "pass plain data, from which the function makes that"
@@ -144,6 +151,10 @@ def _pickles(value: object) -> bool:
     except Exception:  # noqa: BLE001 - objects pickle themselves
         return False
     return True
+
+
+def _attribute(module: str, name: str) -> object:
+    return getattr(sys.modules.get(module), name, None)
 
 
 def _is_importable(value: Any) -> bool:

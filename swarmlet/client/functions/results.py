@@ -15,6 +15,7 @@ from swarmlet.client.functions.outcomes import Outcome
 from swarmlet.client.functions.pickling import Function, arguments_of
 from swarmlet.client.functions.pools import Submitter, Task
 from swarmlet.client.functions.terminal import TERMINAL
+from swarmlet.client.log_reporter import logger
 from swarmlet.client.python_wording import python_errors
 from swarmlet.errors import Code, SwarmletError, error
 
@@ -91,7 +92,7 @@ class Results(Generic[T]):
         self._inputs = iter(inputs)
         self._arrivals = _Arrivals(submitter)
         self._read = self._returned = 0
-        self._is_read = False
+        self._is_read = self._is_asked = False
         #: A failure of the inputs themselves, which is raised after the results before it.
         self._inputs_failure: Exception | None = None
         self._began = time.monotonic()
@@ -104,6 +105,7 @@ class Results(Generic[T]):
         return NotImplemented if self._total is None else self._total - self._returned
 
     def __next__(self) -> T:
+        self._is_asked = True
         try:
             with python_errors():
                 outcome = self._wait()
@@ -131,6 +133,11 @@ class Results(Generic[T]):
         if any(
             not call.is_done for call in self._calls.values()
         ):  # the collector may run under the pool's lock
+            if not self._is_asked:
+                logger.warning(
+                    "the map of %s is cancelled: nobody takes its results, as list() would",
+                    self._function.name,
+                )
             threading.Thread(
                 target=self._submitter.cancel, args=([*self._calls.values()],), daemon=True
             ).start()

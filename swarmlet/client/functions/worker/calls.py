@@ -21,16 +21,16 @@ _CHUNK_S: Final = 0.25
 _MOST_TEXT: Final = 64 * 1024
 
 
-class _Functions(pickle.Unpickler):
-    """Loads a function; those of one module share their globals, as they do in the client."""
+class _Loader(pickle.Unpickler):
+    """Loads code whose functions share the globals of their module, as they do in the client."""
 
-    def __init__(self, data: wire.Bytes, namespaces: dict[str, dict[str, Any]]) -> None:
+    def __init__(self, data: wire.Bytes, globals_of: Callable[[dict[str, Any]], dict[str, Any]]) -> None:
         super().__init__(io.BytesIO(data))
-        self._namespaces = namespaces
+        self._globals_of = globals_of
 
     def persistent_load(self, attributes: Any) -> dict[str, Any]:
         """Return the globals of the module with these attributes."""
-        return self._namespaces.setdefault(dict(attributes)["__name__"], dict(attributes))
+        return self._globals_of(dict(attributes))
 
 
 class _Caller:
@@ -45,7 +45,7 @@ class _Caller:
     def initialize(self, pickled: bytes) -> list[wire.Bytes]:
         """Call an initializer, and return the frame of its outcome."""
         try:
-            _Functions(pickled, self._namespaces).load()()
+            self._load(pickled)()
         except BaseException as failure:  # noqa: BLE001 - the client raises it
             return _raised(failure)
         self._initialized = {module: {*names} for module, names in self._namespaces.items()}
@@ -68,7 +68,7 @@ class _Caller:
     def _call(self, arguments: wire.Bytes) -> list[wire.Bytes]:
         try:
             function = self._loaded()
-            args, keywords = pickle.loads(arguments)  # noqa: S301 - from the client, which has the key
+            args, keywords = self._load(arguments)
             result = function(*args, **keywords)
         except BaseException as failure:  # noqa: BLE001 - the client raises it
             return _raised(failure)
@@ -79,19 +79,31 @@ class _Caller:
             return wire.frame(Kind.UNSENT, why.encode(errors="replace"))
 
     def _loaded(self) -> Callable[..., object]:
-        """Return the function; globals of the initializer stay, though the function brings the client's."""
         if self._function is None:
-            kept = {
-                module: {name: value for name, value in self._namespaces[module].items() if name in names}
-                for module, names in self._initialized.items()
-            }
-            try:
-                self._function = _Functions(self._pickled, self._namespaces).load()
-            finally:
-                for module, values in kept.items():
-                    self._namespaces[module].update(values)
-            self._pickled = b""
+            self._function, self._pickled = self._load(self._pickled), b""
         return self._function
+
+    def _load(self, pickled: wire.Bytes) -> Any:
+        """Unpickle; the initializer's globals and their classes stay, though code brings the client's."""
+        kept = [
+            (namespace, name, namespace[name])
+            for module, names in self._initialized.items()
+            for namespace in [self._namespaces[module]]
+            for name in names & namespace.keys()
+        ]
+        own = (one for _, _, one in kept if isinstance(one, type) and one.__module__ in self._namespaces)
+        attributes = [(kind, name, value) for kind in own for name, value in vars(kind).items()]
+        try:
+            return _Loader(
+                pickled, lambda names: self._namespaces.setdefault(names["__name__"], names)
+            ).load()
+        finally:
+            for namespace, name, value in kept:
+                namespace[name] = value
+            for kind, name, value in attributes:
+                if vars(kind).get(name) is not value:
+                    with contextlib.suppress(AttributeError, TypeError):  # such as a member of an enum
+                        setattr(kind, name, value)
 
 
 def prepare() -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import pickle
 import subprocess
 import tarfile
 from importlib import metadata
@@ -14,7 +13,8 @@ import pytest
 
 from swarmlet.client.deploy import pip
 from swarmlet.client.functions import imports, installed, own_files, requirement_sources
-from swarmlet.client.functions.pickling import arguments_of, function_of
+from swarmlet.client.functions.pickling import function_of
+from swarmlet.client.functions.worker import calls
 
 
 def write(folder: Path, files: dict[str, str]) -> None:
@@ -95,6 +95,6 @@ def test_a_cached_function_of_the_program_travels_by_value_and_one_of_a_module_b
     def fibonacci(n: int) -> int:
         return n if n < 2 else fibonacci(n - 1) + fibonacci(n - 2)
 
-    copy = pickle.loads(arguments_of("it", (fibonacci,), {}, set()))[0][0]  # noqa: S301
+    copy = calls._Caller()._load(function_of(fibonacci).pickled)
     assert (copy(30), copy.cache_info().maxsize, fibonacci.cache_info().misses) == (832040, 7, 0)
     assert "swarmlet.client.deploy.pip" in function_of(pip.find).modules
