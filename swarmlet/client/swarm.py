@@ -124,7 +124,7 @@ class Swarm:
 
         request = request_of(self.api, _workload_fields(command, python, name, fields), self._reporter)
         if python is not None:
-            from swarmlet.client.functions.environment import with_needs_of  # noqa: PLC0415 - for scripts
+            from swarmlet.client.environment.preparation import with_needs_of  # noqa: PLC0415 - for scripts
 
             request = with_needs_of(self.api, request, Path(python), fields, self._reporter)
         return Workload(self.api, self.api.workloads.submit(request))

@@ -195,9 +195,9 @@ class Workload:
             self._wait_for(partial(_is_task_over, replica=replica), timeout)
         else:
             self._wait_for(lambda view: view.running > 0, timeout)
-        remote = file_copy.open_source(self._api, self.view, path, replica, self._reporter.warn)
         remarks = Remarks([], [])
         try:
+            remote = file_copy.open_source(self._api, self.view, path, replica, self._reporter.warn)
             file_copy.download(remote, os.fspath(target), remarks)
         except SwarmletError as refusal:
             if refusal.code != Code.NOT_GRANTED or self.view.spec.mode is not Mode.BATCH:

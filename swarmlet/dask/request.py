@@ -11,8 +11,8 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from swarmlet.client.api import Api
-from swarmlet.client.functions import imports, installed
-from swarmlet.client.functions.environment import (
+from swarmlet.client.environment import imports, installed
+from swarmlet.client.environment.preparation import (
     Environment,
     Prepared,
     environment_of,

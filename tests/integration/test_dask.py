@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.client.functions import installed
+from swarmlet.client.environment import installed
 from tests.integration.harness import World, eventually, free_port
 from tests.integration.hostile import seen_off
 from tests.integration.interpreters import use_open_python

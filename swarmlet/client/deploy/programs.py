@@ -68,7 +68,7 @@ def with_script(  # noqa: PLR0913 - as packages()
             coordinator's refusal.
     """
     from swarmlet.client.deploy.packages import packages  # noqa: PLC0415 - loads what runs pip
-    from swarmlet.client.functions.script_needs import needs_of  # noqa: PLC0415 - as above
+    from swarmlet.client.environment.script_needs import needs_of  # noqa: PLC0415 - as above
     from swarmlet.manifests.deploy_file.requirements import MAIN, requirements_of  # noqa: PLC0415 - as above
 
     local = _script_at(script) if descriptor_of(script) is None else _piped_script(script)

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from swarmlet.client.environment.preparation import environment_of
 from swarmlet.client.functions import start_faults
 from swarmlet.client.functions.dispatch import Call, Job
-from swarmlet.client.functions.environment import environment_of
 from swarmlet.client.functions.options import WorkerOptions
 from swarmlet.client.functions.outcomes import Outcome
 from swarmlet.client.functions.pickling import arguments_of, function_of

@@ -14,10 +14,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.client.api import Api
+from swarmlet.client.environment.preparation import Environment, Prepared
 from swarmlet.client.functions import outcomes, start_faults
 from swarmlet.client.functions.connection import Connection, DiedError
 from swarmlet.client.functions.dispatch import Call, Dispatcher, Job, Worker
-from swarmlet.client.functions.environment import Environment, Prepared
 from swarmlet.client.functions.lease import LeasedWorkload
 from swarmlet.client.functions.options import MOST_WORKERS, WorkerOptions
 from swarmlet.client.functions.outcomes import Outcome

@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from swarmlet.client.api import Api
+from swarmlet.client.environment.preparation import Environment, environment_of
 from swarmlet.client.functions.dispatch import Call, Job
-from swarmlet.client.functions.environment import Environment, environment_of
 from swarmlet.client.functions.options import WorkerOptions
 from swarmlet.client.functions.pickling import Function
 from swarmlet.client.functions.pool import Pool

@@ -10,8 +10,9 @@ import cloudpickle
 from msgspec.structs import replace
 
 from swarmlet.client.api import Api
-from swarmlet.client.functions import own_files, worker
-from swarmlet.client.functions.environment import Environment, Prepared, prepare, python_request
+from swarmlet.client.environment import own_files
+from swarmlet.client.environment.preparation import Environment, Prepared, prepare, python_request
+from swarmlet.client.functions import worker
 from swarmlet.client.functions.options import WorkerOptions
 from swarmlet.client.functions.worker.wire import KEY_VARIABLE
 from swarmlet.client.reporter import Reporter
@@ -28,7 +29,7 @@ def worker_request(
     """Return the request for workers with a new key, after all that they need is uploaded.
 
     Raises:
-        SwarmletError: As :func:`~swarmlet.client.functions.environment.prepare`, or a field is wrong.
+        SwarmletError: As :func:`~swarmlet.client.environment.preparation.prepare`, or a field is wrong.
     """
     request = python_request(api, ("-m", _PROGRAM), options.fields, reporter)
     (program,) = own_files.packed([Path(worker.__file__).parent], reporter.warn)

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from swarmlet.client.deploy import pip
-from swarmlet.client.functions import imports, installed, own_files, requirement_sources
+from swarmlet.client.environment import imports, installed, own_files, requirement_sources
 from swarmlet.client.functions.pickling import function_of
 from swarmlet.client.functions.worker import calls
 

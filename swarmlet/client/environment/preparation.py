@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from swarmlet.client.api import Api
 from swarmlet.client.deploy import python_builds
-from swarmlet.client.functions import imports, own_files, package_cache, requirement_sources
-from swarmlet.client.functions.script_needs import needs_of
+from swarmlet.client.environment import imports, own_files, package_cache, requirement_sources
+from swarmlet.client.environment.script_needs import needs_of
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Local, Uploads, bring
 from swarmlet.errors import Code, SwarmletError, error
@@ -189,7 +189,7 @@ def _local_wheel(line: str, uploads: Uploads, *, if_from_elsewhere: bool = False
     """Return the path of a wheel of the installed package that satisfies a requirement, or nothing."""
     if is_requirements_file(line):
         return ""
-    from swarmlet.client.functions import installed  # noqa: PLC0415 - only packages need it
+    from swarmlet.client.environment import installed  # noqa: PLC0415 - only packages need it
 
     name = installed.name_of(line)
     if not installed.satisfies(line) or (if_from_elsewhere and not installed.is_from_elsewhere(name)):

@@ -6,8 +6,8 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import NamedTuple
 
-from swarmlet.client.functions import imports, own_files, requirement_sources
-from swarmlet.client.functions.requirement_sources import Source
+from swarmlet.client.environment import imports, own_files, requirement_sources
+from swarmlet.client.environment.requirement_sources import Source
 from swarmlet.client.uploads import Local
 from swarmlet.manifests.deploy_file.requirements import MAIN
 

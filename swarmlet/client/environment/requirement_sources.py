@@ -51,7 +51,7 @@ def chosen(
         return Source(locked, "uv.lock")
     if not modules:
         return Source((), "this environment")
-    from swarmlet.client.functions import installed  # noqa: PLC0415 - reading packages takes a while
+    from swarmlet.client.environment import installed  # noqa: PLC0415 - reading packages takes a while
 
     return Source(tuple(installed.pinned(installed.providers(modules), with_loaded=True)), "this environment")
 
@@ -59,7 +59,7 @@ def chosen(
 def _pinned(requirements: Sequence[str]) -> tuple[str, ...]:
     if not (others := [line for line in requirements if not _CLIENT.match(line)]):
         return ()
-    from swarmlet.client.functions import installed  # noqa: PLC0415 - as above
+    from swarmlet.client.environment import installed  # noqa: PLC0415 - as above
 
     return tuple(installed.pinned(others))
 
