@@ -32,7 +32,9 @@ class Fleet(Home):
 
     def __init__(self, directory: Path, network: Network) -> None:
         super().__init__(directory, network)
-        self.hosts = {name: _behind_router(network, name) for name in (*NODES, "laptop")}
+        #: The router of each machine; unplug it to cut the machine off.
+        self.routers = {name: network.host(f"r{name}") for name in (*NODES, "laptop")}
+        self.hosts = {name: _behind(network, router, name) for name, router in self.routers.items()}
         self.laptop = self.hosts["laptop"]
         #: The agent of each node.
         self.agents: dict[str, Running] = {}
@@ -155,8 +157,7 @@ class Client:
         return done.stdout
 
 
-def _behind_router(network: Network, name: str) -> Host:
-    router = network.host(f"r{name}")
+def _behind(network: Network, router: Host, name: str) -> Host:
     (host,) = network.behind(router, [name])
     subprocess.run(router.command(["nft", _MASQUERADE]), check=True, capture_output=True, timeout=20)
     return host

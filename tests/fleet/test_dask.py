@@ -180,24 +180,55 @@ def test_a_killed_client_leaves_no_worker(fleet: Fleet, client: Client) -> None:
 
 
 OUT_OF_MEMORY = """
+import subprocess, sys
 from distributed import KilledWorker
 from swarmlet.dask import SwarmCluster
 
-with SwarmCluster(2, memory="300m", dashboard=False) as cluster, cluster.get_client() as client:
-    try:
-        client.submit(lambda: len(b"x" * 10**9)).result()
-    except (KilledWorker, MemoryError) as failure:  # by a control group, or by a limit of the process
-        print(type(failure).__name__)
+def grow_in_children():  # each stays below a limit of processes, so the node has to kill the worker
+    hold = [sys.executable, "-c", "import time; data = b'x' * 200_000_000; time.sleep(600)"]
+    for child in [subprocess.Popen(hold) for _ in range(3)]:
+        child.wait()
+
+env = {"DASK_DISTRIBUTED__SCHEDULER__ALLOWED_FAILURES": "1"}
+with SwarmCluster(2, memory="300m", dashboard=False, env=env) as cluster, cluster.get_client() as client:
+    for function in (lambda: len(b"x" * 10**9), grow_in_children):
+        try:
+            client.submit(function).result()
+        except (KilledWorker, MemoryError) as failure:  # by a control group, or by a limit of the process
+            print(type(failure).__name__)
     print(client.submit(abs, -1).result())
 """
 
 
 def test_a_task_that_needs_too_much_memory_fails_and_the_cluster_goes_on(client: Client) -> None:
-    done = client.run(OUT_OF_MEMORY)
-    print(done.stderr)
-    failure, result = done.stdout.split()
+    done = client.run(OUT_OF_MEMORY, timeout_s=150)
     advice = 'ran out of memory at its limit of 300 MB; next: give workers more, as in memory="600m"'
-    assert (result, failure == "MemoryError" or advice in done.stderr) == ("1", True)
+    assert (done.stdout.split()[1:], advice in done.stderr) == (["KilledWorker", "1"], True), done.stderr
+
+
+LOSS = """
+import os, sys
+from swarmlet.dask import SwarmCluster
+
+with SwarmCluster(2, dashboard=False) as cluster, cluster.get_client() as client:
+    futures = client.map(abs, range(-100, 0))
+    client.gather(futures)
+    print(client.run_on_scheduler(lambda: os.environ["SWARM_NODE_NAME"]))
+    sys.stdin.readline()
+    print(sum(client.gather(client.map(abs, futures))))
+"""
+
+
+def test_the_data_of_a_lost_node_is_computed_again(fleet: Fleet, client: Client) -> None:
+    with client.start(LOSS) as process:
+        (lost,) = {*NODES} - {line_of(process)}
+        fleet.routers[lost].unplug()
+        try:
+            stdout, stderr = process.communicate("\n", timeout=180)
+        finally:
+            fleet.routers[lost].plug()
+    fleet.wait_state(lost, "ready", 120)
+    assert stdout == "5050\n", stderr
 
 
 def test_a_worker_whose_memory_stays_full_is_replaced(client: Client) -> None:
