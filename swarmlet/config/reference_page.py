@@ -127,6 +127,7 @@ Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call the
 an older agent restores it as a file of the volume |
 | the paths that a node may mount in place: `in-place/` | 1 | 0.3.0; an older agent does not read it |
 | the outputs of ended tasks: `results/` | 1 | 0.3.0; an older agent neither reads nor removes it |
+| a workload with a standalone Python or a lease; builds on a client: `~/.local/share/stratoswarm/python` | 1 | 0.3.0; an older agent gets no workload with a build |
 | backup of an application's volumes | 1 | `32b09f17`; a newer format is refused (`SWL-574`) |
 | backup of an application's volumes, with holes and extended attributes | 2 | 0.3.0 |
 
