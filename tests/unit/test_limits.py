@@ -24,7 +24,7 @@ from swarmlet.config import text_decoding
 from swarmlet.coordinator.api import live, server
 from swarmlet.coordinator.control import watches
 from swarmlet.coordinator.kube.protocol import patches
-from swarmlet.coordinator.kube.writes import bodies
+from swarmlet.coordinator.kube.writes import bodies, delayed_start
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests import body, budget, document, shell_words
 from swarmlet.manifests.compose import assembly
@@ -132,7 +132,10 @@ def test_a_request_with_many_faults_names_the_first() -> None:
         body.read(DeployRequest, f'{{"workloads": [{{{unknown}}}]}}'.encode())
 
 
-async def test_patches_that_would_grow_large_are_refused_and_change_nothing(tmp_path: Path) -> None:
+async def test_patches_that_would_grow_large_are_refused_and_change_nothing(
+    tmp_path: Path, monkeypatch
+) -> None:
+    monkeypatch.setattr(delayed_start, "QUIET_S", 0)  # else the start is a later change
     long = {"op": "add", "path": "/x", "value": ["a" * 100_000]}
     variables = [{"name": "A", "value": "x" * 50_000}, {"name": "B", "value": "$(A)" * 50_000}]
     changes = {

@@ -72,6 +72,8 @@ class Streams:
         self._tasks: dict[int, asyncio.Task[None]] = {}
         self._credit: dict[int, int] = {}
         self._credit_changed = asyncio.Condition()
+        #: Streams that are releasing their targets. Cancelling that would leave a command running.
+        self._releasing: set[int] = set()
 
     def open(self, request: LogsOpen | StreamOpen) -> bool:
         """Start a stream; return false when its number is in use or there are too many."""
@@ -90,6 +92,7 @@ class Streams:
     def _remove(self, stream: int) -> None:
         self._tasks.pop(stream, None)
         self._credit.pop(stream, None)
+        self._releasing.discard(stream)
 
     async def grant(self, stream: int, payload: bytes) -> None:
         """Add the credit of a frame to its stream; ignore frames for ended streams."""
@@ -102,13 +105,13 @@ class Streams:
     def close(self, stream: int) -> None:
         """Cancel a stream that the coordinator no longer needs."""
         task = self._tasks.get(stream)
-        if task is not None:
+        if task is not None and stream not in self._releasing:
             task.cancel()
 
     def close_all(self) -> None:
         """Cancel all streams at the end of the connection."""
-        for task in self._tasks.values():
-            task.cancel()
+        for stream in self._tasks:
+            self.close(stream)
 
     async def _run(self, number: int, serve: Callable[[], Awaitable[int | None]]) -> None:
         try:
@@ -134,13 +137,14 @@ class Streams:
 
     async def _join(self, request: StreamOpen) -> int | None:
         number = request.stream
-        async with self._open(request.end) as descriptors:
-            # Start this before the answer: the coordinator may send data right after it.
-            carried = self._carry(
-                number, descriptors.source, descriptors.sink, ends_with_source=descriptors.ends_with_source
-            )
-            await self._send(KIND_CONTROL, 0, encode(StreamOpened(number, WINDOW)))
-            return await descriptors.ended(await carried)
+        async with self._open(request.end) as (source, sink, ended, ends_with_source):
+            try:
+                # Start this before the answer: the coordinator may send data right after it.
+                carried = self._carry(number, source, sink, ends_with_source=ends_with_source)
+                await self._send(KIND_CONTROL, 0, encode(StreamOpened(number, WINDOW)))
+                return await ended(await carried)
+            finally:
+                self._releasing.add(number)
 
     def _open(self, target: AnyTarget) -> AbstractAsyncContextManager[StreamDescriptors]:
         if isinstance(target, MetricsTarget):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import struct
 
 import pytest
@@ -12,7 +13,9 @@ from swarmlet.agent.connection.streams import MOST_CHUNK, MOST_STREAMS, Streams
 from swarmlet.link.engine import ConnectionClosedError
 from swarmlet.link.events import Closed
 from swarmlet.link.messages import decode
-from swarmlet.link.stream_messages import LogsOpen, StreamClose
+from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen
+from swarmlet.link.stream_targets import CommandTarget
 from tests.fakes.workloads import Idle
 
 
@@ -35,7 +38,7 @@ class Wire:
         self.news.set()
 
     def carry(self, stream, source, sink, *, ends_with_source):
-        raise NotImplementedError
+        return asyncio.ensure_future(asyncio.sleep(0))
 
     def data(self, stream):
         return b"".join(
@@ -131,6 +134,28 @@ def test_a_stream_the_coordinator_closed_says_no_more():
         return wire.ended
 
     assert run({"a": [b"x"]}, work) == []
+
+
+def test_a_close_does_not_interrupt_the_end_of_a_command():
+    async def work(streams, wire, idle):
+        ending, may_end, ended = asyncio.Event(), asyncio.Event(), []
+
+        @contextlib.asynccontextmanager
+        async def join(_target):
+            yield StreamDescriptors(None, None, lambda _: asyncio.sleep(0))
+            ending.set()
+            ended.append(await may_end.wait())
+
+        idle.join = join
+        streams.open(StreamOpen(3, CommandTarget("a", ())))
+        await ending.wait()
+        streams.close(3)
+        streams.close_all()
+        may_end.set()
+        await wire.until(lambda: StreamClose(3) in wire.ended)
+        return ended
+
+    assert run({}, work) == [True]
 
 
 def test_a_broken_connection_ends_streams_quietly():
