@@ -6,7 +6,6 @@ import asyncio
 import atexit
 import contextlib
 import math
-import os
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
@@ -20,6 +19,7 @@ from msgspec.structs import replace
 
 from swarmlet.client.api import Api
 from swarmlet.client.arguments import AnyPath, checked
+from swarmlet.client.environment.requirement_sources import as_lines
 from swarmlet.client.log_reporter import LogReporter
 from swarmlet.client.swarm import Swarm
 from swarmlet.dask import node_program
@@ -80,7 +80,7 @@ class SwarmCluster(Cluster):
         self._owns_api = swarm is None
         certificate, key = _new_certificate()
         request, nodes = worker_request(
-            self._api, _with_memory(fields, memory), _as_lines(requirements), self._reporter, bokeh=dashboard
+            self._api, _with_memory(fields, memory), as_lines(requirements), self._reporter, bokeh=dashboard
         )
         request = replace(
             request, env={**request.env, node_program.CERTIFICATE: certificate, node_program.KEY: key}
@@ -293,12 +293,6 @@ def _with_memory(fields: Mapping[str, Any], memory: str | None) -> Mapping[str, 
     if not isinstance(resources, Mapping):
         return fields  # the reader of fields refuses it
     return {**fields, "resources": {**resources, "memory": memory or resources.get("memory") or _MEMORY}}
-
-
-def _as_lines(requirements: Sequence[AnyPath] | AnyPath | None) -> list[str] | None:
-    if isinstance(requirements, str | os.PathLike):
-        return [os.fspath(requirements)]
-    return None if requirements is None else [os.fspath(line) for line in requirements]
 
 
 def _new_certificate() -> tuple[str, str]:

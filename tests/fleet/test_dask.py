@@ -334,6 +334,24 @@ def test_a_restart_of_the_scheduler_cancels_futures_and_its_end_closes_the_clust
     )
 
 
+def test_a_restart_of_the_coordinator_cancels_futures_and_new_ones_run(fleet: Fleet, client: Client) -> None:
+    with client.start(STEPS) as process:
+        line_of(process)
+        fleet.cut_power()
+        fleet.up("--no-node", "--api", "0.0.0.0")  # noqa: S104 - in a namespace
+        assert [line_of(process) for _ in range(2)] == ["FutureCancelledError", "1"]
+
+
+def test_tasks_without_a_worker_fail_in_the_end(client: Client) -> None:
+    program = """
+        from swarmlet.dask import SwarmCluster
+        env = {"DASK_DISTRIBUTED__SCHEDULER__NO_WORKERS_TIMEOUT": "2s"}
+        with SwarmCluster(0, dashboard=False, env=env) as cluster, cluster.get_client() as client:
+            print(type(client.submit(abs, -1).exception(60)).__name__)
+    """
+    assert client.output(program) == "NoWorkerError\n"
+
+
 @pytest.mark.parametrize(
     ("name", "lines"),
     [

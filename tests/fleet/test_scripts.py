@@ -1,8 +1,9 @@
-"""Scripts run on both nodes with the client's version of Python."""
+"""Scripts run on both nodes with the client's version of Python, and leave their outputs."""
 
 from __future__ import annotations
 
-from tests.fleet.fleet import NODES, Client
+from tests.fleet.fleet import NODES, Client, Fleet
+from tests.integration.harness import eventually
 
 RUN = """
 import sys
@@ -21,3 +22,18 @@ def test_a_script_runs_on_both_nodes(each_client: Client) -> None:
         "job.py", "import sys, numpy; print('%d.%d' % sys.version_info[:2], numpy.arange(4).sum())"
     )
     assert each_client.output(RUN).splitlines() == [f"True {node}" for node in NODES]
+
+
+def test_outputs_outlast_their_client_and_the_agent(fleet: Fleet, client: Client) -> None:
+    client.write("train.py", "open('model.pt', 'w').write('weights')")
+    client.output(
+        "from swarmlet.client import Swarm\n"
+        "Swarm().run(python='train.py', name='train', outputs=['model.pt'],"
+        " constraints=['name==left']).wait()"
+    )
+    fleet.agents["left"].kill()
+    fleet.start_agent("left")
+    copy = ("cp", "train:model.pt", str(client.folder / "copy.pt"))
+    eventually(lambda: fleet.stratoswarm(*copy).returncode == 0, "the node to be back", 60)
+    client.output("from swarmlet.client import Swarm; Swarm().workload('train').download('model.pt')")
+    assert {(client.folder / name).read_text() for name in ("model.pt", "copy.pt")} == {"weights"}

@@ -339,6 +339,34 @@ def test_a_script_brings_its_installed_versions_and_its_own_modules_and_then_nee
     eventually(lambda: not swarm.workloads(), "the workers of ended programs to stop")
 
 
+PICKLING_PROGRAM = """
+import functools, multiprocessing
+from swarmlet.client import Swarm
+
+@functools.singledispatch
+def kind(value):
+    return "other"
+
+kind.register(int, lambda value: "number")
+
+def inner(value):
+    return kind(value)
+
+def work(values):
+    with multiprocessing.get_context("fork").Pool(2) as pool:
+        return pool.map(inner, values)
+
+print(*Swarm().map(work, [[1, "a"]]))
+"""
+
+
+def test_functions_of_a_script_dispatch_and_can_be_pickled_again_on_the_node(
+    swarm: Swarm, tmp_path: Path
+) -> None:
+    done = run(tmp_path, PICKLING_PROGRAM)
+    assert done.stdout == "['number', 'other']\n", done.stderr
+
+
 def test_a_package_without_a_wheel_names_the_nodes(swarm: Swarm, index: Path) -> None:  # noqa: F811
     make_wheel(index, "cocoa", "cp311-abi3-macosx_11_0_arm64")
     with pytest.raises(UsageError, match=r"no wheel of cocoa for .*\(pi, server\)"):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, NamedTuple
 
@@ -53,15 +53,29 @@ def packages(
     """
     if not any(asked):
         return request
+    chosen = for_nodes(api.deployments.interpreters(request).items, asked, uploads, say)
+    return replace(request, packages=chosen) if chosen else request
+
+
+def for_nodes(
+    nodes: Sequence[InterpreterView],
+    asked: Requirements,
+    uploads: Uploads,
+    say: Callable[[str], None],
+    substitute: Callable[[str], str] = lambda _: "",
+) -> tuple[PackagesRequest, ...]:
+    """Return the packages and builds for groups of nodes; else as :func:`packages`.
+
+    ``substitute`` may return the path of a wheel for a requirement of which the indexes have none.
+    """
     for path in (uploads.folder / name for name in asked.packages if is_requirements_file(name)):
         if path.exists():  # pip says which are missing
             refuse_special(path)
-    nodes = api.deployments.interpreters(request).items
     options = {group: candidates(group, asked, _build_versions(group)) for group in nodes}
     if unfit := [group for group, found in options.items() if not found]:
         raise _without_interpreter(unfit, asked)
     if not (asked.packages or asked.python_version or any(found[0].is_build for found in options.values())):
-        return request
+        return ()
     if not nodes:
         detail = (
             "packages are chosen for the Python of nodes, and there is no node yet that this could run on"
@@ -76,10 +90,13 @@ def packages(
         say(f"choosing packages for {', '.join(names)}")
     with ThreadPoolExecutor(_AT_ONCE) as threads:
         choices = list(threads.map(lambda group: _choose(group, options[group], asked, uploads), nodes))
-    refusal = refused(choice for _, choice in choices)
-    if refusal is not None:
+    lacking = (line for line in asked.packages if any(pip.lacks(one.why, line) for _, one in choices))
+    if wheels := {line: wheel for line in lacking if (wheel := substitute(line))}:
+        lines = tuple(wheels.get(line, line) for line in asked.packages)
+        return for_nodes(nodes, asked._replace(packages=lines), uploads, say, substitute)
+    if refusal := refused([choice for _, choice in choices]):
         raise refusal
-    return replace(request, packages=combined(_with_build(*pair, uploads, say) for pair in choices))
+    return combined(_with_build(*pair, uploads, say) for pair in choices)
 
 
 def _choose(
@@ -126,7 +143,7 @@ def _without_interpreter(groups: list[InterpreterView], asked: Requirements) -> 
     return error(Code.NO_PACKAGES, detail=detail, hint=hint)
 
 
-def refused(choices: Iterable[Chosen]) -> SwarmletError | None:
+def refused(choices: Sequence[Chosen]) -> SwarmletError | None:
     """Return the error for missing packages, each once with all nodes that lack it. Pure."""
     lacking: defaultdict[str, list[InterpreterView]] = defaultdict(list)
     for choice in choices:
@@ -140,6 +157,8 @@ def refused(choices: Iterable[Chosen]) -> SwarmletError | None:
         return error(Code.NO_PACKAGES, detail="; ".join(others), hint=hint)
     problems = [f"{why} for {'; nor for '.join(map(_whose, nodes))}" for why, nodes in lacking.items()]
     hint = "ask for another version, or leave those nodes out with constraints such as  arch!=armv7"
+    if all(len(nodes) == len(choices) for nodes in lacking.values()):  # no node would be left
+        hint = "check the name and the version;  pip wheel NAME  builds a wheel, whose file is a requirement"
     return error(Code.NO_PACKAGES, detail="; ".join(problems), hint=hint)
 
 

@@ -123,6 +123,11 @@ def has_own_index(platform: str) -> bool:
     return platform.startswith("manylinux") and platform.endswith(("armv6l", "armv7l"))
 
 
+def lacks(fault: str, requirement: str) -> bool:
+    """Return whether a result of :func:`download` says that a requirement has no wheel. Pure."""
+    return fault.partition(", ")[0] == f"{NO_WHEEL} {requirement.partition(' ;')[0]}"
+
+
 def why(output: str) -> str:
     """Return in a few words why pip failed. Pure."""
     missing = _MISSING.search(output)

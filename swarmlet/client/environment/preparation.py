@@ -16,7 +16,7 @@ from swarmlet.client.environment import imports, own_files, package_cache, requi
 from swarmlet.client.environment.script_needs import needs_of
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Local, Uploads, bring
-from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.errors import Code, error
 from swarmlet.manifests.deploy_file.requirements import Requirements
 from swarmlet.model.interpreter import is_requirements_file
 from swarmlet.model.uploads import InterpreterView
@@ -133,18 +133,17 @@ def prepare(
         reporter.say(f"takes {len(environment.requirements)} packages from {environment.origin}")
     for file in environment.files:
         bring(api, file)
-    bundles = _bundles(api, request, Requirements(environment.requirements, version), nodes, reporter)
+    bundles = _bundles(api, Requirements(environment.requirements, version), nodes, reporter)
     return Prepared(replace(request, packages=bundles), nodes)
 
 
 def _bundles(
-    api: Api,
-    request: SubmitRequest,
-    asked: Requirements,
-    nodes: Sequence[InterpreterView],
-    reporter: Reporter,
+    api: Api, asked: Requirements, nodes: Sequence[InterpreterView], reporter: Reporter
 ) -> package_cache.Bundles:
-    """Return the uploaded packages for all nodes: those of an earlier run, or new ones."""
+    """Return the uploaded packages for all nodes: those of an earlier run, or new ones.
+
+    A pure package of which the indexes have no wheel is packed from its installed files.
+    """
     uploads = Uploads(".")
     lines = [_local_wheel(line, uploads, if_from_elsewhere=True) or line for line in asked.packages]
     is_fixed = all(_PINNED.fullmatch(line) or line.endswith(".whl") for line in lines)
@@ -159,30 +158,14 @@ def _bundles(
     )
     if is_fixed and (known := package_cache.load(api, key)) is not None:
         return known
-    bundles = _downloaded(api, request, asked._replace(packages=tuple(lines)), uploads, reporter)
+    from swarmlet.client.deploy.packages import for_nodes  # noqa: PLC0415 - a second run needs no pip
+
+    asked = asked._replace(packages=tuple(lines))
+    bundles = for_nodes(nodes, asked, uploads, reporter.say, lambda line: _local_wheel(line, uploads))
     uploads.bring(api)
     if is_fixed:
         package_cache.store(key, bundles)
     return bundles
-
-
-def _downloaded(
-    api: Api, request: SubmitRequest, asked: Requirements, uploads: Uploads, reporter: Reporter
-) -> package_cache.Bundles:
-    """Let pip choose the wheels; a pure package of which the indexes have none is packed here."""
-    from swarmlet.client.deploy import packages, pip  # noqa: PLC0415 - a second run needs neither
-
-    while True:
-        try:
-            return packages.packages(api, request, asked, uploads, reporter.say).packages
-        except SwarmletError as failure:
-            lacking = (
-                line for line in asked.packages if f"{pip.NO_WHEEL} {line.partition(' ;')[0]}" in failure.what
-            )
-            packed = {line: wheel for line in lacking if (wheel := _local_wheel(line, uploads))}
-            if not packed:
-                raise
-        asked = asked._replace(packages=tuple(packed.get(line, line) for line in asked.packages))
 
 
 def _local_wheel(line: str, uploads: Uploads, *, if_from_elsewhere: bool = False) -> str:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from swarmlet.client.arguments import AnyPath
+from swarmlet.client.environment.requirement_sources import as_lines
 from swarmlet.client.functions.pickling import Function, function_of
 from swarmlet.config.parse import near_miss
 from swarmlet.errors import usage_error
@@ -75,11 +75,10 @@ def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
         )
     if workers is not None and workers > MOST_WORKERS:
         raise usage_error(f"{workers} workers are too many", f"ask for at most {MOST_WORKERS}")
-    listed = [requirements] if isinstance(requirements, str | os.PathLike) else requirements
     return WorkerOptions(
         workers,
         None if initializer is None else function_of(initializer, "the initializer"),
-        None if listed is None else tuple(os.fspath(one) for one in listed),
+        as_lines(requirements),
         results == "json",
         fields,
     )

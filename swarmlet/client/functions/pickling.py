@@ -12,6 +12,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType
 from typing import Any, Final, NamedTuple
+from weakref import WeakKeyDictionary
 
 import cloudpickle
 
@@ -70,6 +71,8 @@ class _Scanner(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
         elif isinstance(value, _CACHED) and (value.__module__ == "__main__" or not _is_importable(value)):
             # Its name would mean nothing on a node. The copy begins with an empty cache.
             return operator.call, (_CacheDecorator(**value.cache_parameters()), value.__wrapped__)
+        elif type(value) is WeakKeyDictionary:  # ``functools.singledispatch`` has one
+            return WeakKeyDictionary, (dict(value),)
         else:  # a ufunc or a decorated function is pickled as a name, which no class of the pickle tells
             named = (one for one in (value, type(value)) if callable(one) and _is_importable(one))
             self._modules.update(one.__module__ for one in named)

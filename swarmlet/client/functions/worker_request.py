@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 import os
-from pathlib import Path
 from typing import Final
 
-import cloudpickle
 from msgspec.structs import replace
 
 from swarmlet.client.api import Api
-from swarmlet.client.environment import own_files
 from swarmlet.client.environment.preparation import Environment, Prepared, prepare, python_request
-from swarmlet.client.functions import worker
+from swarmlet.client.functions import worker_archive
 from swarmlet.client.functions.options import WorkerOptions
 from swarmlet.client.functions.worker.wire import KEY_VARIABLE
 from swarmlet.client.reporter import Reporter
 from swarmlet.model.spec import Mode
 
-_PROGRAM: Final = "_swarmlet_worker"
 #: Libraries would each start a thread for every core, in every worker.
 _THREADS: Final = ("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS")
 
@@ -31,10 +27,7 @@ def worker_request(
     Raises:
         SwarmletError: As :func:`~swarmlet.client.environment.preparation.prepare`, or a field is wrong.
     """
-    request = python_request(api, ("-m", _PROGRAM), options.fields, reporter)
-    (program,) = own_files.packed([Path(worker.__file__).parent], reporter.warn)
-    program = program._replace(request=replace(program.request, path=_PROGRAM))
-    pickler = own_files.packed([Path(cloudpickle.__file__).parent], reporter.warn)
+    request = python_request(api, [worker_archive.NAME], options.fields, reporter)
     cpu, is_daemon = request.resources.cpu, mode is Mode.DAEMON
     threads = (
         {} if is_daemon or request.resources.gpus else dict.fromkeys(_THREADS, str(max(1, int(cpu or 1))))
@@ -46,5 +39,5 @@ def worker_request(
         one_per_core=options.workers is None and not is_daemon,
         stop_grace_s=2.0,
     )
-    files = {file.request.path: file for file in (*environment.files, program, *pickler)}
-    return prepare(api, request, environment._replace(files=tuple(files.values())), reporter)
+    files = (*environment.files, worker_archive.archive())
+    return prepare(api, request, environment._replace(files=files), reporter)

@@ -1,1 +1,1 @@
-"""The program that calls functions on a node. It travels as a folder, and imports nothing of Swarmlet."""
+"""The program that calls functions on a node. It travels as a zip, and imports nothing of Swarmlet."""

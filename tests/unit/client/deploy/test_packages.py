@@ -6,17 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.client.api import Api
 from swarmlet.client.deploy import pip
-from swarmlet.client.deploy.packages import Chosen, combined, packages, refused
+from swarmlet.client.deploy.packages import Chosen, combined, for_nodes, refused
 from swarmlet.client.uploads import Uploads
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests.deploy_file.requirements import Requirements
 from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.spec import File
 from swarmlet.model.uploads import InterpreterView
-from swarmlet.model.workload import Kind
-from swarmlet.model.workload_requests import SubmitRequest
 
 PI = InterpreterView(abi="cp312", platform="musllinux_1_2_armv7l", nodes=("a", "b", "c", "d"))
 PC = InterpreterView(abi="cp312", platform="manylinux_2_36_x86_64", nodes=("pc",))
@@ -67,6 +64,10 @@ def test_what_cannot_be_had_is_told_once_with_all_nodes_that_lack_it() -> None:
         "there is no wheel of x for Python 3.12 on armv7l with musl (a, b, c and 1 more);"
         " nor for Python 3.12 on x86_64 with glibc 2.36 (pc)"
     )
+    assert "check the name" in refusal.next
+    refusal = refused([Chosen(PI, (), "there is no wheel of x"), Chosen(PC, (wheel("x.whl"),))])
+    assert refusal is not None
+    assert "leave those nodes out" in refusal.next
 
 
 def test_what_pip_cannot_read_is_told_without_nodes() -> None:
@@ -91,7 +92,7 @@ def test_requirements_without_an_end_are_refused_before_pip_reads_them(tmp_path:
     (tmp_path / "more.txt").symlink_to("/dev/zero")
     asked = Requirements(("more.txt",))
     with pytest.raises(SwarmletError, match="is neither a file nor a folder, but a device"):
-        packages(Api("/nowhere"), SubmitRequest(kind=Kind.PYTHON), asked, Uploads(str(tmp_path)), print)
+        for_nodes([PC], asked, Uploads(str(tmp_path)), print)
 
 
 def test_packages_without_machine_code_serve_every_machine() -> None:

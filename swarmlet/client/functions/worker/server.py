@@ -10,6 +10,7 @@ import os
 import selectors
 import signal
 import socket
+import sys
 import time
 from functools import partial
 from typing import Final
@@ -141,6 +142,7 @@ def _accept(listener: socket.socket, key: str) -> socket.socket | None:
 def main() -> None:
     """Serve clients at the workload's port, on this machine alone."""
     key, client = os.environ.pop(wire.KEY_VARIABLE), None
+    sys.path.insert(1, os.getcwd())  # noqa: PTH109 - pathlib is slow to import; own modules are here
     with socket.create_server(("127.0.0.1", int(os.environ["SWARM_PORT"]))) as listener:
         calls.prepare()
         while True:
@@ -148,7 +150,3 @@ def main() -> None:
                 session, client = _Session(client, listener), None
                 with contextlib.closing(session), contextlib.suppress(OSError):
                     client = session.relay(listener, key)
-
-
-if __name__ == "__main__":
-    main()
