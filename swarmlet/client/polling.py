@@ -40,6 +40,7 @@ def wait_until(
     most_s = RESTART_S if timeout_s is None else timeout_s
     fetch_with_retries = riding(fetch, say, most_s=most_s)
     while True:
+        asked = time.monotonic()
         try:
             value = fetch_with_retries()
         except SwarmletError as failure:
@@ -50,5 +51,5 @@ def wait_until(
             return value
         if timeout_s is not None and time.monotonic() - started > timeout_s:
             raise late(value)
-        time.sleep(pause)
+        time.sleep(max(0.0, asked + pause - time.monotonic()))  # the coordinator may have held the request
         pause = min(pause * 1.5, 0.1 if time.monotonic() - started < _SOON_S else 0.5)

@@ -15,7 +15,7 @@ from swarmlet.client.shells import in_a_shell
 from swarmlet.errors import CATALOGUE, CatalogueEntry, Code, SwarmletError, WorkError, error
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import CHECK_FAILED
-from swarmlet.model.views import FINISHED, AssignmentView, WaitsFor, WorkloadState, WorkloadView
+from swarmlet.model.views import FINISHED, AssignmentView, Goal, WaitsFor, WorkloadState, WorkloadView
 from swarmlet.model.volume_paths import DATA_ELSEWHERE, FILE_KEPT
 from swarmlet.model.workload import TERMINAL
 
@@ -36,7 +36,7 @@ def until_placed(api: Api, item: WorkloadView, reporter: Reporter) -> WorkloadVi
     report_delay = delay_reporter(reporter)
     try:
         item = wait_until(
-            lambda: report_delay(api.workloads.get(item.workload_id)),
+            lambda: report_delay(api.workloads.get(item.workload_id, wait=Goal.STARTED)),
             _is_settled,
             timeout_s=PLACE_S,
             late=partial(late, PLACE_S),
@@ -82,8 +82,13 @@ def until_over(
     """
     report_state, report_delay = _state_reporter(reporter), delay_reporter(reporter)
 
+    goal = Goal.STARTED
+
     def fetch() -> WorkloadView:
-        workload = report_delay(api.workloads.get(item.workload_id))
+        nonlocal goal
+        workload = report_delay(api.workloads.get(item.workload_id, wait=goal))
+        if workload.assignments and _is_settled(workload):
+            goal = Goal.ENDED
         report_state(workload)
         if observe is not None:
             observe(workload)

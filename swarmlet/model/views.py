@@ -309,6 +309,13 @@ class PlacementView(msgspec.Struct, frozen=True, gc=False):
     refused: tuple[RefusalView, ...] = ()
 
 
+class Goal(enum.StrEnum):
+    """What a request for a workload may wait for."""
+
+    STARTED = "started"  # it is no longer starting: it runs, waits for a node, or has ended
+    ENDED = "ended"
+
+
 class WaitsFor(enum.StrEnum):
     """The event that a replica without a node waits for."""
 

@@ -11,16 +11,15 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from swarmlet.client.transport import Transport, part
-from swarmlet.model.views import WorkloadView
+from swarmlet.model.views import Goal, WorkloadView
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
 from tests.bench import cluster
 from tests.bench.measure import Figure, Plan, quantile, spread
 
-_BAR_MS = 25.0
+_BAR = 1.0
 _PEER = "dask submit to result"
 _DEADLINE_S = 15.0
-_PAUSE_S = 0.001
 
 
 def figures(plan: Plan) -> Iterator[Figure]:
@@ -32,10 +31,9 @@ def figures(plan: Plan) -> Iterator[Figure]:
         middle,
         "ms",
         _PEER,
-        bar=f"{_BAR_MS:g} ms",
-        met=middle <= _BAR_MS,
+        bar=f"{_BAR:g}x",
         note=f"{spread(times, 'ms', 1000)}, p95 {quantile(times, 0.95) * 1000:.1f} ms; over the admin "
-        "socket, recorded durably, a new sandboxed process each, seen as running by asking each millisecond",
+        "socket, recorded durably, a new sandboxed process each, seen as running in the way of `stratoswarm run`",
     )
     if plan.quick:
         figure.note += "; the peer was not run in a quick run"
@@ -49,6 +47,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
         return
     figure.peer_value = statistics.median(theirs) * 1000
     figure.ratio = middle / figure.peer_value
+    figure.met = figure.ratio <= _BAR
     figure.note += (
         f"; the peer: {spread(theirs, 'ms', 1000)}, a function call in a warm worker, nothing on disk"
     )
@@ -76,8 +75,7 @@ def _submit(admin: Transport, name: str) -> float:
     while not seen.running:
         if time.perf_counter() - began > _DEADLINE_S:
             raise RuntimeError(f"{name} did not run: {seen.state} {seen.reason}")
-        time.sleep(_PAUSE_S)
-        seen = admin.get(WorkloadView, f"/v1/workloads/{part(seen.workload_id)}")
+        seen = admin.get(WorkloadView, f"/v1/workloads/{part(seen.workload_id)}", wait=Goal.STARTED)
     took = time.perf_counter() - began
     admin.change(WorkloadView, "POST", f"/v1/workloads/{part(seen.workload_id)}/stop")
     return took

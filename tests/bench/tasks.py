@@ -11,19 +11,13 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from swarmlet.client.transport import part
-from swarmlet.model.views import FINISHED, WorkloadView
-from swarmlet.model.workload import Kind
-from swarmlet.model.workload_requests import SubmitRequest
 from tests.bench import cluster, processes
 from tests.bench.measure import Figure, Plan, spread
 from tests.integration.harness import World
 
 _AGENTS = 2
-_BAR = 1.0
+_BAR = 1.2
 _PEER = "Dask, a subprocess each"
-_DEADLINE_S = 60.0
-_PAUSE_S = 0.02
 
 
 class _Round(NamedTuple):
@@ -70,9 +64,8 @@ def _rate(ours: list[_Round], theirs: list[_Round], why: str) -> Figure:
         middle,
         "tasks/s",
         bar=f"{_BAR:g}x",
-        note=f"medians; ours: {spread([one.rate for one in ours], 'tasks/s')}, one workload with so many "
-        "replicas of `true`, each in a sandbox of its own and recorded durably, from submitting it to seeing "
-        "that all succeeded",
+        note=f"medians; ours: {spread([one.rate for one in ours], 'tasks/s')}, the whole of `stratoswarm "
+        f"run --count {ours[0].tasks} --wait -- true`, each task in a sandbox of its own and recorded durably",
     )
     if not theirs:
         figure.note += f"; {why}"
@@ -127,18 +120,9 @@ def _swarmlet(plan: Plan) -> Iterator[_Run]:
 
 
 def _batch(world: World, count: int) -> float:
-    """Run a workload of so many replicas; return the seconds until it was seen to have succeeded."""
-    admin = cluster.admin(world)
-    wishes = SubmitRequest(kind=Kind.PROCESS, command=("true",), replicas=count)
+    """Run so many tasks by the command; return the seconds until it has ended."""
     began = time.perf_counter()
-    seen = admin.change(WorkloadView, "POST", "/v1/workloads", wishes)
-    while seen.state not in FINISHED:
-        if time.perf_counter() - began > _DEADLINE_S:
-            raise RuntimeError(f"{count} tasks did not end in {_DEADLINE_S:g} s: {seen.state} {seen.reason}")
-        time.sleep(_PAUSE_S)
-        seen = admin.get(WorkloadView, f"/v1/workloads/{part(seen.workload_id)}")
-    if seen.exit_code:
-        raise RuntimeError(f"tasks failed: {seen.state} {seen.reason}")
+    world.stratoswarm_ok("run", "--count", str(count), "--wait", "--", "true")
     return time.perf_counter() - began
 
 

@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, TypeVar
 
 from swarmlet.client.transport import Joined, Routes, part, query_of
-from swarmlet.model.views import WorkloadList, WorkloadView
+from swarmlet.errors import Code, SwarmletError
+from swarmlet.model.views import Goal, WorkloadList, WorkloadView
 
 if TYPE_CHECKING:
     from swarmlet.model.requests import (
@@ -27,6 +28,9 @@ T = TypeVar("T")
 class WorkloadsRoutes(Routes):
     """One method for each route; all raise as :meth:`~swarmlet.client.transport.Transport.change`."""
 
+    #: False once the coordinator has refused to wait, as those of ``c0fc4cf`` and ``32b09f17`` do.
+    _can_wait = True
+
     def list(self, *, ended: bool = False) -> WorkloadList:
         """Return the workloads, newest first; those that have ``ended`` only if asked for."""
         return self._transport.get(WorkloadList, "/v1/workloads", **query_of(all=ended))
@@ -35,9 +39,17 @@ class WorkloadsRoutes(Routes):
         """Return some workloads as ``kind``, by ``limit``, ``after``, ``view`` and ``all``."""
         return self._transport.get(kind, "/v1/workloads", **query)
 
-    def get(self, ref: str) -> WorkloadView:
-        """Return a workload with its replicas."""
-        return self._transport.get(WorkloadView, f"/v1/workloads/{part(ref)}")
+    def get(self, ref: str, *, wait: Goal | None = None) -> WorkloadView:
+        """Return a workload with its replicas; ``wait`` gives it up to half a second to reach that goal."""
+        path = f"/v1/workloads/{part(ref)}"
+        if wait is not None and self._can_wait:
+            try:
+                return self._transport.get(WorkloadView, path, wait=wait)
+            except SwarmletError as refusal:
+                if refusal.code != Code.REQUEST_REFUSED:
+                    raise
+                self._can_wait = False
+        return self._transport.get(WorkloadView, path)
 
     def submit(self, request: SubmitRequest) -> WorkloadView:
         """Start a workload."""

@@ -62,6 +62,10 @@ QUERIES: Final[dict[str, tuple[Object, str]]] = {
     "tail": (_number(0, MOST_LINES), "Begin with so many last lines."),
     "verify": (_FLAG | {"default": True}, "Check the chain of all records."),
     "view": ({"type": "string", "enum": ["brief", "full"], "default": "full"}, "The fields of a row."),
+    "wait": (
+        {"type": "string", "enum": ["started", "ended"]},
+        "Answer once the workload is no longer starting, or has ended; after half a second in any case.",
+    ),
     "watch": (_TEXT, 'The topics for server-sent events, as `[{"id": 1, "topic": "nodes"}]`.'),
     "where": (_TEXT, "Constraints with commas between them, as `room==lab`."),
     "/v1/audit limit": (_number(1, paging.MOST_RECORDS), "The most records of a page."),

@@ -239,7 +239,7 @@ ROUTES: tuple[Route, ...] = (
           "List the workloads", WorkloadList | Page[WorkloadRow],
           query=("after", "limit", "view", "all"), part=True),
     Route("GET", "/v1/workloads/{ref}", _VIEWER, workloads.get,
-          "Show a workload", WorkloadView, part=True),
+          "Show a workload", WorkloadView, query=("wait",), part=True),
     Route("GET", "/v1/workloads/{ref}/logs", _VIEWER, workloads.logs,
           "Read the output of one replica", bytes,
           query=("follow", "tail", "replica", "previous"), part=True),

@@ -14,6 +14,7 @@ from swarmlet.coordinator.control.logs.replica_text import LATEST_MS, MOST_LINES
 from swarmlet.coordinator.control.paging import MOST, Order, RequestedPage
 from swarmlet.errors import invalid_request
 from swarmlet.model.log_lines import Range
+from swarmlet.model.views import Goal
 
 _YES = frozenset({"true", "1", "yes"})
 _NO = frozenset({"false", "0", "no", ""})
@@ -79,6 +80,17 @@ class Query(dict[str, str]):
         if view not in {"brief", "full"}:
             raise invalid_request(f"view is {view[:40]!r}: it may be brief or full", "view=brief")
         return view == "brief"
+
+    def goal(self) -> Goal | None:
+        """Return what the request waits for, if anything.
+
+        Raises:
+            SwarmletError: ``SWL-608`` for an unknown goal.
+        """
+        text = self.get("wait")
+        if text is not None and text not in set(Goal):
+            raise invalid_request(f"wait is {text[:40]!r}: it may be started or ended", "wait=started")
+        return None if text is None else Goal(text)
 
     def output_range(self) -> Range:
         """Return the requested part of an output; raises as :meth:`number`."""

@@ -29,7 +29,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from functools import cache, partial
-from itertools import islice
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -37,7 +36,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.scheduling import missing_commands, sidecars
 from swarmlet.coordinator.scheduling.candidates import Candidates
-from swarmlet.coordinator.scheduling.colocation import Applications
+from swarmlet.coordinator.scheduling.colocation import Applications, AppPlacement
 from swarmlet.coordinator.scheduling.daemons import plan_daemon
 from swarmlet.coordinator.scheduling.node_choice import (
     SHOWN,
@@ -123,12 +122,14 @@ class Plan(NamedTuple):
         return not (self.place or self.stop or self.lose or self.pending or self.steer)
 
 
-def plan(
+def plan(  # noqa: PLR0913 - the state, and how much to plan
     cluster: ClusterState,
     dirty: Iterable[str],
     context: PlanContext,
     changed_nodes: Iterable[str] = (),
     judgements: int | None = None,
+    *,
+    explains: bool = True,
 ) -> Plan:
     """Plan the dirty workloads, and waiting ones that fit a changed node, the oldest first.
 
@@ -138,8 +139,9 @@ def plan(
         context: The time, the leases and the suspension that the plan depends on.
         changed_nodes: Nodes that changed. Waiting workloads are planned when one of these can run them now.
         judgements: Rough limit on the judgements in this plan; ``None`` is no limit.
+        explains: Whether ``placements`` has each of many replicas that wait for the same reason.
     """
-    planner = _Planner(cluster, context, changed_nodes)
+    planner = _Planner(cluster, context, changed_nodes, explains=explains)
     turns = Turns(
         cluster, sidecars.with_pods(cluster, application_order.with_dependents(cluster, dirty)), planner.pool
     )
@@ -170,8 +172,11 @@ def explain(
 class _Planner:
     """Collects the decisions of one plan."""
 
-    def __init__(self, cluster: ClusterState, context: PlanContext, changed_nodes: Iterable[str]) -> None:
+    def __init__(
+        self, cluster: ClusterState, context: PlanContext, changed_nodes: Iterable[str], *, explains: bool
+    ) -> None:
         self._cluster = cluster
+        self._explains = explains
         self._context = context
         self._changed_nodes = frozenset(changed_nodes)
         self._place: list[Place] = []
@@ -283,12 +288,14 @@ class _Planner:
     def _plan_replicas(self, workload: WorkloadRecord, replicas: Replicas) -> str:
         """Plan every replica that is not settled; return why some wait, or an empty text."""
         singleton = workload.spec.on_partition is OnPartition.STOP or workload.spec.mode is Mode.CRON
-        homeless: dict[int, Step] = {}
         alone = sidecars.without_main(self._cluster, workload)
+        # A batch has hundreds of replicas that never had a node, in each of its plans.
+        new = replicas.unsettled.difference(replicas.latest, alone).intersection(replicas.numbers)
+        homeless = dict.fromkeys(new, Step.PLACE)
         waiting = [why for number in alone if (why := sidecars.why_waiting(self._cluster, workload, number))]
         exchange = workload.changing or bool(workload.rollout.kept) or workload.rollout.waits
         self.judged += len(replicas.unsettled)
-        for replica in sorted(alone.union(replicas.unsettled)):
+        for replica in sorted(alone.union(replicas.unsettled - new)):
             record = replicas.latest.get(replica)
             if replica not in replicas.numbers or replica in alone:
                 if record is not None:
@@ -308,7 +315,7 @@ class _Planner:
         limit = _room_for_tasks(workload, replicas)
         if limit is not None and limit < len(homeless):
             waiting.append(f"{workload.spec.parallel} tasks run at a time; {len(homeless) - limit} follow")
-            homeless = dict(islice(homeless.items(), limit))
+            homeless = {replica: homeless[replica] for replica in sorted(homeless)[:limit]}
         reasons = self._place_either_version(workload, replicas, homeless) if homeless else {}
         waiting += reasons.values()
         self._successors.hold(workload, placed=homeless.keys() - reasons.keys())
@@ -409,26 +416,23 @@ class _Planner:
         candidates = Candidates(demand_of(workload.spec), self.pool, staying(workload, replicas))
         reasons: dict[int, str] = {}
         views: list[PlacementView] = []
-        for replica in sorted(homeless, key=lambda replica: replica not in rollout.reserved):
-            record, home = replicas.latest.get(replica), home_of(self._cluster, workload, replica)
-            shared = self._shared.of(workload, replica) if home is None else Shared()
-            home = home or shared.node
-            seat = own_seat or self._applications.seat(shared.together or workload)
-            step, reserved_uid = homeless[replica], rollout.reserved.get(replica, "")
+        numbers = sorted(homeless)
+        if rollout.reserved:
+            numbers.sort(key=lambda replica: replica not in rollout.reserved)
+        for index, replica in enumerate(numbers):
+            record, step = replicas.latest.get(replica), homeless[replica]
             table = SHOWN if len(views) < _TABLES else 0
-            if loss := loss_of(self._cluster, workload, replica):
-                choice = Choice(None, (), why_lost(self._cluster, loss))
-            elif home is not None:
-                choice = choose_home(candidates, workload, home)
-            elif seat is not None:
-                choice = choose_seat(candidates, seat, table=table)
-            else:
-                choice = choose_any(candidates, rollout.pins.get(replica, reserved_uid), table=table)
+            choice, is_tied = self._choose(candidates, workload, replica, own_seat, table)
             views.append(view_of(replica, self._context.now_ms, choice))
             if choice.pick is None:
                 reasons[replica] = (
-                    choice.reason if home else self._waiting_reason(record, step, choice.reason)
+                    choice.reason if is_tied else self._waiting_reason(record, step, choice.reason)
                 )
+                if _are_alike(workload) and replicas.latest.keys().isdisjoint(rest := numbers[index + 1 :]):
+                    reasons.update(dict.fromkeys(rest, choice.reason))
+                    if self._explains:
+                        views += [replace(views[-1], replica=other) for other in rest]
+                    break
                 continue
             if record is not None and step is Step.MOVE:
                 self._lose.append(record.assignment_id)
@@ -438,13 +442,39 @@ class _Planner:
         self._placements[workload.workload_id] = tuple(views)
         return reasons
 
+    def _choose(  # noqa: PLR0913 - one replica, and what its workload has decided
+        self,
+        candidates: Candidates,
+        workload: WorkloadRecord,
+        replica: int,
+        own_seat: AppPlacement | None,
+        table: int,
+    ) -> tuple[Choice, bool]:
+        """Choose the node of one replica; also return whether volumes tie the replica to a node."""
+        home, rollout = home_of(self._cluster, workload, replica), workload.rollout
+        shared = self._shared.of(workload, replica) if home is None else Shared()
+        home = home or shared.node
+        seat = own_seat or self._applications.seat(shared.together or workload)
+        if loss := loss_of(self._cluster, workload, replica):
+            choice = Choice(None, (), why_lost(self._cluster, loss))
+        elif home is not None:
+            choice = choose_home(candidates, workload, home)
+        elif seat is not None:
+            choice = choose_seat(candidates, seat, table=table)
+        else:
+            pinned_uid = rollout.pins.get(replica, rollout.reserved.get(replica, ""))
+            choice = choose_any(candidates, pinned_uid, table=table)
+        return choice, home is not None
+
     def _place_either_version(
         self, workload: WorkloadRecord, replicas: Replicas, homeless: dict[int, Step]
     ) -> dict[int, str]:
         """Place replicas; one that ran the last good version keeps that where the new one fits nowhere."""
         reasons = self._place_replicas(workload, replicas, homeless)
         falling_back = {
-            replica: homeless[replica] for replica in reasons if may_fall_back(workload, replicas, replica)
+            replica: homeless[replica]
+            for replica in reasons.keys() & replicas.latest.keys()
+            if may_fall_back(workload, replicas, replica)
         }
         if not falling_back:
             return reasons
@@ -478,6 +508,12 @@ class _Planner:
     def _set_reason(self, workload: WorkloadRecord, reason: str) -> None:
         if reason != workload.pending_reason:
             self._pending[workload.workload_id] = reason
+
+
+def _are_alike(workload: WorkloadRecord) -> bool:
+    """Return whether the nodes that refuse one replica of a workload refuse all the others too."""
+    spec, rollout = workload.spec, workload.rollout
+    return not (spec.volumes or spec.together or rollout.pins or rollout.reserved or rollout.moved)
 
 
 def _room_for_tasks(workload: WorkloadRecord, replicas: Replicas) -> int | None:

@@ -96,7 +96,8 @@ class SchedulerLoop:
         """Return a workload's record with the current reason for waiting, if it waits."""
         if workload.workload_id not in self._cluster.waiting:
             return workload
-        reason, _ = explain(self._cluster, workload, self.context())
+        decided = plan(self._cluster, [workload.workload_id], self.context(), explains=False)
+        reason = decided.pending.get(workload.workload_id, workload.pending_reason)
         # A workload without a reason is about to be placed.
         return replace(workload, pending_reason=reason) if reason else workload
 
@@ -183,7 +184,7 @@ class SchedulerLoop:
         )  # planned again if this plan fails
         self._renew_loads()
         context = self.context()
-        decided = plan(self._cluster, dirty, context, changed_nodes, JUDGEMENTS)
+        decided = plan(self._cluster, dirty, context, changed_nodes, JUDGEMENTS, explains=False)
         self._images.follow(decided.fetch)
         self._later = decided.decided
         self._changed_nodes = changed_nodes if decided.unfinished else frozenset()

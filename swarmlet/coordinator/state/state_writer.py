@@ -49,6 +49,7 @@ class StateWriter:
         self._denial_listeners: list[Listener] = []
         self.tries = tries or RepeatCounter()
         self._change_listeners: list[Listener] = [self.tries.recorded]
+        self._has_changed = asyncio.Event()
         store.follow(self._on_change)
 
     def on_denied(self, listener: Listener) -> None:
@@ -58,6 +59,12 @@ class StateWriter:
     def on_changed(self, listener: Listener) -> None:
         """Call ``listener`` after the cluster state has followed a command."""
         self._change_listeners.append(listener)
+
+    async def until(self, condition: Callable[[], bool]) -> None:
+        """Return once ``condition`` holds; it is checked now, and after each change."""
+        while not condition():
+            self._has_changed.clear()
+            await self._has_changed.wait()
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> None:
         """Start a task that must outlive its caller, and must not raise."""
@@ -104,6 +111,7 @@ class StateWriter:
                 extra={"command": type(change.command).__name__},
             )
         self._notify(self._change_listeners, change)
+        self._has_changed.set()
 
     def _update_cluster(self, change: Change) -> None:
         result, records = change.result, change.records

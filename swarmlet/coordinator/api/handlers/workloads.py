@@ -48,7 +48,7 @@ async def listing(call: Call[None]) -> Listing[WorkloadRecord]:
 
 async def get(call: Call[None]) -> WorkloadView:
     """``GET /v1/workloads/{ref}``."""
-    return await status.get(call.context, call.ref)
+    return await status.get(call.context, call.ref, call.query.goal())
 
 
 async def logs(call: Call[None]) -> AsyncGenerator[bytes, None]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
@@ -17,12 +19,15 @@ from swarmlet.coordinator.feasibility.facts import Demand, demand_of
 from swarmlet.coordinator.scheduling.pending_reasons import Prospect, prospect_of
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.workload_status import state_of
 from swarmlet.coordinator.views.workloads import with_left_out, workload_row, workload_view
 from swarmlet.model.brief_views import WorkloadRow
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Obstacle
 from swarmlet.model.spec import Mode
 from swarmlet.model.views import (
+    FINISHED,
+    Goal,
     PlacementView,
     WorkloadList,
     WorkloadState,
@@ -32,11 +37,29 @@ from swarmlet.model.workload import stays_failed
 
 #: Workloads that are encoded without a pause: one may have a thousand replicas, or its own reason to wait.
 _WORKLOADS = 1
+#: Most seconds that a request waits for its goal. Clients then see all other changes, and ask again.
+HOLD_S = 0.5
 
 
-async def get(context: Context, ref: str) -> WorkloadView:
-    """Return one workload."""
+async def get(context: Context, ref: str, goal: Goal | None = None) -> WorkloadView:
+    """Return one workload: as soon as it has reached ``goal``, or as it is after :data:`HOLD_S`."""
+    if goal is not None:
+        services, workload_id = context.services, lookup.workload(context, ref).workload_id
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(HOLD_S):
+                await services.state_writer.until(lambda: _has_reached(services.cluster, workload_id, goal))
     return await with_other_tags(context.reader, show_workload(context, lookup.workload(context, ref)))
+
+
+def _has_reached(cluster: ClusterState, workload_id: str, goal: Goal) -> bool:
+    """Return whether to answer a request that waits for ``goal``; also for a workload that is gone."""
+    row = cluster.workloads.get(workload_id)
+    if row is None:
+        return True
+    replicas = cluster.whole.replicas(workload_id)
+    if goal is Goal.ENDED:
+        return not replicas.homes and state_of(row, replicas.latest, cluster.nodes) in FINISHED
+    return state_of(row, replicas.latest, cluster.nodes) is not WorkloadState.STARTING
 
 
 def show_workload(context: Context, row: WorkloadRecord) -> WorkloadView:
