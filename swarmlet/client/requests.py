@@ -75,6 +75,7 @@ from swarmlet.model.spec import (
     Volume,
 )
 from swarmlet.model.update_policy import OnFailure, Order
+from swarmlet.model.views import Goal
 from swarmlet.model.workload import Kind, OneOff, OnPartition, Resources, RestartPolicy
 from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest, UpdateRequest
 
@@ -100,6 +101,7 @@ __all__ = [
     "FilesRequest",
     "Finding",
     "Folder",
+    "Goal",
     "GrantRequest",
     "Granted",
     "HealthCheck",

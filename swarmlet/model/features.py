@@ -121,6 +121,9 @@ UPDATES: Final = "updates"
 #: Keeps the outputs of ended tasks, and sends them.
 OUTPUTS: Final = "outputs"
 
+#: Lets the tasks of a batch take turns (``Assignment.at_once``).
+QUEUES: Final = "queues"
+
 #: Blocks containers from the credentials that clouds give to their machines.
 APART: Final = "apart"
 
@@ -247,6 +250,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature("health-ready", "second health check, for readiness", _checks_twice),
     Feature("steps", "steps that run before a start", lambda spec: bool(spec.before)),
     Feature("tasks", "tries, deadlines and numbers for tasks", _has_tasks),
+    Feature(QUEUES, "queues for tasks", _none),
     Feature(OUTPUTS, "way to keep the outputs of tasks", lambda spec: bool(spec.outputs)),
     Feature("containers", "users, directories and signals by choice for containers", _has_container_options),
     Feature("starts", "ways to start a container otherwise than its image says", _starts_otherwise),

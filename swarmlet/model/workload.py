@@ -497,7 +497,7 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
 
     ``published`` has the ports of a container that the coordinator leads to. They are no part of ``spec``, as
     their change restarts nothing. Nor are ``order``, and ``kept``, which says that the coordinator reads all
-    of its output.
+    of its output. The node runs at most ``at_once`` tasks of the workload at a time; the others wait there.
     """
 
     assignment_id: str
@@ -509,6 +509,7 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     published: tuple[Port, ...] | UnsetType = UNSET
     kept: bool | UnsetType = UNSET
     order: StartOrder | UnsetType = UNSET
+    at_once: int | UnsetType = UNSET
 
 
 class Observation(msgspec.Struct, frozen=True, gc=False):

@@ -31,6 +31,7 @@ from swarmlet.workloads.lifecycle.machine import IllegalTransitionError, new_rep
 from swarmlet.workloads.lifecycle.order import Order
 from swarmlet.workloads.lifecycle.replica import OCCUPYING, Key, Now, Phase, Replica
 from swarmlet.workloads.lifecycle.replica_index import Held
+from swarmlet.workloads.lifecycle.task_queues import GIVEN_BACK, PATIENCE_S, TaskQueues
 from swarmlet.workloads.persistence.committer import Committer
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.persistence.eviction import Room
@@ -106,6 +107,8 @@ class Supervisor:
             self._drivers, settings, self.logs, feed=self._feed, spawn=self._spawn, removed=self._freed
         )
         self._replicas = Held()
+        self._queues = TaskQueues[Callable[[], None]]()
+        self._patience: asyncio.TimerHandle | None = None
         self._runner.coming, contents.needed = contents.coming, self._replicas.content
         contents.sealed.needed = self._replicas.secrets
         self._fences: dict[str, int] = {}
@@ -385,6 +388,8 @@ class Supervisor:
             self._start_faults.started(after.assignment.spec.kind)
         if actions:
             self._perform(after, actions)
+        if after.ended and not before.ended and (start := self._queues.leave(key, after.assignment)):
+            asyncio.get_running_loop().call_soon(start)
         has_moved = (after.phase, after.rota.due) != (before.phase, before.rota.due)
         if has_moved or isinstance(event, ev.Healthy | ev.Unhealthy):
             self._admit_soon()
@@ -403,16 +408,26 @@ class Supervisor:
         if before:
             self._committer.after(key, partial(self._carry_out, replica, before), write=False)
         if after:
-            self._committer.after(key, partial(self._carry_out, replica, after), write=True)
+            is_urgent = not self._queues.is_supplied(replica.assignment)
+            release = partial(self._carry_out, replica, after)
+            self._committer.after(key, release, write=True, is_urgent=is_urgent)
         elif journal is not None:
             self._committer.request()
 
     def _carry_out(self, replica: Replica, actions: list[ev.Action]) -> None:
+        if (
+            replica.assignment.at_once
+            and replica.phase is Phase.PREPARING
+            and not self._has_turn(replica, actions)
+        ):
+            return
         for action in actions:
             match action:
                 case ev.Observe(observation=observation):
                     if replica.key in self._replicas:
-                        self._outbox.put(observation)
+                        self._outbox.put(
+                            observation, is_urgent=not self._queues.is_supplied(replica.assignment)
+                        )
                 case ev.Forget():
                     self._drop(replica.key)
                     self._committer.request()
@@ -427,6 +442,26 @@ class Supervisor:
                         self._feed(replica.key, ev.Failed(attempt, current.ending.reason))
                 case _:
                     self._runner.act(replica, action)
+
+    def _has_turn(self, replica: Replica, actions: list[ev.Action]) -> bool:
+        """Return whether a task may be prepared now; if it has to wait, ``actions`` follow in its turn."""
+        key, loop = replica.key, asyncio.get_running_loop()
+        if key not in self._replicas or self._replicas[key].ended:
+            return False
+        start = partial(self._carry_out, replica, actions)
+        if self._queues.enter(key, replica.assignment, loop.time(), start):
+            return True
+        self._patience = self._patience or loop.call_later(PATIENCE_S, self._give_back)
+        return False
+
+    def _give_back(self) -> None:
+        """End the tasks that have waited too long for their turn; the cluster places them again."""
+        loop = asyncio.get_running_loop()
+        deadlines, now_s = self._queues.deadlines(), loop.time()
+        following = min((due_s for due_s in deadlines.values() if due_s > now_s), default=None)
+        self._patience = None if following is None else loop.call_at(following, self._give_back)
+        for key in (key for key, due_s in deadlines.items() if due_s <= now_s):
+            self._feed(key, ev.StopAsked(GIVEN_BACK))
 
     def _obey(self, order: rc.Order) -> None:
         match order:
@@ -466,7 +501,8 @@ class Supervisor:
         confirmed = self._lease and self._snapshot_since_lapse
         removing = self._runner.removing
         # Ended replicas are many, and block no other replica once their files are gone.
-        held = {key: item for key, item in self._replicas.items() if not item.ended or key in removing}
+        replicas = self._replicas.items()
+        held = {key: item for key, item in replicas if item.phase is not Phase.ENDED or key in removing}
         for key in list(self._replicas.waiting):
             limits = self._settings.limits
             reason = order.why_waiting(held[key])

@@ -28,6 +28,11 @@ async def _run(directory: str, port: str, heartbeat_ms: str, lease_ms: str) -> N
     await serve(CoordinatorConfig(Path(directory).resolve(), options, terms), SystemClock(), stop)
 
 
-if __name__ == "__main__":
+def main() -> None:
+    """Serve until SIGTERM."""
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         runner.run(_run(*sys.argv[1:5]))
+
+
+if __name__ == "__main__":
+    main()

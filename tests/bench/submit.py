@@ -33,7 +33,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
         _PEER,
         bar=f"{_BAR:g}x",
         note=f"{spread(times, 'ms', 1000)}, p95 {quantile(times, 0.95) * 1000:.1f} ms; over the admin "
-        "socket, recorded durably, a new sandboxed process each, seen as running in the way of `stratoswarm run`",
+        "socket, recorded durably, a new sandboxed process each, seen as `stratoswarm run` sees it",
     )
     if plan.quick:
         figure.note += "; the peer was not run in a quick run"

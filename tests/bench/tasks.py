@@ -65,7 +65,7 @@ def _rate(ours: list[_Round], theirs: list[_Round], why: str) -> Figure:
         "tasks/s",
         bar=f"{_BAR:g}x",
         note=f"medians; ours: {spread([one.rate for one in ours], 'tasks/s')}, the whole of `stratoswarm "
-        f"run --count {ours[0].tasks} --wait -- true`, each task in a sandbox of its own and recorded durably",
+        f"run --count {ours[0].tasks} --wait -- true`, each in a sandbox of its own and recorded durably",
     )
     if not theirs:
         figure.note += f"; {why}"

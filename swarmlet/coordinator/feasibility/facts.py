@@ -23,6 +23,7 @@ RESERVED_MB = 150.0
 RESERVED_SHARE = 0.05
 #: Concurrent tasks of one batch for each core of a node.
 TASKS_A_CORE = 2
+_NO_NEEDS: Final = Resources()
 #: Names of the limits that owners set.
 CPU_LIMIT: Final = "cpu_cores"
 MEMORY_LIMIT: Final = "memory_mb"
@@ -190,6 +191,20 @@ class NodeFacts(NamedTuple):
     noexec: bool = False
     falters: bool = False
     old_engine: bool = False
+
+
+def may_queue(spec: WorkloadSpec) -> bool:
+    """Return whether tasks may wait on their nodes: they can be short, and keep nothing from others there."""
+    is_tied = spec.volumes or spec.together or spec.devices or spec.on_partition is OnPartition.STOP
+    is_batch = spec.mode is Mode.BATCH and spec.replicas > 1 and not spec.one_per_core
+    return is_batch and not (
+        spec.kind.needs_engine or is_tied or own_ports(spec) or spec.resources != _NO_NEEDS
+    )
+
+
+def tasks_at_once(facts: NodeFacts) -> int:
+    """Return how many tasks of one batch a node runs at a time, unless it is strained."""
+    return max(1, int(TASKS_A_CORE * (facts.capacity.cpu or 1)))
 
 
 def demand_of(spec: WorkloadSpec) -> Demand:

@@ -25,13 +25,14 @@ from typing import NamedTuple, TypeVar
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.coordinator.feasibility.facts import may_queue, tasks_at_once
 from swarmlet.coordinator.feasibility.filters import MOST_REPLICAS
 from swarmlet.coordinator.host.time_zones import scheduled
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.assignment_size import PART_BYTES, fits, size_of
-from swarmlet.model.features import FORWARDS, ORDER, PARTS, in_first_words, lacking
+from swarmlet.model.features import FORWARDS, ORDER, PARTS, QUEUES, in_first_words, lacking
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.workload import TERMINAL, Assignment, AssignmentState, published_targets, with_digests
 
@@ -101,8 +102,9 @@ def wanted(cluster: ClusterState, node_uid: str, now_ms: int, before: Wanted | N
 
 def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) -> Assignment:
     spec, needed = cluster.sent_spec_and_features(record)
+    stored = cluster.version(record.workload_id, record.version).spec
     if spec.image is not None:
-        pulled = cluster.version(record.workload_id, record.version).spec.pulled
+        pulled = stored.pulled
         if pulled and pulled.since_ms and pulled.holds_for(record.created_ms):
             spec = with_digests(spec, pulled, own=True)
     if spec.schedule is not None:
@@ -112,8 +114,12 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
     features = cluster.features.get(record.node_uid, ())
     lacks = lacking(needed, features) is not None
     forwards = FORWARDS in features and not lacks
-    published = (
-        published_targets(cluster.version(record.workload_id, record.version).spec) if forwards else ()
+    published = published_targets(stored) if forwards else ()
+    stop = lacks or record.stop or record.state in TERMINAL
+    member = (
+        cluster.groups.find(record.node_uid)
+        if not stop and QUEUES in features and may_queue(stored)
+        else None
     )
     return Assignment(
         assignment_id=record.assignment_id,
@@ -121,9 +127,10 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
         replica=record.replica,
         epoch=record.epoch,
         spec=in_first_words(spec) if lacks else spec,
-        stop=lacks or record.stop or record.state in TERMINAL,
+        stop=stop,
         published=published or UNSET,
-        kept=cluster.version(record.workload_id, record.version).spec.logs is not None or UNSET,
+        kept=stored.logs is not None or UNSET,
+        at_once=UNSET if member is None else tasks_at_once(member[1].facts),
     )
 
 

@@ -19,6 +19,7 @@ from swarmlet.coordinator.feasibility.refusals import Refusals
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.ranking import Ranking
 from swarmlet.coordinator.scheduling.scoring import worth
+from swarmlet.model.features import QUEUES
 from swarmlet.model.membership import Availability
 
 #: Why a node gets no more tasks of a batch for now.
@@ -67,6 +68,7 @@ class Candidates:
         pool: The nodes; :meth:`settle` records the placements in it.
         homes: How many live replicas of the workload each node has, where it has any.
         unfit: Further nodes that refuse the workload, by uid.
+        ahead: How many tasks may wait on a node beside those that it runs.
     """
 
     def __init__(
@@ -75,7 +77,9 @@ class Candidates:
         pool: NodePool,
         homes: Mapping[str, int],
         unfit: Mapping[str, NodeRefusal] | None = None,
+        ahead: int = 0,
     ) -> None:
+        self._ahead = ahead
         self._demand = demand
         self._pool = pool
         self._replica_counts = Counter(homes)
@@ -232,7 +236,9 @@ class Candidates:
     def _is_served(self, facts: NodeFacts, same: int) -> bool:
         """Return whether a node with ``same`` replicas of the workload gets no more for now."""
         limit = self._demand.most(facts)
-        return limit is not None and same >= limit
+        if limit is None or same < limit:
+            return False
+        return same >= limit + self._ahead or bool(facts.strain) or QUEUES not in facts.features
 
     def _push(self, node_ref: NodeRef, group: Group, usage: Usage) -> None:
         name, uid = node_ref

@@ -33,7 +33,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.feasibility.facts import demand_of
+from swarmlet.coordinator.feasibility.facts import demand_of, may_queue
 from swarmlet.coordinator.scheduling import missing_commands, sidecars
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.colocation import Applications, AppPlacement
@@ -59,6 +59,7 @@ from swarmlet.coordinator.scheduling.replica_steps import (
 )
 from swarmlet.coordinator.scheduling.shared_volumes import Shared, SharedVolumes
 from swarmlet.coordinator.scheduling.successors import Successors, may_fall_back
+from swarmlet.coordinator.scheduling.tasks_ahead import tasks_ahead
 from swarmlet.coordinator.scheduling.updates import application_order
 from swarmlet.coordinator.scheduling.updates.application_revert import revert_of
 from swarmlet.coordinator.scheduling.updates.rollout import starts_first
@@ -413,7 +414,8 @@ class _Planner:
     ) -> dict[int, str]:
         """Place the replicas in ``homeless``; return a reason for each that finds no node."""
         own_seat, rollout = self._applications.seat(workload), workload.rollout
-        candidates = Candidates(demand_of(workload.spec), self.pool, staying(workload, replicas))
+        ahead = tasks_ahead(replicas.ended, self._context.now_ms) if may_queue(workload.spec) else 0
+        candidates = Candidates(demand_of(workload.spec), self.pool, staying(workload, replicas), ahead=ahead)
         reasons: dict[int, str] = {}
         views: list[PlacementView] = []
         numbers = sorted(homeless)
@@ -442,7 +444,7 @@ class _Planner:
         self._placements[workload.workload_id] = tuple(views)
         return reasons
 
-    def _choose(  # noqa: PLR0913 - one replica, and what its workload has decided
+    def _choose(
         self,
         candidates: Candidates,
         workload: WorkloadRecord,

@@ -20,6 +20,7 @@ ENDED_ITSELF = frozenset({AssignmentState.SUCCEEDED, AssignmentState.FAILED})
 #: States of nodes that are in contact with the cluster.
 HEARD_OF = frozenset({NodeState.READY, NodeState.SUSPECT})
 _NO_SERVICES = frozenset({Mode.BATCH, Mode.CRON, Mode.DAEMON})
+_ENDED_MOST = 256
 
 
 class Replicas:
@@ -30,12 +31,14 @@ class Replicas:
         version: The wanted version.
     """
 
-    __slots__ = ("homes", "latest", "numbers", "seeking", "seen", "unsettled", "version")
+    __slots__ = ("ended", "homes", "latest", "numbers", "seeking", "seen", "unsettled", "version")
 
     def __init__(self, numbers: Collection[int], version: int = 1) -> None:
         self.numbers = numbers
         self.version = version
         self.latest: dict[int, AssignmentRecord] = {}
+        #: The last assignments that ended by themselves, oldest first.
+        self.ended: list[AssignmentRecord] = []
         #: Replicas that may need a decision; all others stay as they are.
         self.unsettled = set(numbers)
         #: How many live replicas each node has, where it has any.
@@ -65,6 +68,9 @@ class Replicas:
         if newest is not None and newest.epoch > record.epoch:
             return
         self.latest[record.replica] = record
+        if record.state in ENDED_ITSELF and newest is not None and is_live(newest):
+            self.ended.append(record)
+            del self.ended[:-_ENDED_MOST]
         wanted = record.replica in self.numbers
         if is_settled(record, node, wanted=wanted, outdated=record.version != self.version):
             self.unsettled.discard(record.replica)

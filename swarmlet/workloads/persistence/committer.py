@@ -25,6 +25,8 @@ SHARE = 0.2
 AHEAD_S = 0.05
 #: Most seconds that a change waits for others to be written with it.
 GATHER_MOST_S = 0.1
+#: Seconds that a change waits in any case, unless it is urgent.
+COLLECT_S = 0.03
 
 
 class _Waiting(NamedTuple):
@@ -56,6 +58,7 @@ class Committer:
         self._in_flight: set[Key] = set()
         self._flushes: list[asyncio.Future[None]] = []
         self._retry: asyncio.TimerHandle | None = None
+        self._collecting: asyncio.TimerHandle | None = None
         self._flush_requested = asyncio.Event()
         #: Seconds of writing that :data:`SHARE` does not cover yet, and the loop's time of that value.
         self._debt = (0.0, 0.0)
@@ -65,14 +68,20 @@ class Committer:
         """Write the state soon; return at once."""
         self._asked.set()
 
-    def after(self, key: Key, release: Callable[[], None], *, write: bool) -> None:
-        """Run ``release`` once the state is on disk (``write``), after all waiting actions of ``key``."""
+    def after(self, key: Key, release: Callable[[], None], *, write: bool, is_urgent: bool = True) -> None:
+        """Run ``release`` once the state is on disk (``write``), after all waiting actions of ``key``.
+
+        A write that is not urgent waits :data:`COLLECT_S` for other changes.
+        """
         if not write and key not in self._in_flight and key not in self._queued:
             release()
             return
         self._waiting.append(_Waiting(key, release))
         self._queued.add(key)
-        self._asked.set()
+        if is_urgent:
+            self._asked.set()
+        elif self._collecting is None:
+            self._collecting = asyncio.get_running_loop().call_later(COLLECT_S, self._asked.set)
 
     async def flush(self) -> None:
         """Return once the current state is on disk.
@@ -123,6 +132,9 @@ class Committer:
                     await self._flush_requested.wait()
 
     async def _write(self) -> None:
+        if self._collecting is not None:
+            self._collecting.cancel()
+            self._collecting = None
         batch, self._waiting = self._waiting, []
         flushes, self._flushes = self._flushes, []
         self._in_flight, self._queued = self._queued, set()

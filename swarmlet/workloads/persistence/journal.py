@@ -58,7 +58,8 @@ _decoder: msgspec.msgpack.Decoder[JournalState] = msgspec.msgpack.Decoder(Journa
 
 
 def _is_private(state: JournalState) -> bool:
-    return any(all_env(replica.assignment.spec) for replica in state.replicas)
+    specs = [replica.assignment.spec for replica in state.replicas]
+    return any(all_env(spec) for spec in specs if spec.env or spec.before)
 
 
 class Journal:

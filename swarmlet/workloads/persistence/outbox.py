@@ -20,6 +20,8 @@ class Outbox:
         """Use ``later`` to schedule a callback after that moment."""
         self._later = later
         self._is_scheduled = False
+        #: Whether subscribers have not heard of an observation that was not urgent.
+        self._is_due = False
         #: Replicas that are being prepared and were not reported yet.
         self._beginning: set[Key] = set()
         self._last: dict[Key, Observation] = {}
@@ -38,29 +40,33 @@ class Outbox:
             if observation.sequence > replica.acknowledged:
                 self._open[replica.key] = observation
 
-    def put(self, observation: Observation) -> None:
-        """Add an observation behind those that wait already."""
+    def put(self, observation: Observation, *, is_urgent: bool = True) -> None:
+        """Add an observation behind those that wait already; only an urgent one is reported at once."""
         key = Key(observation.assignment_id, observation.epoch)
         for observations in (self._last, self._open):
             observations.pop(key, None)
             observations[key] = observation
-        if observation.state is not AssignmentState.PREPARING or observation.reason:
+        if observation.state is AssignmentState.PREPARING and not observation.reason:
+            self._beginning.add(key)
+        else:
             self._beginning.discard(key)
-            self.notify()
-            return
-        self._beginning.add(key)
+            if is_urgent:
+                self.notify()
+                return
+            self._is_due = True
         if not self._is_scheduled:
             self._is_scheduled = True
-            self._later(self._report_beginnings)
+            self._later(self._report_rest)
 
-    def _report_beginnings(self) -> None:
+    def _report_rest(self) -> None:
         self._is_scheduled = False
-        if self._beginning:
+        if self._beginning or self._is_due:
             self._beginning.clear()
             self.notify()
 
     def notify(self) -> None:
         """Call all subscribers."""
+        self._is_due = False
         for changed in self._subscribers:
             changed()
 

@@ -33,7 +33,7 @@ from swarmlet.workloads.processes.ports import Ports
 from swarmlet.workloads.processes.python_packages import Environment, Packages, command_of, variables_of
 from swarmlet.workloads.processes.readable_paths import Readable
 from swarmlet.workloads.processes.run import MOST_PROCESSES, Hint, ProcessRun
-from swarmlet.workloads.processes.user_names import RECORDS, UserNames, account_files, own_name
+from swarmlet.workloads.processes.user_names import PREFIX, RECORDS, UserNames, account_files, own_name
 from swarmlet.workloads.processes.workdirs import FIRST_UID, TEMPORARY, UIDS, WorkDirs
 from swarmlet.workloads.resources.grants import Grant, ResourceProviders
 
@@ -47,6 +47,8 @@ _TERMINAL = "xterm-256color"
 AT_ONCE = 4
 #: Directories that are removed at the same time: a directory with very many files must not block the others.
 _TIDIERS = 2
+#: Seconds after which the user of a process has a name on the whole machine.
+NAMED_S = 1.0
 _Spawn = Callable[..., _native.Process]
 
 
@@ -91,6 +93,10 @@ class ProcessDriver:
         self._lack = lack_of()
         self._ports = Ports()
         self._user_names = UserNames()
+        #: Whether the last process got mounts of its own, and with them its copies of the files of accounts.
+        self._has_mounts = False
+        #: Assignments that were cleaned after their end, and whether all of their files are gone.
+        self._cleaned: dict[str, bool] = {}
         #: The job of each running replica, by its first process.
         self.running: dict[int, Job] = {}
         #: Called after a replica started or ended.
@@ -128,6 +134,7 @@ class ProcessDriver:
                 files = ()
             contents = {file: await self._contents.get(file.digest, file.size) for file in files}
             self._uids.pop(name, None)
+            self._cleaned.pop(name, None)
             if contents or assignment.spec.secrets or assignment.spec.volumes or assignment.spec.packages:
                 await self._starters.do(self._make, name, contents)
             # Other replicas share what is compiled: the limits of this one do not apply.
@@ -160,7 +167,7 @@ class ProcessDriver:
     async def start(self, job: Job, buffer: LogBuffer) -> Run:
         """Spawn the command in its private directory."""
         assignment, name = job.assignment, job.assignment.assignment_id
-        directory = str(self._work.path(name))
+        directory = self._work.text_of(name)
         port = self._ports.reserve(name, assignment.spec.port)
         env = self._environment(assignment, directory, port)
         python = self._environments.get(name, Environment())
@@ -187,6 +194,9 @@ class ProcessDriver:
         self.running[process.pid] = job
         self.changed()
         run.ended.add_done_callback(lambda _: self._ended(name, process.pid))
+        if not run.ended.done() and (uid := self._uids.get(name)) is not None:
+            naming = asyncio.get_running_loop().call_later(NAMED_S, self._user_names.add, uid, directory)
+            run.ended.add_done_callback(lambda _: naming.cancel())
         return run
 
     def _ended(self, name: str, pid: int) -> None:
@@ -219,7 +229,7 @@ class ProcessDriver:
             "lent": (_megabytes(self._limits.memory_mb), self._limits.cpu_cores),
             "max_processes": MOST_PROCESSES,
             "max_file_bytes": None if disk_gb is None else int(disk_gb * 1e9),
-            "temporary": f"{self._work.path(name)}/{TEMPORARY}",
+            "temporary": f"{self._work.text_of(name)}/{TEMPORARY}",
             "engines": self._engines,
             "uid": uid,
             "gid": uid,
@@ -253,11 +263,9 @@ class ProcessDriver:
             The process, a function that explains its failure, and one that starts another command beside it.
         """
         own_user = bounds["uid"] is not None
-        if own_user:
-            user = self._user_names.add(bounds["uid"], directory)
-            extra_paths = (*extra_paths, str(RECORDS)) if RECORDS.is_dir() else extra_paths
-        else:
-            user = own_name()
+        user = f"{PREFIX}{bounds['uid']}" if own_user else own_name()
+        if own_user and self._user_names.prepare():
+            extra_paths = (*extra_paths, str(RECORDS))
         env = {"USER": user, "LOGNAME": user, **env}
         readable = (*self._may_read(command, env["PATH"]), *extra_paths)
 
@@ -270,6 +278,8 @@ class ProcessDriver:
 
         try:
             with account_files(bounds["uid"], directory) as covers:
+                if own_user and not (self._has_mounts and covers[1:] and "/etc" in readable):
+                    self._user_names.add(bounds["uid"], directory)
                 process = start(command, covers=covers)
         except _native.NativeError as failure:
             missing = failure.args[0] == "command-not-found"
@@ -282,6 +292,7 @@ class ProcessDriver:
                 why = why.replace(f"{directory}/", "./")
                 raise error(Code.COMMAND_FORBIDDEN, node=self._node.name, detail=why) from failure
             raise self._explained(failure, command) from failure
+        self._has_mounts = bool(process.places)
         spawn_beside = partial(start, beside=process)
         if process.applied["files"] == "unenforced":
             return process, None, spawn_beside
@@ -317,18 +328,27 @@ class ProcessDriver:
 
     async def clean(self, assignment: Assignment) -> None:
         """Remove the files of an ended assignment: nobody can read them any more, and they take space."""
-        await self.remove(assignment)
+        name = assignment.assignment_id
+        self._cleaned[name] = False
+        if await self._remove(name) and name in self._cleaned:
+            self._cleaned[name] = True
 
     async def remove(self, assignment: Assignment) -> None:
         """Remove the private directory."""
-        self._uids.pop(assignment.assignment_id, None)
-        self._user_names.remove(str(self._work.path(assignment.assignment_id)))
-        self._environments.pop(assignment.assignment_id, None)
-        self._packages.leave(assignment.assignment_id)
-        await self._providers.take_back(assignment.assignment_id)
+        if not self._cleaned.pop(assignment.assignment_id, False):
+            await self._remove(assignment.assignment_id)
+
+    async def _remove(self, name: str) -> bool:
+        """Free all that an assignment had; return whether its files are gone."""
+        self._uids.pop(name, None)
+        self._user_names.remove(self._work.text_of(name))
+        self._environments.pop(name, None)
+        self._packages.leave(name)
+        await self._providers.take_back(name)
         self._full = None  # there may be space now: the next start checks it
         with contextlib.suppress(OSError):
-            await self._tidiers.do(self._work.remove, assignment.assignment_id)
+            return await self._tidiers.do(self._work.remove, name)
+        return False
 
     async def sweep(self, keep: Callable[[], Collection[Assignment]]) -> None:
         """Remove private directories and packages of all assignments not in ``keep()``."""

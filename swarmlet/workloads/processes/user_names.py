@@ -2,7 +2,9 @@
 
 The agent leaves ``/etc/passwd`` alone. A process gets a copy with its user in place of that file, where the
 agent may make mounts. The agent also writes user records for systemd's source of accounts (nss-systemd(8)),
-which a boot removes. Nobody can log in as such a user.
+which a boot removes: for processes without such a copy, and for ``ps`` and ``top``. They cost more than a
+short task, so a process with a copy gets one only once it has run for a while.
+Nobody can log in as such a user.
 """
 
 from __future__ import annotations
@@ -16,11 +18,14 @@ from typing import Final
 
 import msgspec
 
+from swarmlet.clock import SystemClock
 from swarmlet.config.load import foreign_variable
+
+boot = SystemClock().boot
 
 RECORDS: Final = Path("/run/userdb")
 PREFIX: Final = "swarmlet-"
-_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - files there get random names
+_MEMORY: Final = "/dev/shm"  # noqa: S108 - files there get random names
 #: Exists where systemd runs, or at least is installed.
 _SYSTEMD: Final = Path("/usr/lib/systemd")
 
@@ -45,16 +50,31 @@ def account_files(uid: int | None, home: str) -> Iterator[list[tuple[str, str]]]
     name, covers = f"{PREFIX}{uid}", list[tuple[str, str]]()
     home = "/" if {*home} & {*":\n"} else home
     lines = {"/etc/passwd": f"{name}:x:{uid}:{uid}::{home}:/bin/sh", "/etc/group": f"{name}:x:{uid}:"}
-    with contextlib.ExitStack() as removals:
+    beginning, made = f"{_MEMORY}/{name}-{os.urandom(8).hex()}", list[str]()
+    try:
         for path, line in lines.items() if uid is not None else ():
-            copy = _MEMORY / f"{name}-{os.urandom(8).hex()}"
             with contextlib.suppress(OSError):
-                with copy.open("xb") as file:
-                    removals.callback(copy.unlink, missing_ok=True)
-                    os.fchmod(file.fileno(), 0o644)
-                    file.write(b"\n".join((*Path(path).read_bytes().splitlines(), os.fsencode(line), b"")))
-                covers.append((str(copy), path))
+                text = _accounts(path, int(boot())) + os.fsencode(f"{line}\n")
+                copy = f"{beginning}-{len(made)}"
+                file = os.open(copy, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o644)
+                try:
+                    made.append(copy)
+                    os.fchmod(file, 0o644)
+                    if os.write(file, text) == len(text):
+                        covers.append((copy, path))
+                finally:
+                    os.close(file)
         yield covers
+    finally:
+        for copy in made:
+            with contextlib.suppress(FileNotFoundError):
+                os.unlink(copy)  # noqa: PTH108 - text is cheaper, and this is done for each process
+
+
+@functools.lru_cache(maxsize=2)
+def _accounts(path: str, _second: int) -> bytes:
+    """Return the lines of a file of accounts; starts within one second share them."""
+    return b"".join(line + b"\n" for line in Path(path).read_bytes().splitlines())
 
 
 class UserNames:
@@ -65,25 +85,32 @@ class UserNames:
         #: The user id behind each directory that has a record.
         self._uids: dict[str, int] = {}
 
-    def add(self, uid: int, home: str) -> str:
-        """Record the user of the process that works in ``home``, and return the user's name."""
+    def prepare(self) -> bool:
+        """Create the directory of the records where systemd is installed; return whether it exists."""
+        if self._records.is_dir():
+            return True
+        if _SYSTEMD.is_dir():
+            with contextlib.suppress(OSError):
+                self._records.mkdir()
+                self._records.chmod(0o755)
+        return self._records.is_dir()
+
+    def add(self, uid: int, home: str) -> None:
+        """Record the user of the process that works in ``home``."""
         name = f"{PREFIX}{uid}"
         if self._uids.get(home) == uid or not _SYSTEMD.is_dir():
-            return name
+            return
         self._uids[home] = uid
         common = {"gid": uid, "disposition": "system"}
         user = {"userName": name, "uid": uid, "homeDirectory": home, "shell": "/bin/false", "locked": True}
         with contextlib.suppress(OSError, UnicodeEncodeError):
-            with contextlib.suppress(FileExistsError):
-                self._records.mkdir()
-                self._records.chmod(0o755)
+            self.prepare()
             for kind, fields in (("user", user), ("group", {"groupName": name})):
                 record = self._records / f"{name}.{kind}"
                 record.write_bytes(msgspec.json.encode(fields | common))
                 record.chmod(0o644)
                 with contextlib.suppress(FileExistsError):
                     (self._records / f"{uid}.{kind}").symlink_to(record.name)
-        return name
 
     def remove(self, home: str) -> None:
         """Remove the record of the process that worked in ``home``, unless another agent has replaced it."""

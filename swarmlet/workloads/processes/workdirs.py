@@ -5,6 +5,7 @@ read each other (W2). The ids come from a range without accounts; an id that has
 owner of a directory keeps its id over restarts of the agent. An agent that is not root cannot change users:
 its workloads run as itself, and the native sandbox alone keeps them from its data.
 """
+# ruff: noqa: PTH102, PTH104, PTH110, PTH116 - text all through: this is done for each workload
 
 from __future__ import annotations
 
@@ -55,6 +56,10 @@ class WorkDirs:
         """Return the path of an assignment's directory, which may not exist."""
         return self._root / assignment_id
 
+    def text_of(self, assignment_id: str) -> str:
+        """Return :meth:`path` as text, which is much cheaper to make."""
+        return f"{self._root}/{assignment_id}"
+
     def path_of(self, name: str) -> Path:
         """Return the path of ``name`` in the data directory."""
         return self._root.parent / name
@@ -81,71 +86,72 @@ class WorkDirs:
             raise
 
     def _make(self, assignment_id: str, files: Mapping[File, Path]) -> int | None:
-        final = self.path(assignment_id)
+        final = self.text_of(assignment_id)
         # A directory gets its final name only with all files in it, even if the agent ends early.
         directory = final
-        if files and not final.exists():
-            directory = final.with_name(f"{final.name}{_UNFINISHED}")
+        if files and not os.path.exists(final):
+            directory = f"{final}{_UNFINISHED}"
             self._remove(directory)  # left by an agent that ended early
         is_new = self._make_private(directory)
-        temporary = directory / TEMPORARY
+        temporary = f"{directory}/{TEMPORARY}"
         uid = self._owner(assignment_id, directory, is_new=is_new) if self._own_uid == 0 else None
         if uid is not None:
             # A directory that has the right owner may be on a disk that is read-only by now; it is enough to
             # run.
             if is_new:
                 os.chown(directory, uid, uid, follow_symlinks=False)
-            elif directory.stat().st_uid != uid:  # the agent ran as another user
+            elif os.stat(directory).st_uid != uid:  # the agent ran as another user
                 from swarmlet.workloads.processes.granted_links import set_owner  # noqa: PLC0415 - it is rare
 
-                set_owner(str(directory), uid)
+                set_owner(directory, uid)
             if not self._is_passable:
                 let_through(self._root.parent, self._root)
                 self._is_passable = True
-        if is_new or not (temporary.is_symlink() or temporary.exists()):
-            temporary.mkdir(mode=0o700)
+        if is_new or not os.path.lexists(temporary):
+            os.mkdir(temporary, 0o700)
             if uid is not None:
                 os.chown(temporary, uid, uid, follow_symlinks=False)
         if directory is not final:
             from swarmlet.workloads.processes.initial_files import place  # noqa: PLC0415 - it loads modules for archives
 
             try:
-                place(files, directory, uid)
+                place(files, Path(directory), uid)
             except BaseException:
                 self._remove(directory)
                 raise
-            directory.rename(final)
+            os.rename(directory, final)
         return uid
 
-    def _make_private(self, directory: Path) -> bool:
+    def _make_private(self, directory: str) -> bool:
         """Create a directory for its owner alone unless it exists; return whether it was created."""
         try:
-            directory.mkdir(mode=0o700)
+            os.mkdir(directory, 0o700)
         except FileExistsError:
             return False
         except FileNotFoundError:
             # Workloads may pass this directory to their own, but not list it: each directory below is 0700.
             self._root.mkdir(mode=0o711, parents=True, exist_ok=True)
             self._is_passable = False
-            directory.mkdir(mode=0o700)
+            os.mkdir(directory, 0o700)
         return True
 
-    def remove(self, assignment_id: str) -> None:
-        """Remove an assignment's directory with its content; files that cannot be removed stay."""
-        is_gone = self._remove(self.path(assignment_id))
-        self._remove(self.path(f"{assignment_id}{_UNFINISHED}"))
+    def remove(self, assignment_id: str) -> bool:
+        """Remove an assignment's directory with its content; return false when some files have to stay."""
+        is_gone = self._remove(self.text_of(assignment_id))
+        is_rest_gone = self._remove(self.text_of(f"{assignment_id}{_UNFINISHED}"))
         with self._owners_lock:
             if is_gone and self._owners is not None:
                 self._owners.pop(assignment_id, None)
+        return is_gone and is_rest_gone
 
-    def _remove(self, directory: Path) -> bool:
+    def _remove(self, directory: str) -> bool:
         """Remove a directory; return whether nothing of it is left."""
-        if _native.remove_tree(str(directory)):
+        if _native.remove_tree(directory):
             return True
         self._remove_what_goes(directory)
         return not os.path.lexists(directory)
 
-    def _remove_what_goes(self, directory: Path) -> None:
+    def _remove_what_goes(self, directory: str) -> None:
         import shutil  # noqa: PLC0415 - it loads compressors that an agent does not need
 
         with contextlib.suppress(FileNotFoundError):
@@ -179,13 +185,13 @@ class WorkDirs:
         status = os.statvfs(self._root.parent)
         return status.f_bfree * status.f_frsize
 
-    def _owner(self, assignment_id: str, directory: Path, *, is_new: bool) -> int:
+    def _owner(self, assignment_id: str, directory: str, *, is_new: bool) -> int:
         """Return the user id that owns the directory, else reserve a free id and return it."""
         with self._owners_lock:
             if self._owners is None:
                 owners = {name: self._uid_of(name) for name in self.names()}
                 self._owners = {name: owner for name, owner in owners.items() if owner is not None}
-            uid = self._own_uid if is_new else directory.stat().st_uid
+            uid = self._own_uid if is_new else os.stat(directory).st_uid
             if not FIRST_UID <= uid < FIRST_UID + UIDS:
                 used = self._owners.values()
                 uid = choose_uid(

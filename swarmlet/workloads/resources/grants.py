@@ -127,7 +127,8 @@ class ResourceProviders:
         grant = Grant()
         try:
             for provider in self._providers:
-                grant = grant.plus(await provider.grant(job))
+                if any(more := await provider.grant(job)):
+                    grant = grant.plus(more)
         except BaseException:
             await self.take_back(job.assignment.assignment_id)
             raise

@@ -9,17 +9,20 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from swarmlet.clock import SystemClock
 from swarmlet.errors import SwarmletError, error
+from swarmlet.link.messages import Desired
 from swarmlet.model.cron import run_name
 from swarmlet.model.log_lines import LineKind, Range, Reader
 from swarmlet.model.spec import Schedule
 from swarmlet.model.workload import AssignmentState as State
 from swarmlet.model.workload import Kind, Observation, OnPartition, Resources, RestartPolicy
+from swarmlet.workloads import supervisor
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.lifecycle import reconcile as rc
-from swarmlet.workloads.lifecycle import restarts
+from swarmlet.workloads.lifecycle import restarts, task_queues
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.persistence.committer import Committer
 from swarmlet.workloads.persistence.journal import Journal, JournalState
@@ -771,5 +774,62 @@ def test_a_schedule_is_followed_over_restarts_and_its_output_stays(tmp_path: Pat
         assert await told(scene) == [begins, hello, agent, (LineKind.NOTE, b"the agent was killed")]
         await scene.supervisor.apply(snapshot(generation=2))
         await scene.until_state(State.STOPPED)
+
+    play(tmp_path, act)
+
+
+def tasks(count: int, at_once: int) -> Desired:
+    made = (assignment(f"w.{number}.1", replica=number) for number in range(count))
+    return snapshot(*(replace(one, at_once=at_once) for one in made))
+
+
+def test_tasks_that_came_ahead_take_turns_and_all_their_ends_are_told(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(task_queues, "PATIENCE_S", 3600)
+
+    async def act(scene: Scene) -> None:
+        await scene.supervisor.apply(tasks(8, at_once=2))
+        for number in range(8):
+            await scene.until(partial(scene.has_started, min(8, number + 2)))
+            scene.processes.runs[f"w.{number}.1"].end()
+            await scene.until_state(State.SUCCEEDED, f"w.{number}.1")
+        assert scene.processes.started == [f"w.{number}.1" for number in range(8)]
+        assert not scene.supervisor._queues._queues
+
+    play(tmp_path, act)
+
+
+def test_a_task_that_is_stopped_in_the_queue_never_starts_and_the_next_agent_keeps_the_turns(
+    tmp_path: Path, monkeypatch
+) -> None:
+    monkeypatch.setattr(task_queues, "PATIENCE_S", 3600)
+
+    async def act(scene: Scene) -> None:
+        desired = tasks(3, at_once=1)
+        await scene.supervisor.apply(desired)
+        await scene.supervisor.apply(change(replace(desired.assignments[1], stop=True), base=1))
+        await scene.until_state(State.STOPPED, "w.1.1")
+        await scene.crash()
+        await scene.until_state(State.RUNNING)
+        assert scene.processes.started == ["w.0.1"]
+        scene.processes.runs["w.0.1"].end()
+        await scene.until_state(State.RUNNING, "w.2.1")
+        assert scene.processes.started == ["w.0.1", "w.2.1"]
+
+    play(tmp_path, act)
+
+
+def test_tasks_behind_a_long_one_go_back_to_the_cluster_without_having_run(
+    tmp_path: Path, monkeypatch
+) -> None:
+    for module in (task_queues, supervisor):
+        monkeypatch.setattr(module, "PATIENCE_S", 0.01)
+
+    async def act(scene: Scene) -> None:
+        await scene.supervisor.apply(tasks(5, at_once=1))
+        for number in range(1, 5):
+            await scene.until_state(State.STOPPED, f"w.{number}.1")
+        await scene.until_state(State.RUNNING)
+        assert scene.reason("w.4.1") == task_queues.GIVEN_BACK
+        assert scene.processes.started == ["w.0.1"]
 
     play(tmp_path, act)

@@ -19,6 +19,7 @@ from swarmlet.coordinator.api.routes import ROUTES, SAFE, Route
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.control.access.roles import Role, role_of
 from swarmlet.coordinator.control.context import Services
+from swarmlet.coordinator.control.workloads import status as workload_status
 from swarmlet.coordinator.http import connection_origins
 from swarmlet.coordinator.http.call import Nothing
 from swarmlet.coordinator.joining.pairing import PairingService
@@ -999,3 +1000,25 @@ async def test_a_replica_on_a_crowded_node_is_moved_when_it_is_asked_for(tmp_pat
         await client.parts.until(lambda: len(cluster.assignments) == 3)
         _, now = await client.ask("GET", "/v1/workloads/a")
         assert now["assignments"][0]["node"] == "two"
+
+
+async def test_a_request_that_waits_is_answered_with_the_change(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(workload_status, "HOLD_S", 3600)
+    async with api(tmp_path, planning=False) as client:
+        _, made = await client.ask("POST", "/v1/workloads", WORK)
+        path = f"/v1/workloads/{made['workload_id']}"
+        await client.parts.join("pi")
+        waiting = asyncio.gather(*(client.ask("GET", f"{path}?wait={goal}") for goal in ("started", "ended")))
+        assert (await client.ask("GET", path))[1]["state"] == "starting"
+        await client.ask("POST", f"{path}/stop")
+        assert [view["state"] for _, view in await waiting] == ["stopped", "stopped"]
+
+
+async def test_a_request_waits_only_for_a_while_and_for_a_known_goal(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(workload_status, "HOLD_S", 0.01)
+    async with api(tmp_path, planning=False) as client:
+        _, made = await client.ask("POST", "/v1/workloads", WORK)
+        path = f"/v1/workloads/{made['workload_id']}"
+        assert (await client.ask("GET", f"{path}?wait=ended"))[1]["state"] == "starting"
+        assert await client.error("GET", f"{path}?wait=ever") == (400, "SWL-608")
+        assert (await client.ask("GET", "/v1/workloads/nothing?wait=ended"))[0] == 404

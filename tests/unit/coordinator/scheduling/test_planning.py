@@ -170,11 +170,11 @@ async def test_a_bug_in_a_plan_does_not_end_the_coordinator(tmp_path, monkeypatc
         real = scheduler_loop.plan
         broken = [True]
 
-        def plan(*args):
+        def plan(*args, **options):
             if broken:
                 broken.pop()
                 raise ZeroDivisionError
-            return real(*args)
+            return real(*args, **options)
 
         monkeypatch.setattr(scheduler_loop, "plan", plan)
         await parts.apply(SubmitWorkload, workload_id="w", spec=spec())
@@ -190,8 +190,8 @@ async def test_much_to_decide_is_decided_in_slices_oldest_first(tmp_path, monkey
     sizes: list[int] = []
     real = scheduler_loop.plan
 
-    def plan(*given):
-        decided = real(*given)
+    def plan(*given, **options):
+        decided = real(*given, **options)
         sizes.append(len(decided.decided))
         return decided
 
