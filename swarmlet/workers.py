@@ -12,10 +12,14 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from queue import Empty, SimpleQueue
 from typing import Any, NamedTuple, ParamSpec, TypeVar
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
+
+#: Seconds that a thread waits for more work before it goes back to the pool.
+_LINGER_S = 0.1
 
 
 class _Job(NamedTuple):
@@ -39,6 +43,9 @@ class Workers:
         #: Held while a thread decides whether to rest, so that no work waits beside a resting thread.
         self._lock = threading.Lock()
         self._idle = threads
+        #: Threads that wait for more work; an item in ``_bell`` wakes one, more cheaply than the pool.
+        self._lingering = 0
+        self._bell: SimpleQueue[None] = SimpleQueue()
         self._waiting: deque[_Job] = deque()
         self._done: deque[_Outcome] = deque()
         self._is_notified = False
@@ -52,8 +59,12 @@ class Workers:
         answer: asyncio.Future[_T] = loop.create_future()
         with self._lock:
             self._waiting.append(_Job(lambda: work(*args, **kwargs), answer))
-            wakes = self._idle > 0
+            rings = self._lingering > 0
+            wakes = not rings and self._idle > 0
+            self._lingering -= rings
             self._idle -= wakes
+            if rings:
+                self._bell.put(None)
         if wakes:
             try:
                 self._threads.submit(self._work, loop)
@@ -69,6 +80,9 @@ class Workers:
         self._closed = True
         with self._lock:
             cancelled, self._waiting = self._waiting, deque()
+            for _ in range(self._lingering):
+                self._bell.put(None)
+            self._lingering = 0
         for piece in cancelled:
             piece.answer.cancel()
         self._threads.shutdown(wait=False)
@@ -89,11 +103,24 @@ class Workers:
                     loop.call_soon_threadsafe(self._answer)
 
     def _next(self) -> _Job | None:
-        with self._lock:
-            if self._waiting:
-                return self._waiting.popleft()
-            self._idle += 1
-            return None
+        """Return the next piece of work; ``None`` when none has come for a moment."""
+        while True:
+            with self._lock:
+                if self._waiting:
+                    return self._waiting.popleft()
+                if self._closed:
+                    return None
+                self._lingering += 1
+            try:
+                self._bell.get(timeout=_LINGER_S)
+            except Empty:
+                with self._lock:
+                    try:
+                        self._bell.get_nowait()  # it was rung just now
+                    except Empty:
+                        self._lingering -= 1
+                        self._idle += 1
+                        return None
 
     # ---- on the loop
 

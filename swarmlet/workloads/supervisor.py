@@ -11,7 +11,7 @@ import logging
 import random
 from collections.abc import AsyncGenerator, Callable, Coroutine, Mapping
 from contextlib import AbstractAsyncContextManager
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -31,8 +31,7 @@ from swarmlet.workloads.lifecycle.machine import IllegalTransitionError, new_rep
 from swarmlet.workloads.lifecycle.order import Order
 from swarmlet.workloads.lifecycle.replica import OCCUPYING, Key, Now, Phase, Replica
 from swarmlet.workloads.lifecycle.replica_index import Held
-from swarmlet.workloads.lifecycle.task_queues import GIVEN_BACK, PATIENCE_S, TaskQueues
-from swarmlet.workloads.persistence.committer import Committer
+from swarmlet.workloads.persistence.committer import COLLECT_S, Committer
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.persistence.eviction import Room
 from swarmlet.workloads.persistence.journal import Journal, JournalState
@@ -45,6 +44,7 @@ from swarmlet.workloads.tasks import Notifier, begun, lasting
 from swarmlet.workloads.usage.storage import StorageWatch, watch_volumes
 
 if TYPE_CHECKING:
+    from swarmlet.workloads.lifecycle.task_queues import TaskQueues
     from swarmlet.workloads.results.store import Results
 
 __all__ = ["Settings", "Supervisor"]
@@ -60,6 +60,10 @@ BEGINNING_S = 0.05
 
 #: Actions that do not wait for the disk.
 _AT_ONCE = (ev.Terminate, ev.Kill, ev.Cancel, ev.SetTimer)
+
+
+def _call_later(seconds: float, callback: Callable[[], None]) -> None:
+    asyncio.get_running_loop().call_later(seconds, callback)
 
 
 class Supervisor:
@@ -92,7 +96,7 @@ class Supervisor:
         self._rng = rng if rng is not None else random.Random()  # noqa: S311 - spreads timers
         work = WorkDirs(str(Path(settings.data_dir, "work")))
         self._work = work
-        self._outbox = Outbox(lambda callback: asyncio.get_running_loop().call_later(BEGINNING_S, callback))
+        self._outbox = Outbox(partial(_call_later, BEGINNING_S), partial(_call_later, COLLECT_S))
         self._store: Results | None = None
         self._room = room = Room(settings.limits, lambda: sum(work.usage().values()))
         self.contents = contents = Contents(Path(settings.data_dir, "content"), self._outbox.notify, room)
@@ -107,8 +111,7 @@ class Supervisor:
             self._drivers, settings, self.logs, feed=self._feed, spawn=self._spawn, removed=self._freed
         )
         self._replicas = Held()
-        self._queues = TaskQueues[Callable[[], None]]()
-        self._patience: asyncio.TimerHandle | None = None
+        self._patience: asyncio.Handle | None = None
         self._runner.coming, contents.needed = contents.coming, self._replicas.content
         contents.sealed.needed = self._replicas.secrets
         self._fences: dict[str, int] = {}
@@ -388,7 +391,8 @@ class Supervisor:
             self._start_faults.started(after.assignment.spec.kind)
         if actions:
             self._perform(after, actions)
-        if after.ended and not before.ended and (start := self._queues.leave(key, after.assignment)):
+        frees_turn = after.assignment.at_once and after.ended and not before.ended
+        if frees_turn and (start := self._queues.leave(key, after.assignment)):
             asyncio.get_running_loop().call_soon(start)
         has_moved = (after.phase, after.rota.due) != (before.phase, before.rota.due)
         if has_moved or isinstance(event, ev.Healthy | ev.Unhealthy):
@@ -408,9 +412,8 @@ class Supervisor:
         if before:
             self._committer.after(key, partial(self._carry_out, replica, before), write=False)
         if after:
-            is_urgent = not self._queues.is_supplied(replica.assignment)
             release = partial(self._carry_out, replica, after)
-            self._committer.after(key, release, write=True, is_urgent=is_urgent)
+            self._committer.after(key, release, write=True, is_urgent=self._is_urgent(replica))
         elif journal is not None:
             self._committer.request()
 
@@ -425,9 +428,7 @@ class Supervisor:
             match action:
                 case ev.Observe(observation=observation):
                     if replica.key in self._replicas:
-                        self._outbox.put(
-                            observation, is_urgent=not self._queues.is_supplied(replica.assignment)
-                        )
+                        self._outbox.put(observation, is_urgent=self._is_urgent(replica))
                 case ev.Forget():
                     self._drop(replica.key)
                     self._committer.request()
@@ -451,17 +452,26 @@ class Supervisor:
         start = partial(self._carry_out, replica, actions)
         if self._queues.enter(key, replica.assignment, loop.time(), start):
             return True
-        self._patience = self._patience or loop.call_later(PATIENCE_S, self._give_back)
+        self._patience = self._patience or loop.call_soon(self._give_back)
         return False
 
     def _give_back(self) -> None:
         """End the tasks that have waited too long for their turn; the cluster places them again."""
         loop = asyncio.get_running_loop()
-        deadlines, now_s = self._queues.deadlines(), loop.time()
-        following = min((due_s for due_s in deadlines.values() if due_s > now_s), default=None)
-        self._patience = None if following is None else loop.call_at(following, self._give_back)
-        for key in (key for key, due_s in deadlines.items() if due_s <= now_s):
-            self._feed(key, ev.StopAsked(GIVEN_BACK))
+        events, following_s = self._queues.overdue(loop.time())
+        self._patience = None if following_s is None else loop.call_at(following_s, self._give_back)
+        for key, event in events.items():
+            self._feed(key, event)
+
+    def _is_urgent(self, replica: Replica) -> bool:
+        """Return whether news of a replica must not wait for that of the other tasks of its batch."""
+        return not (replica.assignment.at_once and self._queues.is_supplied(replica.assignment))
+
+    @cached_property
+    def _queues(self) -> TaskQueues[Callable[[], None]]:
+        from swarmlet.workloads.lifecycle.task_queues import TaskQueues  # noqa: PLC0415 - only for batches
+
+        return TaskQueues()
 
     def _obey(self, order: rc.Order) -> None:
         match order:
@@ -486,7 +496,7 @@ class Supervisor:
     def _admit_soon(self) -> None:
         """Check which replicas may begin or get their signal, after this turn of the event loop."""
         self._news.notify()
-        if not self._admit_due and not self._closing:
+        if (self._replicas.waiting or self._replicas.outlasting) and not (self._admit_due or self._closing):
             self._admit_due = True
             asyncio.get_running_loop().call_soon(self._admit)
 

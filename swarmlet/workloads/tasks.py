@@ -46,14 +46,32 @@ class Notifier:
     """Wakes tasks that wait for a condition."""
 
     def __init__(self) -> None:
-        self._changed = asyncio.Event()
+        self._waiting: dict[asyncio.Future[None], Callable[[], object]] = {}
+        self._is_due = False
 
     def notify(self) -> None:
-        """Let all waiting tasks check their conditions again."""
-        self._changed.set()
+        """Check all conditions again, after this turn of the event loop."""
+        if self._waiting and not self._is_due:
+            self._is_due = True
+            asyncio.get_running_loop().call_soon(self._check)
+
+    def _check(self) -> None:
+        self._is_due = False
+        for woken, condition in self._waiting.items():
+            if woken.done():
+                continue
+            try:
+                if condition():
+                    woken.set_result(None)
+            except Exception as fault:  # noqa: BLE001 - the waiting task receives it
+                woken.set_exception(fault)
 
     async def until(self, condition: Callable[[], object]) -> None:
         """Return once ``condition`` holds."""
         while not condition():
-            self._changed.clear()
-            await self._changed.wait()
+            woken = asyncio.get_running_loop().create_future()
+            self._waiting[woken] = condition
+            try:
+                await woken
+            finally:
+                del self._waiting[woken]

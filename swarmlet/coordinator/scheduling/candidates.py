@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage
@@ -21,11 +21,33 @@ from swarmlet.coordinator.scheduling.ranking import Ranking
 from swarmlet.coordinator.scheduling.scoring import worth
 from swarmlet.model.features import QUEUES
 from swarmlet.model.membership import Availability
+from swarmlet.model.records import AssignmentRecord
 
 #: Why a node gets no more tasks of a batch for now.
 SERVED: Final = NodeRefusal(
     "batch", "it already runs as many of these tasks as it can at a time; the others follow"
 )
+#: A task is short if it ends within so many milliseconds of its placement.
+SHORT_MS: Final = 1000
+#: Milliseconds of work that a node gets ahead.
+AHEAD_MS: Final = 500
+#: Most tasks ahead on one node.
+MOST_AHEAD: Final = 48
+
+
+def tasks_ahead(ended: Iterable[AssignmentRecord], now_ms: int) -> int:
+    """Return how many tasks may wait on each node, by the tasks that have ``ended`` last.
+
+    A round trip to the coordinator costs more than a short task. So a node gets as many tasks ahead as it has
+    just finished, and lets them take turns (``workloads/lifecycle/task_queues.py``).
+    """
+    nodes = [
+        record.node_uid
+        for record in ended
+        if abs(now_ms - record.state_since_ms) <= AHEAD_MS
+        and record.state_since_ms - record.created_ms <= SHORT_MS
+    ]
+    return min(len(nodes) // len(set(nodes)), MOST_AHEAD) if nodes else 0
 
 
 class Row(NamedTuple):

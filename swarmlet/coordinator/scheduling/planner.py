@@ -35,7 +35,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.feasibility.facts import demand_of, may_queue
 from swarmlet.coordinator.scheduling import missing_commands, sidecars
-from swarmlet.coordinator.scheduling.candidates import Candidates
+from swarmlet.coordinator.scheduling.candidates import Candidates, tasks_ahead
 from swarmlet.coordinator.scheduling.colocation import Applications, AppPlacement
 from swarmlet.coordinator.scheduling.daemons import plan_daemon
 from swarmlet.coordinator.scheduling.node_choice import (
@@ -59,7 +59,6 @@ from swarmlet.coordinator.scheduling.replica_steps import (
 )
 from swarmlet.coordinator.scheduling.shared_volumes import Shared, SharedVolumes
 from swarmlet.coordinator.scheduling.successors import Successors, may_fall_back
-from swarmlet.coordinator.scheduling.tasks_ahead import tasks_ahead
 from swarmlet.coordinator.scheduling.updates import application_order
 from swarmlet.coordinator.scheduling.updates.application_revert import revert_of
 from swarmlet.coordinator.scheduling.updates.rollout import starts_first

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Generic, TypeVar
 
 from swarmlet.model.workload import Assignment
+from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.replica import Key
 
 #: Seconds that a task waits for its turn before it goes back to the cluster.
@@ -65,7 +66,9 @@ class TaskQueues(Generic[_Start]):
         queue = self._queues.get(assignment.workload_id)
         return queue is not None and len(queue.waiting) > queue.at_once
 
-    def deadlines(self) -> dict[Key, float]:
-        """Return for each waiting task the time at which it goes back, in seconds."""
+    def overdue(self, now_s: float) -> tuple[dict[Key, ev.StopAsked], float | None]:
+        """Return the events that give tasks back now, and the time of the next one, if any task waits on."""
         waiting = (entry for queue in self._queues.values() for entry in queue.waiting.items())
-        return {key: since_s + PATIENCE_S for key, (since_s, _) in waiting}
+        deadlines = {key: since_s + PATIENCE_S for key, (since_s, _) in waiting}
+        events = {key: ev.StopAsked(GIVEN_BACK) for key, due_s in deadlines.items() if due_s <= now_s}
+        return events, min((due_s for due_s in deadlines.values() if due_s > now_s), default=None)

@@ -26,7 +26,7 @@ AHEAD_S = 0.05
 #: Most seconds that a change waits for others to be written with it.
 GATHER_MOST_S = 0.1
 #: Seconds that a change waits in any case, unless it is urgent.
-COLLECT_S = 0.03
+COLLECT_S = 0.15
 
 
 class _Waiting(NamedTuple):

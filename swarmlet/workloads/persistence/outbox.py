@@ -12,16 +12,19 @@ from collections.abc import Callable
 from swarmlet.model.workload import AssignmentState, Observation
 from swarmlet.workloads.lifecycle.replica import Key, Replica
 
+#: Schedules a callback.
+Later = Callable[[Callable[[], None]], object]
+
 
 class Outbox:
     """Observations by assignment, oldest first."""
 
-    def __init__(self, later: Callable[[Callable[[], None]], object]) -> None:
-        """Use ``later`` to schedule a callback after that moment."""
+    def __init__(self, later: Later, much_later: Later | None = None) -> None:
+        """Use ``later`` to call back after that moment, and ``much_later`` for what is not urgent."""
         self._later = later
+        self._much_later = much_later or later
         self._is_scheduled = False
-        #: Whether subscribers have not heard of an observation that was not urgent.
-        self._is_due = False
+        self._is_collecting = False
         #: Replicas that are being prepared and were not reported yet.
         self._beginning: set[Key] = set()
         self._last: dict[Key, Observation] = {}
@@ -46,27 +49,33 @@ class Outbox:
         for observations in (self._last, self._open):
             observations.pop(key, None)
             observations[key] = observation
-        if observation.state is AssignmentState.PREPARING and not observation.reason:
-            self._beginning.add(key)
-        else:
+        if not is_urgent:
             self._beginning.discard(key)
-            if is_urgent:
-                self.notify()
-                return
-            self._is_due = True
+            if not self._is_collecting:
+                self._is_collecting = True
+                self._much_later(self._report_collected)
+            return
+        if observation.state is not AssignmentState.PREPARING or observation.reason:
+            self._beginning.discard(key)
+            self.notify()
+            return
+        self._beginning.add(key)
         if not self._is_scheduled:
             self._is_scheduled = True
-            self._later(self._report_rest)
+            self._later(self._report_beginnings)
 
-    def _report_rest(self) -> None:
+    def _report_collected(self) -> None:
+        self._is_collecting = False
+        self.notify()
+
+    def _report_beginnings(self) -> None:
         self._is_scheduled = False
-        if self._beginning or self._is_due:
+        if self._beginning:
             self._beginning.clear()
             self.notify()
 
     def notify(self) -> None:
         """Call all subscribers."""
-        self._is_due = False
         for changed in self._subscribers:
             changed()
 

@@ -151,7 +151,7 @@ class ProcessRun:
 
     async def wait(self) -> Exit:
         """Return how the process ended, once its output was read."""
-        return await asyncio.shield(self.ended)
+        return self.ended.result() if self.ended.done() else await asyncio.shield(self.ended)
 
     async def address(self, port: int, *, udp: bool = False) -> tuple[str, int]:  # noqa: ARG002 - all alike
         """Return the port at the loopback address, at which this machine reaches its processes."""

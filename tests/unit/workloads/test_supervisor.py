@@ -19,7 +19,6 @@ from swarmlet.model.log_lines import LineKind, Range, Reader
 from swarmlet.model.spec import Schedule
 from swarmlet.model.workload import AssignmentState as State
 from swarmlet.model.workload import Kind, Observation, OnPartition, Resources, RestartPolicy
-from swarmlet.workloads import supervisor
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.lifecycle import reconcile as rc
 from swarmlet.workloads.lifecycle import restarts, task_queues
@@ -821,8 +820,7 @@ def test_a_task_that_is_stopped_in_the_queue_never_starts_and_the_next_agent_kee
 def test_tasks_behind_a_long_one_go_back_to_the_cluster_without_having_run(
     tmp_path: Path, monkeypatch
 ) -> None:
-    for module in (task_queues, supervisor):
-        monkeypatch.setattr(module, "PATIENCE_S", 0.01)
+    monkeypatch.setattr(task_queues, "PATIENCE_S", 0.01)
 
     async def act(scene: Scene) -> None:
         await scene.supervisor.apply(tasks(5, at_once=1))

@@ -9,9 +9,9 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.nodes.dispatcher import wanted
+from swarmlet.coordinator.scheduling.candidates import MOST_AHEAD, tasks_ahead
 from swarmlet.coordinator.scheduling.planner import explain, plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
-from swarmlet.coordinator.scheduling.tasks_ahead import MOST_AHEAD, tasks_ahead
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model import features
 from swarmlet.model.spec import Mode
