@@ -243,7 +243,8 @@ class Candidates:
 
     def _push_next(self, queue: _NodeQueue) -> None:
         """Put the next node of a group into the heap."""
-        if self._is_served(queue.group.facts, queue.same):
+        # A node gets tasks ahead only once half of them are done, so that many share one message.
+        if self._is_served(queue.group.facts, queue.same, self._ahead // 2):
             self.refused.add(SERVED, sorted(queue.node_refs))
             return
         for node_ref in queue.node_refs:
@@ -255,12 +256,12 @@ class Candidates:
                 self._queues[node_ref.node_uid] = queue
                 return
 
-    def _is_served(self, facts: NodeFacts, same: int) -> bool:
+    def _is_served(self, facts: NodeFacts, same: int, ahead: int) -> bool:
         """Return whether a node with ``same`` replicas of the workload gets no more for now."""
         limit = self._demand.most(facts)
         if limit is None or same < limit:
             return False
-        return same >= limit + self._ahead or bool(facts.strain) or QUEUES not in facts.features
+        return same >= limit + ahead or bool(facts.strain) or QUEUES not in facts.features
 
     def _push(self, node_ref: NodeRef, group: Group, usage: Usage) -> None:
         name, uid = node_ref
@@ -302,7 +303,7 @@ class Candidates:
         usage, refusal = self._filled(group.facts, self._usage.get(node_uid, group.usage))
         self._usage[node_uid] = usage
         self._replica_counts[node_uid] += 1
-        if refusal is None and self._is_served(group.facts, self._replica_counts[node_uid]):
+        if refusal is None and self._is_served(group.facts, self._replica_counts[node_uid], self._ahead):
             refusal = SERVED
         if refusal is None:
             self._push(node_ref, group, usage)

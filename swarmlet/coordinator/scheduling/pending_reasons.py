@@ -42,7 +42,8 @@ def prospect_of(cluster: ClusterState, workload: WorkloadRecord) -> Prospect:
     """Return what a replica of ``workload`` waits for if cluster and workload stay as they are."""
     if LOST in workload.pending_reason:
         return Prospect(WaitsFor.CHANGE)  # the reason names the ways out
-    homes = (home_of(cluster, workload, replica) for replica in workload.numbers)
+    may_be_tied = workload.spec.volumes or workload.spec.together or workload.rollout.moved
+    homes = (home_of(cluster, workload, replica) for replica in (workload.numbers if may_be_tied else ()))
     if any(home is not None and home.state is not NodeState.READY for home in homes):
         return Prospect(WaitsFor.NODE)
     demand, waits_for = demand_of(workload.spec), WaitsFor.CHANGE
