@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -35,7 +35,7 @@ def probe(  # noqa: PLR0913 - the settings that it needs
     node_name: str | None = None,
     data_dir: str = "/",
     docker_host: str = "auto",
-    found: engine.EngineView | None = None,
+    found: Callable[[], engine.EngineView] | None = None,
     listed: Sequence[Listed] = (),
     folders: Sequence[ListedFolder] = (),
 ) -> Profile:
@@ -47,7 +47,7 @@ def probe(  # noqa: PLR0913 - the settings that it needs
         node_name: The owner's name for the node (``Config.node_name``).
         data_dir: The directory for workloads' files (``Config.data_dir``); it may not exist yet.
         docker_host: The socket of the container engine (``Config.docker_host``).
-        found: The container engine, if the caller has asked for it already.
+        found: Returns the container engine, if the caller asks for it meanwhile; it is called last.
         listed: The devices that its owner lends (``Config.devices``).
         folders: The folders that its owner lends (``Config.folders``).
     """
@@ -57,19 +57,19 @@ def probe(  # noqa: PLR0913 - the settings that it needs
     if root != "/":
         other_host = Host(reader.text("/proc/sys/kernel/arch") or "", 64)
         return msgspec.structs.replace(assemble(facts, other_host, node_name, Enforcement()), marks=marks)
-    found = found or engine.find_engine(docker_host)
     host = Host(
         machine=os.uname().machine,
         pointer_bits=pointer_bits(),
         storage_bytes=storage_bytes(data_dir),
         gpus=nvidia_gpus(facts),
-        engine=found.version,
         python=interpreter.own(),
         python_closed=interpreter.closed_at(),
         glibc=glibc.platform(os.uname().machine),
     )
-    profile = assemble(facts, host, node_name, enforcement())
-    profile = with_engine(profile, EngineReport(found.version, architecture=found.architecture))
+    enforced = enforcement()
+    view = engine.find_engine(docker_host) if found is None else found()
+    profile = assemble(facts, host._replace(engine=view.version), node_name, enforced)
+    profile = with_engine(profile, EngineReport(view.version, architecture=view.architecture))
     return msgspec.structs.replace(
         profile, marks=marks, devices=(*devices.lent(listed), *lent_folders(folders, data_dir))
     )

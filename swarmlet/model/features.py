@@ -9,6 +9,7 @@ name keeps its meaning; agents of ``c0fc4cf`` send none.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
+from functools import cache
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
@@ -372,7 +373,12 @@ def names(
 
 def supported(features: Collection[str]) -> tuple[str, ...]:
     """Return the features of an agent's ``Hello`` that this version supports."""
-    return tuple(name for name in names(guarded=False, exports=True, maps_root=True) if name in features)
+    return tuple(filter(frozenset(features).__contains__, _all_names()))
+
+
+@cache
+def _all_names() -> tuple[str, ...]:
+    return names(guarded=False, exports=True, maps_root=True)
 
 
 def needs(spec: WorkloadSpec) -> tuple[Feature, ...]:

@@ -409,15 +409,17 @@ class Supervisor:
         journal = next((index for index, action in enumerate(later) if isinstance(action, ev.Journal)), None)
         before = later[:journal]
         after = [action for action in later[len(before) :] if not isinstance(action, ev.Journal)]
+        # News of a task may wait for that of the other tasks of its batch.
+        is_urgent = not (replica.assignment.at_once and self._queues.is_supplied(replica.assignment))
+        carry_out = partial(self._carry_out, replica, is_urgent=is_urgent)
         if before:
-            self._committer.after(key, partial(self._carry_out, replica, before), write=False)
+            self._committer.after(key, partial(carry_out, before), write=False)
         if after:
-            release = partial(self._carry_out, replica, after)
-            self._committer.after(key, release, write=True, is_urgent=self._is_urgent(replica))
+            self._committer.after(key, partial(carry_out, after), write=True, is_urgent=is_urgent)
         elif journal is not None:
             self._committer.request()
 
-    def _carry_out(self, replica: Replica, actions: list[ev.Action]) -> None:
+    def _carry_out(self, replica: Replica, actions: list[ev.Action], *, is_urgent: bool = True) -> None:
         if (
             replica.assignment.at_once
             and replica.phase is Phase.PREPARING
@@ -428,7 +430,7 @@ class Supervisor:
             match action:
                 case ev.Observe(observation=observation):
                     if replica.key in self._replicas:
-                        self._outbox.put(observation, is_urgent=self._is_urgent(replica))
+                        self._outbox.put(observation, is_urgent=is_urgent)
                 case ev.Forget():
                     self._drop(replica.key)
                     self._committer.request()
@@ -449,7 +451,7 @@ class Supervisor:
         key, loop = replica.key, asyncio.get_running_loop()
         if key not in self._replicas or self._replicas[key].ended:
             return False
-        start = partial(self._carry_out, replica, actions)
+        start = partial(self._carry_out, replica, actions, is_urgent=False)
         if self._queues.enter(key, replica.assignment, loop.time(), start):
             return True
         self._patience = self._patience or loop.call_soon(self._give_back)
@@ -462,10 +464,6 @@ class Supervisor:
         self._patience = None if following_s is None else loop.call_at(following_s, self._give_back)
         for key, event in events.items():
             self._feed(key, event)
-
-    def _is_urgent(self, replica: Replica) -> bool:
-        """Return whether news of a replica must not wait for that of the other tasks of its batch."""
-        return not (replica.assignment.at_once and self._queues.is_supplied(replica.assignment))
 
     @cached_property
     def _queues(self) -> TaskQueues[Callable[[], None]]:

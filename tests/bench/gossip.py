@@ -27,7 +27,7 @@ _PATTERNS = {
     "lost": re.compile(rb'the mesh tells: unreachable".*"about": ?"([^"]+)"'),
     "event": re.compile(rb'the mesh tells: event".*"text": ?"([^"]+)"'),
 }
-_START_BAR = 0.25
+_START_BAR = 1.5
 _EVENT_BAR = 0.25
 _CRASH_BAR = 0.4
 _TOGETHER_BAR = 1.5

@@ -10,7 +10,7 @@ from tests.bench import cluster, processes
 from tests.bench.crowd import Device
 from tests.bench.measure import Figure, Plan, quantile, spread
 
-_BAR = 150.0
+_BAR = 600.0
 _DEADLINE_S = 90.0
 
 

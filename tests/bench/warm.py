@@ -11,7 +11,7 @@ from tests.bench import cluster
 from tests.bench.docker_swarm import UnavailableError, join_times
 from tests.bench.measure import Figure, Plan, spread
 
-_BAR = 1.0
+_BAR = 0.2
 _PEER = "docker swarm join"
 
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import random
+import threading
+from concurrent.futures import Future
 from typing import NamedTuple
 
 from swarmlet.agent.host.engine_watch import EngineWatch
 from swarmlet.clock import Clock, ClusterTime, boot_id
 from swarmlet.config.node_settings import Config
-from swarmlet.hardware.engine import find_engine
+from swarmlet.hardware.engine import EngineView, find_engine
 from swarmlet.hardware.probe import probe
 from swarmlet.model.profile import Profile
 
@@ -26,17 +28,25 @@ class Device(NamedTuple):
 
 async def read_device(config: Config, clock: Clock) -> Device:
     """Read the profile and the boot id of this device; cluster time is still unknown."""
+    engine: Future[EngineView] = Future()
+
+    def ask() -> None:  # an engine takes longer to answer than all files take to read
+        try:
+            engine.set_result(find_engine(config.docker_host))
+        except BaseException as fault:  # noqa: BLE001 - the other thread raises it
+            engine.set_exception(fault)
 
     def read() -> Device:
-        engine = find_engine(config.docker_host)
         hardware = probe(
             node_name=config.node_name,
             data_dir=config.data_dir,
-            found=engine,
+            found=engine.result,
             listed=config.devices,
             folders=config.folders,
         )
         boot = boot_id() or f"unknown-{random.getrandbits(64):016x}"
-        return Device(hardware, boot, clock, ClusterTime(clock), EngineWatch(config.docker_host, engine))
+        watch = EngineWatch(config.docker_host, engine.result())
+        return Device(hardware, boot, clock, ClusterTime(clock), watch)
 
+    threading.Thread(target=ask, name="engine", daemon=True).start()
     return await asyncio.to_thread(read)

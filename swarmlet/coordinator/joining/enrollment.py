@@ -63,8 +63,8 @@ RENEWALS: Final = Rate(1 / 60, 10.0)
 CERTIFICATES: Final = Rate(1 / 3600, 10.0)
 _NO_CEILING: Final = Rate(1e9, 1e9)
 
-#: Threads that verify and sign. Their work releases the interpreter lock, so use no more threads than cores.
-_THREADS: Final = 2
+#: Threads that verify and sign. A second one costs more in contention for the interpreter lock than it gains.
+_THREADS: Final = 1
 
 
 class _Proven(NamedTuple):

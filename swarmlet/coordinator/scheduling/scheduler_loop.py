@@ -33,7 +33,7 @@ from swarmlet.model.views import PlacementView
 #: Seconds in which further events join the next plan, soon after another plan.
 DEBOUNCE_S = 0.001
 #: Seconds without a plan after which an event is planned at once.
-_QUIET_S = 0.01
+_QUIET_S = 0.002
 #: Seconds until a failed plan is retried; doubles with each failure in a row.
 RETRY_S = 0.1
 RETRY_MOST_S = 5.0
@@ -176,7 +176,7 @@ class SchedulerLoop:
         settles_s = None if suspension is None else suspension.wake_s
         dirty = self._cluster.take_dirty_workloads() | self._later
         changed_nodes = self._cluster.take_changed_nodes() | self._changed_nodes
-        if not dirty and not changed_nodes:
+        if not dirty and not (changed_nodes and self._cluster.awaits_nodes()):
             return settles_s, False
         self._later, self._changed_nodes = (
             dirty,

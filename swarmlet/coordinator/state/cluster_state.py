@@ -429,6 +429,10 @@ class ClusterState:
 
     # ---- queries
 
+    def awaits_nodes(self) -> bool:
+        """Return whether a change of a node may give the scheduler something to place."""
+        return any(self.waiting) or bool(self.daemons or self.obstructed)
+
     def live_on(self, node_uid: str) -> Iterator[AssignmentRecord]:
         """Yield the assignments on a node that have not ended."""
         return iter(self._live_on.get(node_uid, {}).values())

@@ -62,9 +62,9 @@ class TaskQueues(Generic[_Start]):
         return None
 
     def is_supplied(self, assignment: Assignment) -> bool:
-        """Return whether so many tasks of a batch wait that the cluster need not hear of the others yet."""
+        """Return whether the cluster need not hear of a batch now: it has a queue, which does not run low."""
         queue = self._queues.get(assignment.workload_id)
-        return queue is not None and len(queue.waiting) > queue.at_once
+        return queue is not None and len(queue.waiting) not in {0, 2 * queue.at_once}
 
     def overdue(self, now_s: float) -> tuple[dict[Key, ev.StopAsked], float | None]:
         """Return the events that give tasks back now, and the time of the next one, if any task waits on."""

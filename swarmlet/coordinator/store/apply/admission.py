@@ -38,10 +38,11 @@ def admit_node(db: sqlite3.Connection, command: AdmitNode, effects: Effects) -> 
         raise error(Code.TOKEN_NAME, pattern=command.must_fit, name=detail)
     insert_node(db, command, name)
     _inherit(db, command.node_uid, token, old)
-    db.execute(
-        "UPDATE node SET replaced_by = ? WHERE node_uid IN (?, ?)",
-        (command.node_uid, replaced, token.replaces),
-    )
+    if replaced is not None or token.replaces is not None:
+        db.execute(
+            "UPDATE node SET replaced_by = ? WHERE node_uid IN (?, ?)",
+            (command.node_uid, replaced, token.replaces),
+        )
     effects.token(command.jti)
     effects.node(command.node_uid)
     effects.admission = Admission(command.node_uid, name, command.chain, replaced, command.at_ms)
