@@ -202,7 +202,7 @@ _PROCESSES = """\
 | it gets | by | elsewhere |
 |---|---|---|
 | the system and its program to read, its own directory (`$HOME`) to write | Landlock, Linux 5.13 | before that: what its user may read and write |
-| if the agent is root, a user of its own with a name, such as `swarmlet-47365`, which ssh and git need | its own copy of `/etc/passwd` and `/etc/group`, by the mounts of the next row | a record in `/run/userdb`, for systemd 249 or newer with `libnss-systemd`; else the name is only in `$USER` and `$LOGNAME` |
+| if the agent is root, a user of its own with a name, such as `swarmlet-47365`, which ssh and git need | its own copy of `/etc/passwd` and `/etc/group`, by the mounts of the next row; after a second also the record, for `ps` | a record in `/run/userdb`, for systemd 249 or newer with `libnss-systemd`; else the name is only in `$USER` and `$LOGNAME` |
 | its own `/tmp`, `/var/tmp`, `/dev/shm` and terminals, which disappear when it ends | mounts that only it sees, if the agent is root or the kernel lets other users make user namespaces | in most containers, in the units of `deploy/` and `--at-boot`, and on Ubuntu 24.04 if the agent is not root: only `$TMPDIR`, and no locks of Python's `multiprocessing` |
 | the memory that it asked for, or all that the node allows workloads | a control group, for all its processes together | a limit for each process; the agent measures the sum every few seconds, also that of processes and containers, and kills the replica that grew beyond it |
 | the same for processor time | a control group | the agent pauses it for moments after it has used its share (`pauses`) |
