@@ -41,6 +41,12 @@ def test_no_task_of_a_batch_is_missed_however_short_it_is(home: World) -> None:
     assert sorted(lines) == [f"short.{number} | {number}" for number in range(6)]
 
 
+def test_each_of_many_tasks_runs_once_though_they_are_sent_ahead(home: World) -> None:
+    words = ("--name", "many", "--count", "100", "--", "sh", "-c", "echo $SWARM_INDEX")
+    lines = home.stratoswarm_ok("run", "--attach", *words).splitlines()
+    assert sorted(int(line.split()[-1]) for line in lines) == list(range(100))
+
+
 def test_output_comes_while_it_runs_and_ctrl_c_stops_it(home: World) -> None:
     words = command(
         home,
