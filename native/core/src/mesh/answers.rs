@@ -3,6 +3,7 @@
 use super::health::transmit_limit;
 use super::member::{Member, View};
 use super::membership::{Membership, ME};
+use super::packet::PeerKeys;
 use super::{State, Stats};
 use crate::Uid;
 
@@ -40,6 +41,15 @@ impl Membership {
     pub fn member(&self, uid: &Uid) -> Option<View<'_>> {
         let slot = self.table.find(uid)?;
         self.table.get(slot).map(Member::view)
+    }
+
+    /// Returns the keys that encrypt packets to and from a member.
+    pub fn keys_of(&self, uid: &Uid) -> Option<PeerKeys> {
+        let member = self.table.get(self.table.find(uid)?)?;
+        Some(PeerKeys {
+            exchange: member.credential.says.exchange,
+            boot: member.boot,
+        })
     }
 
     /// Returns the state of a member; [`State::Gone`] when the uid is no member.

@@ -8,7 +8,7 @@ use super::membership::{Membership, ME};
 use super::queue::Item;
 use super::statement::{kind, split, Credential, Record, SignedCredential, UserEvent};
 use super::table::Slot;
-use super::wire::Message;
+use super::wire::{first, Message};
 use super::{Event, Signer, State, Why, World};
 
 /// Time between statements of one originator, and how many may follow at once.
@@ -57,6 +57,18 @@ impl Membership {
         };
         *count += 1;
         outcome != Outcome::Forged
+    }
+
+    /// Returns the bytes after the first message if that is the known record of a live member, as most statements are.
+    /// Such a record needs no parsing: the same bytes were parsed before.
+    #[inline]
+    pub(super) fn after_known<'a>(&self, messages: &'a [u8]) -> Option<&'a [u8]> {
+        let (kind::RECORD, record, rest) = first(messages)? else {
+            return None;
+        };
+        let (body, _) = split(record)?;
+        let member = self.table.get(self.table.find(body.first_chunk()?)?)?;
+        (member.state == State::Alive && member.record_body() == body).then_some(rest)
     }
 
     fn take_introduction(

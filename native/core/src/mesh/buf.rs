@@ -2,6 +2,7 @@
 
 /// At most `N` bytes.
 #[derive(Clone, Copy)]
+#[repr(C)] // The length lies beside the first bytes.
 pub(super) struct Buf<const N: usize> {
     len: usize,
     bytes: [u8; N],
@@ -24,6 +25,7 @@ impl<const N: usize> Buf<N> {
     }
 
     /// Adds all parts, or nothing when they do not fit; returns whether they fit.
+    #[inline]
     pub fn push(&mut self, parts: &[&[u8]]) -> bool {
         let more: usize = parts.iter().map(|part| part.len()).sum();
         if more > self.room() {

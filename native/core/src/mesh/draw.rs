@@ -2,7 +2,6 @@
 
 use std::hash::{BuildHasher, Hasher};
 
-use super::rng::mix;
 use super::table::Slot;
 
 /// A few different slots.
@@ -50,15 +49,27 @@ impl BuildHasher for Seeded {
 pub(super) struct Mixer(u64);
 
 impl Hasher for Mixer {
-    fn write(&mut self, bytes: &[u8]) {
-        for part in bytes.chunks(8) {
-            let mut word = [0; 8];
-            word.iter_mut().zip(part).for_each(|(to, from)| *to = *from);
-            self.0 = mix(self.0 ^ u64::from_le_bytes(word));
+    #[inline]
+    fn write(&mut self, mut bytes: &[u8]) {
+        while let Some((word, rest)) = bytes.split_first_chunk() {
+            self.0 = fold(self.0 ^ u64::from_le_bytes(*word));
+            bytes = rest;
+        }
+        for byte in bytes {
+            self.0 = fold(self.0 ^ u64::from(*byte));
         }
     }
+
+    /// Ignores the length, which is the same for all identifiers.
+    fn write_usize(&mut self, _: usize) {}
 
     fn finish(&self) -> u64 {
         self.0
     }
+}
+
+/// Spreads the bits of a word with one multiplication.
+fn fold(word: u64) -> u64 {
+    let product = u128::from(word) * 0x9e37_79b9_7f4a_7c15;
+    product as u64 ^ (product >> 64) as u64
 }

@@ -53,26 +53,27 @@ pub(super) enum Place {
     Lost(u32),
 }
 
-/// One member.
+/// One member. What every packet reads comes first, in as few cache lines as possible.
+#[repr(C)]
 pub(super) struct Member {
-    pub uid: Uid,
+    pub muted_until: u64,
     pub state: State,
+    pub flags: u8,
     pub why: Why,
+    /// Changes with every new record, so that queued items and timers of an older one are dropped.
+    pub version: u32,
+    pub record: Buf<MAX_RECORD>,
+    pub uid: Uid,
     /// When the state began, in the caller's boot-clock microseconds.
     pub since: u64,
     pub incarnation: u64,
     pub boot: [u8; 8],
-    pub flags: u8,
     pub addr: SocketAddr,
     pub credential: SignedCredential,
-    pub record: Buf<MAX_RECORD>,
     pub down: Option<Box<[u8; VERDICT]>>,
     pub suspicion: Option<Box<Suspicion>>,
-    /// Changes with every new record, so that queued items and timers of an older one are dropped.
-    pub version: u32,
     pub rtt_us: u32,
     pub limit: Limit,
-    pub muted_until: u64,
     /// The greatest number of an event of this member, and which of the 64 up to it were accepted.
     pub events: (u64, u64),
     pub place: Place,

@@ -172,9 +172,15 @@ impl Membership {
             hash: None,
         };
         let mut rest = payload;
+        let is_muted = self.is_muted(slot);
         for _ in 0..MAX_MESSAGES {
             if rest.is_empty() {
                 break;
+            }
+            if let Some(after) = self.after_known(rest).filter(|_| !is_muted) {
+                self.stats.stale += 1;
+                rest = after;
+                continue;
             }
             let Some(message) = Message::take(&mut rest) else {
                 self.stats.malformed += 1;
@@ -215,7 +221,7 @@ impl Membership {
     /// for a while.
     fn listen(&mut self, statement: Message<'_>, slot: Slot, world: &mut dyn World) -> bool {
         let run = self.at.run;
-        if self.table.get(slot).is_some_and(|m| m.muted_until > run) {
+        if self.is_muted(slot) {
             return false;
         }
         let sound = self.take(statement, true, world);
@@ -223,6 +229,11 @@ impl Membership {
             member.muted_until = run + MUTED;
         }
         sound && !self.expelled
+    }
+
+    fn is_muted(&self, slot: Slot) -> bool {
+        let member = self.table.get(slot);
+        member.is_some_and(|member| member.muted_until > self.at.run)
     }
 
     fn answer(&mut self, talk: &Talk, world: &mut dyn World) {

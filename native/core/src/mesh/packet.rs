@@ -5,7 +5,7 @@
 //! pose as another, a restart never uses a nonce twice, and a member without the next epoch's key reads nothing (G1,
 //! G2, G4).
 
-use std::collections::HashMap;
+use std::collections::hash_map::{Entry, HashMap};
 
 use super::cipher::TAG;
 use super::draw::Seeded;
@@ -300,16 +300,37 @@ impl Sessions {
     /// Returns the session with a peer; makes one when there is none or the peer has another key. Returns `None` when
     /// there is no room or the key is invalid.
     fn with(&mut self, own: &Secret, uid: &Uid, keys: &PeerKeys) -> Option<&mut Session> {
-        let known = self.known.get(uid).map(|session| session.exchange);
-        if known != Some(keys.exchange) {
-            if known.is_none() && self.known.len() >= self.capacity {
-                return None;
-            }
-            self.forget(uid);
-            let made = Session::new(own, &keys.exchange, self.floor)?;
-            self.known.insert(*uid, made);
+        let is_full = self.known.len() >= self.capacity;
+        if is_full && !self.known.contains_key(uid) {
+            return None;
         }
-        self.known.get_mut(uid)
+        match self.known.entry(*uid) {
+            Entry::Occupied(known) if known.get().exchange == keys.exchange => {
+                Some(known.into_mut())
+            }
+            place => Self::begin(place, own, keys, &mut self.floor),
+        }
+    }
+
+    /// Makes a session, in place of the one with the peer's former key.
+    #[cold]
+    fn begin<'a>(
+        place: Entry<'a, Uid, Session>,
+        own: &Secret,
+        keys: &PeerKeys,
+        floor: &mut u64,
+    ) -> Option<&'a mut Session> {
+        if let Entry::Occupied(former) = &place {
+            *floor = former.get().sequence.max(*floor);
+        }
+        match (Session::new(own, &keys.exchange, *floor), place) {
+            (Some(made), place) => Some(place.insert_entry(made).into_mut()),
+            (None, Entry::Occupied(former)) => {
+                former.remove();
+                None
+            }
+            (None, Entry::Vacant(_)) => None,
+        }
     }
 
     fn forget(&mut self, uid: &Uid) {

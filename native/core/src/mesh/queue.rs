@@ -90,7 +90,12 @@ impl Queue {
         mut write: impl FnMut(&Item, &mut Payload, usize) -> Written,
     ) {
         let levels = limit.clamp(1, LEVELS);
+        let mut unseen = self.len;
         for (times, level) in self.levels.iter_mut().enumerate() {
+            if unseen == 0 {
+                break;
+            }
+            unseen = unseen.saturating_sub(level.len());
             let mut misses = 0;
             for _ in 0..level.len() {
                 if misses == MISSES {

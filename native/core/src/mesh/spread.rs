@@ -26,6 +26,9 @@ impl Membership {
 
     /// Fills the packet under construction with queued statements.
     pub(super) fn piggyback(&mut self) {
+        if self.news.is_empty() && self.events.is_empty() {
+            return;
+        }
         let limit = self.limit();
         let (table, log, sync) = (&self.table, &self.log, &self.sync);
         let mut write = |item: &Item, out: &mut Payload, size: usize| {

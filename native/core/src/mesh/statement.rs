@@ -143,6 +143,7 @@ pub struct Record<'a> {
 
 impl<'a> Record<'a> {
     /// Reads a record with its signature.
+    #[inline(always)]
     pub fn parse(whole: &'a [u8]) -> Option<Self> {
         let (body, _) = split(whole)?;
         let mut from = Reader(body);

@@ -55,6 +55,7 @@ impl Table {
         self.lost.len()
     }
 
+    #[inline]
     pub fn find(&self, uid: &Uid) -> Option<Slot> {
         self.index.get(uid).copied()
     }

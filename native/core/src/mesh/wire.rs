@@ -43,12 +43,9 @@ pub enum Message<'a> {
 impl<'a> Message<'a> {
     /// Reads one message from the front of `bytes`; returns `None` when it is cut short or malformed.
     pub fn take(bytes: &mut &'a [u8]) -> Option<Self> {
-        let mut from = Reader(bytes);
-        let kind = from.u8()?;
-        let length = from.u16()?;
-        let body = from.take(usize::from(length))?;
+        let (kind, body, rest) = first(bytes)?;
         let made = Self::parse(kind, body)?;
-        *bytes = from.0;
+        *bytes = rest;
         Some(made)
     }
 
@@ -109,7 +106,16 @@ impl<'a> Message<'a> {
     }
 }
 
+/// Returns the kind and the body of the first message, and the bytes after it.
+pub(super) fn first(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+    let mut from = Reader(bytes);
+    let (kind, length) = (from.u8()?, from.u16()?);
+    let body = from.take(usize::from(length))?;
+    Some((kind, body, from.0))
+}
+
 /// Adds a message made of parts; returns whether it fitted.
+#[inline]
 pub(super) fn put<const N: usize>(out: &mut Buf<N>, kind: u8, parts: &[&[u8]]) -> bool {
     let length: usize = parts.iter().map(|part| part.len()).sum();
     let Ok(length16) = u16::try_from(length) else {
