@@ -1,7 +1,7 @@
 //! One connection: its socket, TLS session and frames to write. It moves bytes and interprets none.
 
 use std::collections::VecDeque;
-use std::io::{self, Write};
+use std::io::{self, IoSlice, Write};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -134,6 +134,26 @@ impl Outgoing {
     }
 }
 
+/// Writes a single TLS record with `send`, whose way through the kernel is shorter than that of `writev`.
+struct Sender<'a>(&'a mut TcpStream);
+
+impl Write for Sender<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write(bytes)
+    }
+
+    fn write_vectored(&mut self, records: &[IoSlice<'_>]) -> io::Result<usize> {
+        match records {
+            [record] => self.0.write(record),
+            _ => self.0.write_vectored(records),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 impl Conn {
     pub fn new(
         id: u64,
@@ -219,7 +239,7 @@ impl Conn {
     pub fn flush(&mut self, bytes: &mut u64) -> io::Result<Flushed> {
         loop {
             while self.tls.wants_write() {
-                match self.tls.write_tls(&mut self.socket) {
+                match self.tls.write_tls(&mut Sender(&mut self.socket)) {
                     Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                     Ok(count) => *bytes += count as u64,
                     Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => {

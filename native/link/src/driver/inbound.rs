@@ -29,6 +29,8 @@ impl Driver {
             return Ok(());
         }
         match conn.phase {
+            // Reading ends with a write, and no earlier write waits for the socket.
+            Phase::Open if !conn.tls.wants_write() && !conn.read_closed => self.read(conn),
             Phase::Connecting | Phase::Handshaking | Phase::Open => {
                 self.write(conn)?;
                 self.read(conn)

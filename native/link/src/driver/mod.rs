@@ -10,6 +10,7 @@ mod leases;
 mod outbound;
 
 use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasherDefault, Hasher};
 use std::io;
 use std::sync::Arc;
 
@@ -44,6 +45,24 @@ const READINESS: usize = 1024;
 /// Rounds for which a backlog may delay the end of leases.
 const MOST_BEHIND: u32 = 64;
 
+/// Hashes the ids of connections. The engine counts them up itself, so no peer can choose them to collide.
+#[derive(Default)]
+struct IdHasher(u64);
+
+impl Hasher for IdHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        bytes.iter().for_each(|byte| self.write_u64((*byte).into()));
+    }
+
+    fn write_u64(&mut self, id: u64) {
+        self.0 = (self.0 ^ id).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    }
+
+    fn finish(&self) -> u64 {
+        self.0 ^ self.0 >> 32
+    }
+}
+
 /// State of the thread.
 pub(crate) struct Driver {
     poll: Poll,
@@ -53,7 +72,7 @@ pub(crate) struct Driver {
     listeners: Vec<Listener>,
     slots: Vec<Option<Box<Conn>>>,
     free: Vec<usize>,
-    by_id: HashMap<u64, usize>,
+    by_id: HashMap<u64, usize, BuildHasherDefault<IdHasher>>,
     /// The connection of each admitted node (server).
     by_node: HashMap<Uid, u64>,
     timers: Timers,
@@ -90,7 +109,7 @@ impl Driver {
             listeners: Vec::new(),
             slots: Vec::new(),
             free: Vec::new(),
-            by_id: HashMap::new(),
+            by_id: HashMap::default(),
             by_node: HashMap::new(),
             timers: Timers::default(),
             keepers: Keepers::default(),
