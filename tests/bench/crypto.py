@@ -1,4 +1,4 @@
-"""Ed25519 verification against ``cryptography`` on the same machine, in the same run."""
+"""Ed25519 verification against ``cryptography`` and the fastest crates, in the same run."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey,
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from swarmlet._native import verify, verify_batch
+from tests.bench import crates
+from tests.bench.crates import Triple
 from tests.bench.measure import Figure, Plan, paired
-
-Triple = tuple[bytes, bytes, bytes]
 
 
 def figures(plan: Plan) -> Iterator[Figure]:
@@ -39,6 +39,9 @@ def figures(plan: Plan) -> Iterator[Figure]:
     ):
         ours, theirs, ratio = paired(plan, work, peer)
         yield Figure(what, ours, "1/s", "cryptography", theirs, ratio, f"{bar}x", ratio >= bar)
+    # The crates take minutes to compile.
+    if not plan.trial:
+        yield from crates.figures(plan, _signed(4096, signers=4096))
 
 
 def _signed(count: int, *, signers: int) -> list[Triple]:

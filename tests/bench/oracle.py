@@ -1,11 +1,11 @@
 """Whether the time of a refusal tells why it was refused (T10): Welch's t-test over interleaved trials.
 
 The method is dudect's (Reparaz, Balasch, Verbauwhede, 2017): two classes in random order, the slowest tenth
-of all trials cropped, and |t| below 4.5 means that no difference was found. Both classes are well-formed
+of the trials cropped, and |t| below 4.5 means that no difference was found. Both classes are well-formed
 requests of somebody who does not hold the token: with claims the cluster never signed, and with a proof of
 another connection.
 
-The time of a verification varies by a few tenths of a microsecond with its public numbers, which anybody can
+The time of a verification varies by some microseconds with its public numbers, which anybody can
 see and time alone. So every request of both classes has a token of its own, and a request, not a trial, is
 one sample: with one token for a whole class, t grew with the trials and its sign changed from token to token.
 """
@@ -71,14 +71,13 @@ async def _trials(world: World, trials: int, many: int) -> tuple[list[float], li
         began = time.perf_counter_ns()
         judge(request, EXPORTER)
         taken[kind][number].append(time.perf_counter_ns() - began)
-    limit = sorted(one for kind in taken for request in kind for one in request)[int(0.9 * trials)]
-    first, second = ([_mean(request, limit) for request in kind] for kind in taken)
+    first, second = ([_mean(request) for request in kind] for kind in taken)
     return first, second
 
 
-def _mean(taken: list[int], limit: int) -> float:
-    """Return the mean of a request's trials that are not among the slowest of all."""
-    return statistics.fmean(one for one in taken if one <= limit)
+def _mean(taken: list[int]) -> float:
+    """Return the mean of a request's trials without their slowest tenth."""
+    return statistics.fmean(sorted(taken)[: len(taken) - len(taken) // 10])
 
 
 def _forged(token: Token, number: int) -> JoinRequest:

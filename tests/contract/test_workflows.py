@@ -137,7 +137,7 @@ def test_every_part_of_a_release_has_its_version() -> None:
         "the extension": {build_info()["version"]},
         "Cargo.toml": {tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]},
     }
-    for lock in ("Cargo.lock", "fuzz/Cargo.lock"):
+    for lock in ("Cargo.lock", "fuzz/Cargo.lock", "tests/bench/signatures/Cargo.lock"):
         crates = tomllib.loads((ROOT / lock).read_text())["package"]
         found[lock] = {crate["version"] for crate in crates if re.match("swarmlet-(?!fuzz)", crate["name"])}
     for file, pattern in {

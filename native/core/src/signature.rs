@@ -7,6 +7,8 @@
 //! small order on top of a proper one, which `verify` refuses. Only the holder of the private key can make such a
 //! signature, and only over a message it could have signed plainly; nobody else gains anything.
 
+mod halves;
+
 use std::collections::BTreeMap;
 
 use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
@@ -15,28 +17,52 @@ use curve25519_dalek::scalar::Scalar;
 use curve25519_dalek::traits::{IsIdentity, VartimeMultiscalarMul};
 use sha2::{Digest, Sha512};
 
+use self::halves::Halves;
 use crate::bytes::Reader;
 
 /// Separates the coefficients of a batch from every other use of the hash.
 const BATCH_DOMAIN: &[u8] = b"swarmlet/batch/v1\0";
+/// 2^255 - 19, as its high and its low half.
+const PRIME: (u128, u128) = (u128::MAX >> 1, u128::MAX - 18);
+/// The y of the eight points of small order: of order 1, 2, 4 and twice 8. Comparing is cheaper than multiplying by 8.
+const SMALL_ORDER: [(u128, u128); 5] = [
+    (0, 1),
+    (PRIME.0, PRIME.1 - 1),
+    (0, 0),
+    (
+        0x05fc_536d_8802_38b1_3933_c6d3_05ac_dfd5,
+        0xf098_eff2_89f4_c345_b027_b2c2_8f95_e826,
+    ),
+    (
+        0x7a03_ac92_77fd_c74e_c6cc_392c_fa53_202a,
+        0x0f67_100d_760b_3cba_4fd8_4d3d_706a_17c7,
+    ),
+];
 
 /// Verifies one signature strictly.
 ///
-/// R is computed and compared as bytes instead of being read, which refuses every other spelling of it and saves a
-/// square root. A well-formed signature takes as long when it does not hold as when it does (T10).
+/// The equation is S B - k A - R = 0, without the cofactor. Where k is a fraction of two short numbers, it is
+/// multiplied by the denominator, which keeps every verdict and halves the doublings. A well-formed signature takes as
+/// long when it does not hold as when it does (T10).
 pub fn verify(key: &[u8], message: &[u8], signature: &[u8]) -> bool {
     let (Ok(key), Some((r, s))) = (key.try_into(), split(signature)) else {
         return false;
     };
-    let Some(point) = read_point(key) else {
+    let (Some(a), Some(r_point)) = (read_point(key), read_point(&r)) else {
         return false;
     };
     let challenge = challenge(&r, key, message);
-    let must_be = EdwardsPoint::vartime_double_scalar_mul_basepoint(&challenge, &-point, &s);
-    let is_r = must_be.compress().to_bytes() == r;
-    // This is computed even if the comparison failed: its half microsecond would reveal the result.
-    let is_small = std::hint::black_box(must_be.is_small_order());
-    is_r & !is_small
+    let difference = match Halves::of(&challenge) {
+        Some(halves) => EdwardsPoint::vartime_triple_scalar_mul_basepoint(
+            &halves.numerator.into(),
+            &if halves.is_negative { a } else { -a },
+            &halves.denominator.into(),
+            &-r_point,
+            &(Scalar::from(halves.denominator) * s),
+        ),
+        None => EdwardsPoint::vartime_double_scalar_mul_basepoint(&challenge, &-a, &s) - r_point,
+    };
+    difference.is_identity()
 }
 
 /// Splits a signature into R and S; `None` when S is not below the group order.
@@ -154,17 +180,46 @@ fn coefficient(seed: &[u8], at: u64) -> Scalar {
 }
 
 /// Reads a point that is encoded canonically and has no small order.
+///
+/// Its y must be below the prime (RFC 8032, section 5.1.3, step 1). The other non-canonical form, x = 0 with its sign
+/// set, only exists for points of small order.
 fn read_point(bytes: &[u8; 32]) -> Option<EdwardsPoint> {
-    let point = CompressedEdwardsY(*bytes)
-        .decompress()
-        .filter(|_| is_canonical_point(bytes))?;
-    (!point.is_small_order()).then_some(point)
+    let half = |half: Option<&[u8; 16]>| half.copied().map(u128::from_le_bytes);
+    let without_sign = half(bytes.last_chunk())? & u128::MAX >> 1;
+    let y = (without_sign, half(bytes.first_chunk())?);
+    if y >= PRIME || SMALL_ORDER.contains(&y) {
+        return None;
+    }
+    CompressedEdwardsY(*bytes).decompress()
 }
 
-/// Returns whether y is below 2^255 - 19 (RFC 8032, section 5.1.3, step 1).
-///
-/// The other non-canonical form, x = 0 with its sign set, only exists for points of small order.
-fn is_canonical_point(bytes: &[u8; 32]) -> bool {
-    let [low, middle @ .., high] = bytes;
-    !(*low >= 0xed && middle.iter().all(|byte| *byte == 0xff) && high & 0x7f == 0x7f)
+#[cfg(test)]
+mod tests {
+    use curve25519_dalek::constants::EIGHT_TORSION;
+
+    use super::*;
+
+    #[test]
+    fn no_point_of_small_order_is_read_with_either_sign() {
+        for point in EIGHT_TORSION {
+            let mut bytes = point.compress().to_bytes();
+            assert!(read_point(&bytes).is_none());
+            bytes[31] ^= 0x80;
+            assert!(read_point(&bytes).is_none());
+        }
+    }
+
+    #[test]
+    fn points_near_zero_and_near_the_prime_are_read_only_in_their_one_encoding() {
+        for (middle, high) in [(0, 0), (0, 0x80), (0xff, 0x7f), (0xff, 0xff)] {
+            for low in 0..=255 {
+                let mut bytes = [middle; 32];
+                (bytes[0], bytes[31]) = (low, high);
+                let sound = CompressedEdwardsY(bytes)
+                    .decompress()
+                    .filter(|point| point.compress().0 == bytes && !point.is_small_order());
+                assert_eq!(read_point(&bytes), sound, "{bytes:?}");
+            }
+        }
+    }
 }

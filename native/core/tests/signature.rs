@@ -9,8 +9,11 @@
 
 mod common;
 
+use curve25519_dalek::constants::EIGHT_TORSION;
+use curve25519_dalek::{EdwardsPoint, Scalar};
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use proptest::prelude::*;
+use sha2::{Digest, Sha512};
 use swarmlet_core::signature::{verify, verify_batch, Signed};
 
 #[test]
@@ -73,6 +76,37 @@ fn t2_the_librarys_strict_verification_agrees() {
     }
 }
 
+/// Signs as the owner of a key can: with components of small order on top of the key and of R.
+fn twisted(number: u32, on_key: EdwardsPoint, on_r: EdwardsPoint) -> ([u8; 32], Vec<u8>) {
+    let hash =
+        |parts: &[&[u8]]| Scalar::from_bytes_mod_order_wide(&Sha512::digest(parts.concat()).into());
+    let number = number.to_be_bytes();
+    let (secret, nonce) = (hash(&[b"key", &number]), hash(&[b"nonce", &number]));
+    let key = (EdwardsPoint::mul_base(&secret) + on_key).compress().0;
+    let r = (EdwardsPoint::mul_base(&nonce) + on_r).compress().0;
+    let s = nonce + hash(&[&r, &key, b"message"]) * secret;
+    (key, [r, s.to_bytes()].concat())
+}
+
+#[test]
+fn t2_components_of_small_order_get_the_verdict_of_the_plain_equation() {
+    let mut taken = 0;
+    for number in 0..64 * 64 {
+        let small = |at: u32| EIGHT_TORSION[at as usize % 8];
+        let (key, signature) = twisted(number, small(number), small(number / 8));
+        let item = Signed {
+            key: &key,
+            message: b"message",
+            signature: &signature,
+        };
+        let holds = verify(item.key, item.message, item.signature);
+        assert_eq!(holds, library_takes(&item), "signature {number}");
+        taken += u32::from(holds);
+    }
+    // The components cancel each other in one of eight signatures.
+    assert!((400..620).contains(&taken), "{taken}");
+}
+
 fn part<'a>(vectors: &'a std::collections::BTreeMap<String, Vec<u8>>, name: &str) -> Signed<'a> {
     Signed {
         key: &vectors[&format!("{name}.key")],
@@ -87,7 +121,7 @@ fn signed(count: usize, signers: u8) -> Vec<(Vec<u8>, Vec<u8>, Vec<u8>)> {
         .map(|number| {
             let key = SigningKey::from_bytes(&[number as u8 % signers; 32]);
             let message = format!("statement {number}").into_bytes();
-            let signature = key.sign(&message).to_vec();
+            let signature = key.sign(&message).to_bytes().to_vec();
             (key.verifying_key().to_bytes().to_vec(), message, signature)
         })
         .collect()
