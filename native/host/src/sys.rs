@@ -6,6 +6,7 @@
 #![allow(unsafe_code)]
 
 mod capabilities;
+mod datagrams;
 mod files;
 
 use std::ffi::CString;
@@ -16,6 +17,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 pub(crate) use capabilities::drop_capabilities;
+pub use datagrams::{receive_datagrams, send_datagrams, Datagram, BATCH};
 pub(crate) use files::{give, has_attribute, is_in_memory, lock, unlock};
 
 /// Numbers of a child's own descriptors start here, so that none is in the way of 0, 1 and 2.

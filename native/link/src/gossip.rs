@@ -1,6 +1,6 @@
 //! Connects the mesh of `swarmlet_core::mesh` to a UDP socket, and turns its reports into events.
 //!
-//! The rules of the mesh stand in `swarmlet_core::mesh`. A turn reads a bounded number of datagrams, so that a flood of
+//! The rules of the mesh stand in `swarmlet_core::mesh`. A turn reads one batch of datagrams, so that a flood of
 //! junk costs the link nothing but the time to drop it.
 
 mod call;
@@ -10,19 +10,18 @@ use std::io;
 use std::net::SocketAddr;
 
 use mio::net::UdpSocket;
-use swarmlet_core::mesh::packet::{MeshSecret, Packets, PeerKeys, MAX_PACKET};
+use swarmlet_core::mesh::packet::{MeshSecret, Packets, MAX_PACKET};
 use swarmlet_core::mesh::{
     Config, Grant, Keyring, Me, Membership, Now, Peer, Reach, View, Word, World, NO_UDP, VERDICT,
 };
 use swarmlet_core::Uid;
+use swarmlet_host::sys::{receive_datagrams, send_datagrams, Datagram, BATCH};
 
 use self::call::{state_word, why_word, Call, Outside};
 use crate::clock::boot_us;
 use crate::event::{Event, EventQueue};
 use crate::stats::Stats;
 
-/// Datagrams read in one turn.
-const TURN: usize = 16;
 /// Events that may wait for room in the event queue; more are dropped, and a `missed` event reports the loss.
 const MOST_LATE: usize = 4096;
 
@@ -85,8 +84,9 @@ pub(crate) struct Gossip {
     reach: Reach,
     late: VecDeque<Event>,
     lost: bool,
-    datagram: Box<[u8; MAX_PACKET + 1]>,
-    packet: Box<[u8; MAX_PACKET]>,
+    /// One byte longer than a packet, so that a longer datagram is not taken for one.
+    received: Box<[Datagram<{ MAX_PACKET + 1 }>]>,
+    sealed: Box<[Datagram<MAX_PACKET>]>,
 }
 
 impl Gossip {
@@ -149,8 +149,8 @@ impl Gossip {
             reach,
             late: VecDeque::new(),
             lost: false,
-            datagram: Box::new([0; MAX_PACKET + 1]),
-            packet: Box::new([0; MAX_PACKET]),
+            received: Datagram::batch(),
+            sealed: Datagram::batch(),
         };
         if !hub {
             made.call(|membership, now, call| membership.join(&[], now, call));
@@ -194,34 +194,37 @@ impl Gossip {
     }
 
     fn read(&mut self, stats: &Stats) {
-        for _ in 0..TURN {
-            let Some(socket) = &self.socket else {
-                self.readable = false;
-                return;
-            };
-            match socket.recv_from(&mut self.datagram[..]) {
-                Ok((length, from)) => self.take(length, from, stats),
-                Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => {
-                    self.readable = false;
-                    return;
-                }
-                // The socket reports errors of earlier sends here, such as an unreachable host; the next read has the
-                // next datagram.
-                Err(_) => stats.gossip_dropped.up(),
+        let Some(socket) = &self.socket else {
+            self.readable = false;
+            return;
+        };
+        match receive_datagrams(socket, &mut self.received) {
+            Ok(count) => {
+                // A short batch emptied the socket, and the poll reports the next datagram.
+                self.readable = count == BATCH;
+                (0..count).for_each(|place| self.take(place, stats));
             }
-            self.flush(stats);
+            Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => self.readable = false,
+            // The socket reports errors of earlier sends here, such as an unreachable host; the next read has the next
+            // datagram.
+            Err(_) => stats.gossip_dropped.up(),
         }
     }
 
-    fn take(&mut self, length: usize, from: SocketAddr, stats: &Stats) {
+    fn take(&mut self, place: usize, stats: &Stats) {
         let now = at(self.base, boot_us());
         let membership = &mut self.membership;
-        let Some(datagram) = self.datagram.get_mut(..length) else {
+        let Some(received) = self.received.get_mut(place) else {
             return;
         };
+        let from = received.peer;
+        let datagram = received
+            .bytes
+            .get_mut(..received.length)
+            .unwrap_or_default();
         let opened = self
             .packets
-            .open(datagram, now.cluster_ms, |uid| keys_of(membership, uid));
+            .open(datagram, now.cluster_ms, |uid| membership.keys_of(uid));
         let Ok((uid, payload)) = opened else {
             stats.gossip_dropped.up();
             return;
@@ -357,28 +360,30 @@ impl Gossip {
         self.due = act(&mut self.membership, now, &mut call);
     }
 
-    /// Encrypts and sends the queued payloads. A packet that the socket refuses is lost, as any packet on the way may
-    /// be.
+    /// Encrypts the queued payloads, and sends them in batches.
     fn flush(&mut self, stats: &Stats) {
-        let now = at(self.base, boot_us());
-        for (to, start, end) in self.outside.sends.drain(..) {
-            let keys = keys_of(&self.membership, &to.uid);
-            let Some(((keys, payload), socket)) = keys
-                .zip(self.outside.bytes.get(start..end))
-                .zip(self.socket.as_ref())
-            else {
-                continue;
-            };
-            let sealed =
-                self.packets
-                    .seal(&to.uid, &keys, now.cluster_ms, payload, &mut self.packet);
-            let packet = sealed.ok().and_then(|length| self.packet.get(..length));
-            let sent = packet.and_then(|packet| socket.send_to(packet, to.addr).ok());
-            if let Some(length) = sent {
-                stats.gossip_out.up();
-                stats.gossip_bytes_out.add(length as u64);
+        for sends in self.outside.sends.chunks(BATCH) {
+            let now_ms = at(self.base, boot_us()).cluster_ms;
+            let mut count = 0;
+            for (to, start, end) in sends {
+                let (Some(keys), Some(payload), Some(packet)) = (
+                    self.membership.keys_of(&to.uid),
+                    self.outside.bytes.get(*start..*end),
+                    self.sealed.get_mut(count),
+                ) else {
+                    continue;
+                };
+                let out = &mut packet.bytes;
+                if let Ok(length) = self.packets.seal(&to.uid, &keys, now_ms, payload, out) {
+                    (packet.length, packet.peer) = (length, to.addr);
+                    count += 1;
+                }
+            }
+            if let Some((socket, packets)) = self.socket.as_ref().zip(self.sealed.get(..count)) {
+                send(socket, packets, stats);
             }
         }
+        self.outside.sends.clear();
         self.outside.bytes.clear();
         self.outside.bytes.shrink_to(64 * 1024);
     }
@@ -412,12 +417,15 @@ impl Gossip {
     }
 }
 
-/// Returns the keys that encrypt packets to and from a member.
-fn keys_of(membership: &Membership, uid: &Uid) -> Option<PeerKeys> {
-    membership.member(uid).map(|member| PeerKeys {
-        exchange: member.exchange,
-        boot: member.boot,
-    })
+/// Sends packets. A packet that the socket refuses is lost, as any packet on the way may be; the others still go.
+fn send(socket: &UdpSocket, mut packets: &[Datagram<MAX_PACKET>], stats: &Stats) {
+    while !packets.is_empty() {
+        let count = send_datagrams(socket, packets).unwrap_or(0);
+        let bytes = packets.iter().take(count).map(|sent| sent.length as u64);
+        stats.gossip_out.add(count as u64);
+        stats.gossip_bytes_out.add(bytes.sum());
+        packets = packets.get(count.max(1)..).unwrap_or_default();
+    }
 }
 
 fn at(base: (u64, u64), mono_us: u64) -> Now {

@@ -16,11 +16,11 @@ use crate::peer::{make, Events, Id, Node};
 use crate::sealing::Sealing;
 
 /// Packets measured at a time, and statements in each.
-const PACKETS: usize = 20_000;
-const STATEMENTS: usize = 4;
+pub const PACKETS: usize = 20_000;
+pub const STATEMENTS: usize = 4;
 
 /// Returns the nanoseconds for which this thread has run.
-fn cpu_ns() -> u64 {
+pub fn cpu_ns() -> u64 {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
 }
@@ -30,6 +30,14 @@ fn thousands(mut work: impl FnMut() -> u64) -> f64 {
     let mut all: Vec<u64> = (0..5).map(|_| work()).collect();
     all.sort_unstable();
     PACKETS as f64 * 1e6 / all[2] as f64
+}
+
+/// Measures both in turn, so that a busy machine slows both; returns the pair whose ratio is the median.
+pub fn in_turn(mut ours: impl FnMut() -> u64, mut theirs: impl FnMut() -> u64) -> (f64, f64) {
+    let rate = |ns: u64| PACKETS as f64 * 1e6 / ns as f64;
+    let mut pairs: Vec<_> = (0..9).map(|_| (rate(ours()), rate(theirs()))).collect();
+    pairs.sort_by(|a, b| (a.0 / a.1).total_cmp(&(b.0 / b.1)));
+    pairs[4]
 }
 
 /// Drops what is sent.
@@ -157,7 +165,7 @@ fn ours(members: usize, news: bool, ticking: bool) -> f64 {
 }
 
 /// Decrypts and handles packets, and encrypts the answers.
-fn sealed(members: usize) -> f64 {
+fn sealed(members: usize) -> impl FnMut() -> u64 {
     let (mut made, mut world) = crowd(members);
     let (mine, theirs) = ([8; 32], [9; 32]);
     let keys = |secret, boot| PeerKeys {
@@ -174,13 +182,12 @@ fn sealed(members: usize) -> f64 {
     let mut senders: Vec<_> = (1..100).map(|node| new(node, [2; 8], theirs)).collect();
     world.seal = Some((new(0, [1; 8], mine), keys(theirs, [2; 8])));
     let packets = packets(members, 0);
-    let (mut us, known) = (1, keys(theirs, [2; 8]));
-    thousands(|| {
+    let (mut us, known, to) = (1, keys(theirs, [2; 8]), keys(mine, [1; 8]));
+    move || {
         let mut datagrams: Vec<_> = (0..PACKETS)
             .map(|number| {
                 let mut out = [0; MAX_PACKET];
                 let sender = &mut senders[number % 99];
-                let to = keys(mine, [1; 8]);
                 let sealed = sender.seal(&uid_of(0), &to, EPOCH_MS, &packets[number], &mut out);
                 out[..sealed.unwrap()].to_vec()
             })
@@ -197,7 +204,7 @@ fn sealed(members: usize) -> f64 {
             made.receive(peer, messages, at(us), &mut world);
         }
         cpu_ns() - start
-    })
+    }
 }
 
 /// Drops what foca sends.
@@ -211,7 +218,7 @@ impl Runtime<Id> for &mut Nothing {
     fn submit_after(&mut self, _: Timer<Id>, _: std::time::Duration) {}
 }
 
-fn foca_crowd(members: usize) -> Node {
+pub fn foca_crowd(members: usize) -> Node {
     let mut node = make(0, members, 1, Events::default());
     let all = (1..members as u32).map(|node| Member::alive(Id { node, life: 0 }));
     node.apply_many(all, false, &mut Nothing).unwrap();
@@ -219,7 +226,7 @@ fn foca_crowd(members: usize) -> Node {
 }
 
 /// Makes a ping with as many statements; those that are news begin after incarnation `base`.
-fn foca_packets(members: usize, base: Option<usize>) -> Vec<Vec<u8>> {
+pub fn foca_packets(members: usize, base: Option<usize>) -> Vec<Vec<u8>> {
     let id = |node: usize| Id {
         node: node as u32,
         life: 0,
@@ -261,11 +268,11 @@ fn theirs(members: usize, news: bool) -> f64 {
 }
 
 /// Decrypts and handles packets, and encrypts the answers.
-fn theirs_sealed(members: usize) -> f64 {
+fn theirs_sealed(members: usize) -> impl FnMut() -> u64 {
     let mut node = foca_crowd(members);
     let mut cipher = Sealing::new();
     let packets = foca_packets(members, None);
-    thousands(|| {
+    move || {
         let seal = |packet: &Vec<u8>| {
             cipher.seal(packet);
             cipher.out().to_vec()
@@ -277,7 +284,39 @@ fn theirs_sealed(members: usize) -> f64 {
             node.handle_data(said, &mut cipher).unwrap();
         }
         cpu_ns() - start
-    })
+    }
+}
+
+/// Only decrypts our pings and encrypts answers of our length, with the peer's cipher: no node can be faster.
+fn cipher_alone() -> impl FnMut() -> u64 {
+    let (mut cipher, time) = (Sealing::new(), EPOCH_MS.to_be_bytes());
+    let ping = [&time, &packets(100, 0)[0][..]].concat();
+    let answer = [&time, &message(kind::ACK, &[&[7; 12]])[..]].concat();
+    move || {
+        cipher.seal(&ping);
+        let mut datagrams = vec![cipher.out().to_vec(); PACKETS];
+        let start = cpu_ns();
+        for datagram in &mut datagrams {
+            cipher.open(datagram);
+            cipher.seal(&answer);
+        }
+        cpu_ns() - start
+    }
+}
+
+/// Compares packets that are decrypted and handled, and whose answers are encrypted.
+pub fn run_sealed() {
+    println!("\nthousand sealed packets a CPU second: nothing new in them, and the answer sealed");
+    for members in [100, 1000, 10_000] {
+        let (mine, theirs) = in_turn(sealed(members), theirs_sealed(members));
+        println!("  {members} members: swarmlet {mine:.0}, foca {theirs:.0}");
+        let what = format!("sealed gossip packets a CPU second, {members} members");
+        figure(&what, "1/s", mine * 1e3, theirs * 1e3);
+    }
+    let (floor, theirs) = in_turn(cipher_alone(), theirs_sealed(100));
+    println!("  the cipher alone on our packets {floor:.0}, foca with 100 members {theirs:.0}");
+    let what = "the cipher alone: gossip packets a CPU second";
+    figure(what, "1/s", floor * 1e3, theirs * 1e3);
 }
 
 pub fn run() {
@@ -287,17 +326,14 @@ pub fn run() {
     for members in [100, 1000, 10_000] {
         let known = (ours(members, false, false), theirs(members, false));
         let news = (ours(members, true, false), theirs(members, true));
-        let closed = (sealed(members), theirs_sealed(members));
         println!(
             "  {members} members: nothing new: swarmlet {:.0}, foca {:.0}; all new: swarmlet {:.0}, with rounds of \
-             gossip {:.0}, foca {:.0}; opened, nothing new, answer sealed: swarmlet {:.0}, foca {:.0}",
+             gossip {:.0}, foca {:.0}",
             known.0,
             known.1,
             news.0,
             ours(members, true, true),
             news.1,
-            closed.0,
-            closed.1,
         );
         for (what, (mine, theirs)) in [
             (
@@ -305,7 +341,6 @@ pub fn run() {
                 known,
             ),
             ("gossip packets a CPU second, {} members, all new", news),
-            ("sealed gossip packets a CPU second, {} members", closed),
         ] {
             let what = what.replace("{}", &members.to_string());
             figure(&what, "1/s", mine * 1e3, theirs * 1e3);

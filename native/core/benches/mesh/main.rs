@@ -1,5 +1,5 @@
 //! Compares the mesh with foca 1.0 (SWIM) in the same simulated network, and measures the cost of a packet: `cargo
-//! bench -p swarmlet-core --bench mesh`. `SWARMLET_BENCH=memory,storm,events,pauses,crash,idle,cost` chooses; sizes are
+//! bench -p swarmlet-core --bench mesh`. `SWARMLET_BENCH=memory,storm,events,pauses,crash,idle,cost,sealed,sockets` chooses; sizes are
 //! arguments. With `SWARMLET_FIGURES` set, it also prints each result for programs, in lines that begin with `figure`
 //! and a tab.
 #![allow(
@@ -14,6 +14,7 @@ mod codec;
 mod cost;
 mod peer;
 mod sealing;
+mod sockets;
 
 #[path = "../../tests/mesh_support/mod.rs"]
 mod mesh_support;
@@ -273,7 +274,7 @@ fn main() {
     let chosen = std::env::var("SWARMLET_BENCH");
     let chosen = chosen
         .as_deref()
-        .unwrap_or("memory,storm,events,pauses,crash,idle,cost");
+        .unwrap_or("memory,storm,events,pauses,crash,idle,cost,sealed,sockets");
     let sizes: Vec<usize> = std::env::args()
         .filter_map(|text| text.parse().ok())
         .collect();
@@ -291,6 +292,8 @@ fn main() {
             "crash" => crash(first, &sizes[..sizes.len().min(2)]),
             "idle" => idle(first, &sizes),
             "cost" => cost::run(),
+            "sealed" => cost::run_sealed(),
+            "sockets" => sockets::run(),
             "memory" => cost::memory(),
             _ => panic!("there is no benchmark {name}"),
         }

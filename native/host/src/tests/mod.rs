@@ -8,6 +8,7 @@
 )]
 
 mod cgroup;
+mod datagrams;
 mod guard;
 mod keys;
 mod landlock;
