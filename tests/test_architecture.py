@@ -93,7 +93,7 @@ def test_each_outside_thing_has_one_owner(thing: str) -> None:
 
 
 def test_only_settings_and_front_ends_read_the_environment() -> None:
-    allowed = {"config/", "system/", "cli/", "client/", "dask/", "workloads/containers/engine.py"}
+    allowed = {"config/", "system/", "cli/", "client/", "dask/", "workloads/containers/docker_sdk.py"}
     offenders = [
         str(path.relative_to(PACKAGE))
         for path in PACKAGE.rglob("*.py")

@@ -12,6 +12,8 @@ from swarmlet.workloads.containers.engine_errors import meant
 from swarmlet.workloads.containers.pull_progress import words
 from swarmlet.workloads.containers.stream import EngineStreamError, open_stream
 
+#: Seconds for one control call; creating and starting can take long on an SD card.
+CALL_S = 60
 #: The status before an answer's message.
 _STATUS = re.compile(r"\A[0-9]{3} ?")
 
@@ -24,7 +26,7 @@ async def request_json(
     Args:
         path: The engine's socket.
         target: The target of the request, with the version of the API.
-        method: ``GET`` or ``POST``.
+        method: ``GET``, ``POST`` or ``DELETE``.
         body: The body of the request, sent as JSON.
         limit_s: Seconds that the answer may take.
 
@@ -40,6 +42,11 @@ async def request_json(
         if failure.status:
             raise meant(failure.status, words(_STATUS.sub("", str(failure)))) from failure
         raise error(Code.ENGINE_MISSING, detail=words(str(failure))) from failure
+    return decoded(text)
+
+
+def decoded(text: bytes) -> Any:
+    """Return the value of an answer's body, ``None`` when it is empty; raise ``SWL-507`` if it is no JSON."""
     try:
         return msgspec.json.decode(text) if text.strip() else None
     except (msgspec.DecodeError, UnicodeDecodeError) as failure:

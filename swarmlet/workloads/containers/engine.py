@@ -1,8 +1,8 @@
-"""Owns the engine's socket, and sends control calls with deadlines outside the event loop.
+"""Owns the engine's socket, and sends control calls with deadlines.
 
-The ``docker`` package (``docker_sdk.py``) blocks, so its calls run on a few separate threads; starts of
-containers do not use it (``async_calls.py``). Every failure becomes an error of the catalogue. ``request.py``
-builds the requests for containers; ``driver_protocol.py`` decides when to send them.
+Most are sent on the event loop (``async_calls.py``). Those of ``blocking_calls.py`` and of the ``docker``
+package (``docker_sdk.py``) run on a few separate threads. Every failure becomes an error of the catalogue.
+``request.py`` builds the requests for containers; ``driver_protocol.py`` decides when to send them.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager
 from functools import partial
@@ -24,8 +24,9 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.engines import usual_sockets
 from swarmlet.model.oci import untagged
 from swarmlet.model.workload import Resources
-from swarmlet.workloads.containers.async_calls import request_json
-from swarmlet.workloads.containers.docker_sdk import CALL_S, fetch, mapped, open_client, pull_request
+from swarmlet.workloads.containers.async_calls import CALL_S, request_json
+from swarmlet.workloads.containers.blocking_calls import Calls, handshake
+from swarmlet.workloads.containers.docker_sdk import has_logins, login_for, mapped, open_client
 from swarmlet.workloads.containers.engine_errors import GoneError, UnderWayError, answered
 from swarmlet.workloads.containers.features import EngineFeatures
 from swarmlet.workloads.containers.identity import LABEL_ASSIGNMENT, LABEL_NODE, Found, read_found
@@ -74,6 +75,7 @@ class Engine:
         """Use the socket at ``where``; ``auto`` uses the first usual socket, ``off`` none at all."""
         self._where = where
         self._node = node
+        self._is_open = False
         self._client: _Client | None = None
         self._facts: EngineFeatures | None = None
         self._path = ""
@@ -104,13 +106,13 @@ class Engine:
         return self._path
 
     async def connect(self) -> EngineFeatures:
-        """Return the engine's capabilities; the first call imports the package and opens the connection.
+        """Return the engine's capabilities; the first call finds the engine and greets it.
 
         Raises:
             SwarmletError: ``SWL-503``: there is no engine, this user may not use it, or it is too old.
         """
         async with self._connecting:
-            if self._client is None or self._facts is None:
+            if not self._is_open or self._facts is None:
                 return await self._open()
             return self._facts
 
@@ -147,9 +149,7 @@ class Engine:
             if key not in self._places:
                 labels = {LABEL_NODE: self._node.node_uid}
                 try:
-                    found_places = await self.reach(
-                        lambda client: look_into(client, partial(fetch, client), image, labels)
-                    )
+                    found_places = await self._blocking(lambda calls: look_into(calls, image, labels))
                 except (SwarmletError, GoneError) as failure:
                     if isinstance(failure, SwarmletError) and failure.code == Code.ENGINE_MISSING:
                         raise
@@ -184,8 +184,11 @@ class Engine:
                     await asyncio.shield(self.tag(before.identity, name))
 
     async def _pull(self, name: str, login: str | None) -> Image:
-        target, headers = await self.reach(lambda client: pull_request(client, name))
-        headers |= {} if login is None else {"X-Registry-Auth": login}
+        await self.connect()
+        if login is None and has_logins():
+            login = await self._with_sdk(lambda client: login_for(client, name))
+        headers = {} if login is None else {"X-Registry-Auth": login}
+        target = f"/images/create?{urlencode(_pull_query(name))}"
         await watch_pull(partial(self.stream, target, "POST", headers=headers), name, self.progress)
         image = await self.image(name)
         if image is None:
@@ -227,7 +230,7 @@ class Engine:
 
     async def state(self, container_id: str) -> dict[str, Any] | None:
         """Return ``State`` of a container's inspection, or ``None`` when it is gone."""
-        inspected = await self._maybe(lambda client: client.inspect_container(container_id))
+        inspected = await self._ask_if_there(f"/containers/{container_id}/json")
         return None if inspected is None else dict(inspected["State"])
 
     async def address(self, container_id: str, port: int, *, udp: bool) -> tuple[str, int] | None:
@@ -237,7 +240,7 @@ class Engine:
             SwarmletError: ``SWL-507``: a rootless engine does not forward that port.
         """
         facts = await self.connect()
-        inspected = await self._maybe(lambda client: client.inspect_container(container_id))
+        inspected = await self._ask_if_there(f"/containers/{container_id}/json")
         if inspected is None:
             return None
         host = read_address(inspected)
@@ -271,10 +274,10 @@ class Engine:
 
     async def program(self, container_id: str) -> tuple[str, bytes]:
         """Return the path of a container's program, and its first bytes; both empty when it is missing."""
-        return await self._maybe(lambda client: program_of(client, partial(fetch, client), container_id)) or (
-            "",
-            b"",
-        )
+        try:
+            return await self._blocking(lambda calls: program_of(calls, container_id))
+        except GoneError:
+            return "", b""
 
     async def memory_used(self, container_id: str) -> float:
         """Return the megabytes that a container uses, 0 when it is gone."""
@@ -282,11 +285,7 @@ class Engine:
 
     async def stats(self, container_id: str) -> dict[str, Any]:
         """Return the engine's statistics of a container; empty when it is gone."""
-        target = f"/containers/{container_id}/stats?stream=false&one-shot=true"
-        stats = await self._maybe(
-            lambda client: answered(client.get(self._url(client, target), timeout=CALL_S))
-        )
-        return stats or {}
+        return await self._ask_if_there(f"/containers/{container_id}/stats?stream=false&one-shot=true") or {}
 
     async def bound(self, container_id: str, bounds: Resources) -> None:
         """Change the limits of a running container.
@@ -310,7 +309,7 @@ class Engine:
 
     async def kill(self, container_id: str, signal: str) -> None:
         """Send a signal to a container if it runs."""
-        await self._maybe(lambda client: client.kill(container_id, signal))
+        await self._ask_if_there(f"/containers/{container_id}/kill?signal={quote(signal)}", "POST")
 
     async def remove(self, container_id: str) -> None:
         """Kill and remove a container and its anonymous volumes; return once it is gone.
@@ -319,7 +318,7 @@ class Engine:
             SwarmletError: ``SWL-507``: the engine cannot remove it, or needs minutes for it.
         """
         try:
-            await self.reach(lambda client: client.remove_container(container_id, force=True, v=True))
+            await self.ask(f"/containers/{container_id}?force=1&v=1", "DELETE")
         except UnderWayError as failure:
             for _ in range(REMOVAL_LOOKS):
                 if await self.state(container_id) is None:
@@ -343,7 +342,7 @@ class Engine:
 
     def lost(self) -> None:
         """Drop the connection to an engine that went away; the next call connects again."""
-        client, self._client = self._client, None
+        client, self._client, self._is_open = self._client, None, False
         if client is not None and self._threads is not None:
             self._threads.submit(client.close)
 
@@ -354,6 +353,7 @@ class Engine:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(CLOSE_S):
                     await asyncio.to_thread(self._threads.shutdown, wait=True)
+        self._is_open = False
         if self._client is not None:
             self._client.close()
             self._client = None
@@ -379,46 +379,58 @@ class Engine:
             except PermissionError:
                 why = f"this user may not use {path}"
                 continue
-            opened = await self._in_thread(partial(open_client, path))
-            self._path = path
-            self._client, self._version, self._facts = opened
+            self._version, self._facts = await self._in_thread(partial(handshake, path))
+            self._path, self._is_open = path, True
             return self._facts
         raise error(Code.ENGINE_MISSING, detail=why)
 
     async def ask(
         self, target: str, method: str = "GET", body: object = None, limit_s: float = CALL_S
     ) -> Any:
-        """Return the answer to a request without the package; see :func:`ask`."""
+        """Return the answer to a request; it fails as :func:`request_json` does."""
         await self.connect()
         path, target = self.place(target)
-        try:
+        with self._noting_loss():
             return await request_json(path, target, method, body=body, limit_s=limit_s)
-        except SwarmletError as failure:
-            if failure.code == Code.ENGINE_MISSING:
-                self.lost()
-            raise
+
+    async def _ask_if_there(self, target: str, method: str = "GET") -> Any:
+        """Return the answer to a request, or ``None`` when its object does not exist or has ended."""
+        try:
+            return await self.ask(target, method)
+        except GoneError:
+            return None
 
     async def _call(self, work: _Work[_T]) -> _T:
         try:
-            return await self.reach(work)
+            return await self._with_sdk(work)
         except GoneError as failure:
             raise error(Code.ENGINE_REFUSED, detail=str(failure)) from failure
 
     async def _maybe(self, work: _Work[_T]) -> _T | None:
         """Return the result of ``work``, or ``None`` when the object does not exist or has ended."""
         try:
-            return await self.reach(work)
+            return await self._with_sdk(work)
         except GoneError:
             return None
 
-    async def reach(self, work: _Work[_T]) -> _T:
-        """Call ``work`` with the engine's client; raise ``GoneError`` when the object does not exist."""
+    async def _with_sdk(self, work: _Work[_T]) -> _T:
+        """Call ``work`` with the package's client; raise ``GoneError`` when the object does not exist."""
+
+        def call(_: Calls) -> _T:
+            client = self._client = self._client or open_client(self._path, self._version)
+            return mapped(work, client)
+
+        return await self._blocking(call)
+
+    async def _blocking(self, work: Callable[[Calls], _T]) -> _T:
         await self.connect()
-        client = self._client
-        if client is None:
-            raise error(Code.ENGINE_MISSING, detail="the connection to it was closed")
+        with self._noting_loss():
+            return await self._in_thread(partial(work, Calls(*self.place(""))))
+
+    @contextlib.contextmanager
+    def _noting_loss(self) -> Iterator[None]:
         try:
-            return await self._in_thread(lambda: mapped(work, client))
+            yield
         except SwarmletError as failure:
             if failure.code == Code.ENGINE_MISSING:
                 self.lost()
@@ -432,3 +444,10 @@ class Engine:
                 return await asyncio.get_running_loop().run_in_executor(self._threads, work)
         except TimeoutError as failure:
             raise error(Code.ENGINE_MISSING, detail=f"it did not answer within {CALL_S:.0f} s") from failure
+
+
+def _pull_query(name: str) -> dict[str, str]:
+    """Return an image's name as a pull takes it; without a tag the engine would pull all tags."""
+    tagged, _, digest = name.partition("@")
+    repository = tagged if digest else untagged(name)
+    return {"fromImage": repository, "tag": digest or name[len(repository) + 1 :] or "latest"}

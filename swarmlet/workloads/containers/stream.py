@@ -1,8 +1,7 @@
 """Reads long answers of the container engine (events, output) on the event loop, without threads.
 
-The control calls go through the ``docker`` package, which blocks; a thread for every running container would
-be too much for a small board. This module sends a request over the engine's unix socket, and hands on the
-plain bytes of the answer.
+A thread for every running container would be too much for a small board. This module sends a request over the
+engine's unix socket, and hands on the plain bytes of the answer.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ _UPGRADE = {"Connection": "Upgrade", "Upgrade": "tcp"}
 
 
 async def check_listening(path: str) -> None:
-    """Check that an engine listens, before the package is loaded for nothing.
+    """Check that something listens at a socket.
 
     Raises:
         FileNotFoundError: There is no such socket.
@@ -95,7 +94,7 @@ async def open_stream(  # noqa: PLR0913 - the parts of a request, by name
         raise EngineStreamError(str(failure)) from failure
     try:
         async with asyncio.timeout(max(head_s, HEAD_S)):
-            head = request_head(method, target, {**_body_headers(method, body, feed), **(headers or {})})
+            head = request_head(method, target, {**body_headers(method, body, feed), **(headers or {})})
             await _send(writer, head + body, feed)
             await _read_head(reader)
         yield reader
@@ -117,7 +116,7 @@ async def open_both_ways(
     try:
         async with asyncio.timeout(HEAD_S):
             reader, writer = await asyncio.open_unix_connection(path, limit=LIMIT)
-            head = request_head("POST", target, _UPGRADE | _body_headers("POST", body))
+            head = request_head("POST", target, _UPGRADE | body_headers("POST", body))
             await _send(writer, head + body)
             await _read_head(reader)
     except (OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, EngineStreamError) as failure:
@@ -129,7 +128,8 @@ async def open_both_ways(
     return reader, writer
 
 
-def _body_headers(method: str, body: bytes, feed: Feed | None = None) -> dict[str, str]:
+def body_headers(method: str, body: bytes, feed: Feed | None = None) -> dict[str, str]:
+    """Return the headers that describe the body of a request."""
     headers = {}
     if method in {"POST", "PUT"}:
         headers["Content-Length"] = str(feed.size if feed else len(body))

@@ -9,22 +9,20 @@ from __future__ import annotations
 import binascii
 import contextlib
 import posixpath
-import socket
 import tarfile
 from collections.abc import Iterable, Iterator, Mapping
-from http import HTTPStatus
 from typing import IO, Any, Final
-from urllib.parse import quote
 
 import msgspec
 
 from swarmlet import decoding
-from swarmlet.model.engine_http import message_of, request_head, status_of
+from swarmlet.errors import SwarmletError
 from swarmlet.model.outputs import place_of
 from swarmlet.model.paths import is_in
 from swarmlet.model.tar_limits import BoundedTar
+from swarmlet.workloads.containers.blocking_calls import Answer, Calls
 from swarmlet.workloads.containers.engine import Engine
-from swarmlet.workloads.containers.stream import LIMIT
+from swarmlet.workloads.containers.engine_errors import GoneError
 from swarmlet.workloads.results.tree import NEVER_WRITTEN, NO_FILE, NotKeptError, Tree
 
 #: Seconds that a busy engine may be silent.
@@ -44,7 +42,7 @@ class ContainerFiles:
 
     def __init__(self, engine: Engine, container_id: str, inspected: Mapping[str, Any]) -> None:
         """Read from a connected ``engine``; ``inspected`` is its description of the container."""
-        self._engine = engine
+        self._calls = Calls(*engine.place(""), _SILENT_S)
         self._container_id = container_id
         self._directory = (inspected.get("Config") or {}).get("WorkingDir") or "/"
         self._in_memory = tuple((inspected.get("HostConfig") or {}).get("Tmpfs") or ())
@@ -102,28 +100,17 @@ class ContainerFiles:
                     tree.leave_out(place + below, NO_FILE)
 
     @contextlib.contextmanager
-    def _archive(self, method: str, path: str) -> Iterator[tuple[dict[bytes, bytes], IO[bytes]]]:
-        """Yield the headers and the body of the engine's answer about a path."""
-        address, target = self._engine.place(f"/containers/{self._container_id}/archive?path={quote(path)}")
-        with socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(_SILENT_S)
-            connection.connect(address)
-            connection.sendall(request_head(method, target, {}))
-            with connection.makefile("rb") as answer:
-                status, headers = status_of(answer.readline(LIMIT)), {}
-                while line := answer.readline(LIMIT).strip():
-                    name, _, value = line.partition(b":")
-                    headers[name.lower()] = value.strip()
-                if status == HTTPStatus.NOT_FOUND:
-                    in_memory = any(is_in(path, folder) for folder in self._in_memory)
-                    raise NotKeptError(
-                        "it lay in memory, and ended with the container" if in_memory else NEVER_WRITTEN
-                    )
-                if status != HTTPStatus.OK:
-                    raise NotKeptError(
-                        f"the container engine cannot read it: {message_of(answer.read(4096))}"
-                    )
-                yield headers, answer
+    def _archive(self, method: str, path: str) -> Iterator[Answer]:
+        """Yield the engine's answer about a path."""
+        try:
+            with self._calls.archive(self._container_id, path, method) as answer:
+                yield answer
+        except GoneError:
+            in_memory = any(is_in(path, folder) for folder in self._in_memory)
+            why = "it lay in memory, and ended with the container" if in_memory else NEVER_WRITTEN
+            raise NotKeptError(why) from None
+        except SwarmletError as failure:
+            raise NotKeptError(f"the container engine cannot read it: {failure.fields['detail']}") from None
 
 
 def _link_target(headers: Mapping[bytes, bytes]) -> str:

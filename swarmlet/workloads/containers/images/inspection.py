@@ -1,6 +1,6 @@
 """Reads an image's files to find out which user its containers need and which paths they may write.
 
-The engine sends the files as archives, part by part. The functions block: call them on the threads of
+The engine sends the files as archives. The functions block: call them on the threads of
 ``containers/engine.py``.
 """
 
@@ -15,6 +15,8 @@ from functools import partial
 from typing import Any
 
 from swarmlet.model.tar_limits import BoundedTar
+from swarmlet.workloads.containers.blocking_calls import Calls
+from swarmlet.workloads.containers.engine_errors import GoneError
 from swarmlet.workloads.containers.images.user_and_paths import LOOKED_AT, Image, ImageFile, Places, places
 
 #: Most bytes that are read of one directory; files behind them in a large image stay unknown.
@@ -25,6 +27,7 @@ _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _INITS = ("/run/podman-init", "/dev/init")
 #: Most links that are followed to a program, and bytes that are read of the program.
 _MOST_LINKS, _HEAD = 5, 256
+_PART = 64 * 1024
 
 
 class _Stream(io.RawIOBase):
@@ -53,30 +56,33 @@ class _Stream(io.RawIOBase):
 Fetch = Callable[[str], Generator[bytes] | None]
 
 
-def look_into(
-    client: Any, fetch: Callable[[str, str], Generator[bytes] | None], image: Image, labels: Mapping[str, str]
-) -> Places:
-    """Create a container of an image, read its places, and remove it.
-
-    Args:
-        client: The engine's client.
-        fetch: Returns the files of a container.
-        image: The image.
-        labels: The labels for the container.
-    """
-    body = {"Image": image.identity, "Entrypoint": ["-"], "Labels": labels}
-    container_id = client.create_container_from_config(body | {"HostConfig": {"NetworkMode": "none"}})["Id"]
+def look_into(calls: Calls, image: Image, labels: Mapping[str, str]) -> Places:
+    """Create a container of an image with these labels, read its places, and remove it."""
+    host = {"NetworkMode": "none"}
+    body = {"Image": image.identity, "Entrypoint": ["-"], "Labels": labels, "HostConfig": host}
+    container_id = calls.json("/containers/create", "POST", body)["Id"]
     try:
-        return read_places(partial(fetch, container_id), image.user, image.volumes, image.directory)
+        return read_places(partial(_fetch, calls, container_id), image.user, image.volumes, image.directory)
     finally:
-        client.remove_container(container_id, force=True, v=True)
+        calls.json(f"/containers/{container_id}?force=1&v=1", "DELETE")
 
 
-def program_of(
-    client: Any, fetch: Callable[[str, str], Generator[bytes] | None], container_id: str
-) -> tuple[str, bytes]:
-    """Return the path of a container's program, and its first bytes; arguments as above."""
-    inspected = client.inspect_container(container_id)
+def _fetch(calls: Calls, container_id: str, path: str) -> Generator[bytes] | None:
+    def parts() -> Generator[bytes]:
+        with calls.archive(container_id, path) as answer:
+            yield b""  # the engine has it
+            yield from iter(partial(answer.body.read, _PART), b"")
+
+    try:
+        next(opened := parts())
+    except GoneError:
+        return None
+    return opened
+
+
+def program_of(calls: Calls, container_id: str) -> tuple[str, bytes]:
+    """Return the path of a container's program, and its first bytes."""
+    inspected = calls.json(f"/containers/{container_id}/json")
     config = inspected.get("Config") or {}
     paths = [
         variable.removeprefix("PATH=") for variable in config.get("Env") or () if variable.startswith("PATH=")
@@ -85,7 +91,7 @@ def program_of(
     name, arguments = str(inspected.get("Path") or ""), list(inspected.get("Args") or ())
     if name in _INITS and len(arguments) > 1:
         name = str(arguments[1])  # after --
-    return program(partial(fetch, container_id), name, path, directory)
+    return program(partial(_fetch, calls, container_id), name, path, directory)
 
 
 def read_places(fetch: Fetch, user: str, volumes: Collection[str], directory: str = "") -> Places:

@@ -15,8 +15,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model.image_stores import content_of, registry_digests
 from swarmlet.model.oci import digests_of, short_name, untagged
 from swarmlet.model.pull_progress import Fetched
-from swarmlet.workloads.containers.async_calls import request_json
-from swarmlet.workloads.containers.docker_sdk import CALL_S
+from swarmlet.workloads.containers.async_calls import CALL_S, request_json
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.engine_errors import GoneError, UnderWayError
 from swarmlet.workloads.containers.images.user_and_paths import Image

@@ -1,0 +1,130 @@
+"""Sends requests to an engine from a thread: the first ones, and those whose archives ``tarfile`` reads."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import socket
+from collections.abc import Iterator
+from http import HTTPStatus
+from typing import IO, Any, Final, NamedTuple
+from urllib.parse import quote
+
+import msgspec
+
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.engine_http import message_of, request_head, status_of
+from swarmlet.model.engines import NEWEST_API, OLDEST_API, api_of, api_text
+from swarmlet.workloads.containers.async_calls import CALL_S, decoded
+from swarmlet.workloads.containers.engine_errors import GoneError, meant
+from swarmlet.workloads.containers.features import EngineFeatures, read_facts
+from swarmlet.workloads.containers.pull_progress import words
+from swarmlet.workloads.containers.stream import LIMIT, body_headers
+
+#: Seconds for the engine's first answer.
+_HELLO_S: Final = 10
+
+
+class Answer(NamedTuple):
+    """The headers of an answer, by their names in lower case, and its unread body."""
+
+    headers: dict[bytes, bytes]
+    body: IO[bytes]
+
+
+class Calls(NamedTuple):
+    """Requests to the engine at a socket. They fail as those of ``async_calls.py`` do.
+
+    Attributes:
+        path: The engine's socket.
+        prefix: The version of the API, as targets begin with it.
+        silence_s: Seconds for which the engine may be silent.
+    """
+
+    path: str
+    prefix: str = ""
+    silence_s: float = CALL_S
+
+    def json(self, target: str, method: str = "GET", body: object = None) -> Any:
+        """Return the decoded answer, ``None`` when it is empty."""
+        with self.open(target, method, b"" if body is None else msgspec.json.encode(body)) as answer:
+            return decoded(answer.body.read())
+
+    def archive(
+        self, container_id: str, path: str, method: str = "GET"
+    ) -> contextlib.AbstractContextManager[Answer]:
+        """Open the archive of a file or a folder of a container."""
+        return self.open(f"/containers/{container_id}/archive?path={quote(path)}", method)
+
+    @contextlib.contextmanager
+    def open(self, target: str, method: str = "GET", body: bytes = b"") -> Iterator[Answer]:
+        """Yield an answer that is no refusal."""
+        head = request_head(method, self.prefix + target, body_headers(method, body))
+        with socket.socket(socket.AF_UNIX) as connection, connection.makefile("rb") as stream:
+            connection.settimeout(self.silence_s)
+            with _as_missing_engine(OSError):
+                connection.connect(self.path)
+                connection.sendall(head + body)
+            with _as_missing_engine(ConnectionError, TimeoutError):  # other failures are the caller's own
+                yield _answer(stream)
+
+
+@contextlib.contextmanager
+def _as_missing_engine(*kinds: type[OSError]) -> Iterator[None]:
+    try:
+        yield
+    except kinds as failure:
+        raise error(Code.ENGINE_MISSING, detail=words(str(failure))) from failure
+
+
+def _answer(stream: IO[bytes]) -> Answer:
+    status, headers = status_of(stream.readline(LIMIT)), {}
+    if status is None:
+        raise error(Code.ENGINE_MISSING, detail="it does not speak as an engine does")
+    while line := stream.readline(LIMIT).strip():
+        name, _, value = line.partition(b":")
+        headers[name.lower()] = value.strip()
+    if status >= HTTPStatus.MULTIPLE_CHOICES:
+        raise meant(status, words(message_of(stream.read(4096))))
+    return Answer(headers, stream)
+
+
+def handshake(path: str) -> tuple[str, EngineFeatures]:
+    """Agree on a version of the API with the engine at a socket; return it, and the engine's capabilities.
+
+    Raises:
+        SwarmletError: ``SWL-503``: it is no engine, or too old.
+    """
+    try:
+        api, podman = _greeting(Calls(path, silence_s=_HELLO_S))
+        if api_of(api) >= OLDEST_API:
+            calls = Calls(path, f"/v{api}")
+            arch = "" if podman else str(_object(calls, "/version").get("Arch") or "")
+            return api, read_facts(
+                _object(calls, "/info"), podman=podman, arch=arch, machine=os.uname().machine
+            )
+    except (SwarmletError, GoneError) as failure:
+        detail = failure.fields["detail"] if isinstance(failure, SwarmletError) else str(failure)
+        raise error(Code.ENGINE_MISSING, detail=f"what listens on {path} is no engine: {detail}") from failure
+    raise error(Code.ENGINE_MISSING, detail=f"its API {api} is older than {api_text(OLDEST_API)}")
+
+
+def _greeting(calls: Calls) -> tuple[str, bool]:
+    """Return the newest tested API that an engine speaks, else its oldest; and whether it is Podman.
+
+    ``/version`` returns the same, but for it Podman looks up its packages, which takes long on a small board.
+    """
+    headers: dict[bytes, bytes] = {}
+    with contextlib.suppress(GoneError), calls.open("/_ping") as answer:
+        headers = answer.headers
+    named = headers.get(b"api-version", b"").decode("latin-1")
+    api = named or str(_object(calls, "/version").get("ApiVersion"))
+    if api_of(api) > NEWEST_API:
+        api = api_text(max(NEWEST_API, api_of(str(_object(calls, "/version").get("MinAPIVersion")))))
+    return api, b"libpod-api-version" in headers
+
+
+def _object(calls: Calls, target: str) -> dict[str, Any]:
+    if not isinstance(answer := calls.json(target), dict):
+        raise error(Code.ENGINE_REFUSED, detail=f"its answer to {target} cannot be read")
+    return answer
