@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import statistics
 from collections.abc import Iterator
 
-from tests.bench.measure import Figure, Plan, spread
+from tests.bench.measure import Figure, Plan, compared
 from tests.bench.swarm_cluster import measure_pair
 
 #: The title of each measurement, its peer, the most that it may take of the peer's time, and a note.
@@ -23,16 +22,5 @@ def figures(plan: Plan) -> Iterator[Figure]:
         return
     lines = measure_pair(plan, "map_pair.py")
     for name, (title, peer, bar, note) in _BARS.items():
-        ours, theirs = zip(*(line[1:] for line in lines if line[0] == name), strict=True)
-        ratio = statistics.median(one / other for one, other in zip(ours, theirs, strict=True))
-        yield Figure(
-            title,
-            statistics.median(ours),
-            "s",
-            peer=peer,
-            peer_value=statistics.median(theirs),
-            ratio=ratio,
-            bar=f"{bar:g}x" if bar else "",
-            met=bar and ratio <= bar,
-            note=f"{note}; ours: {spread(ours, 's')}; the peer: {spread(theirs, 's')}",
-        )
+        pairs = [(line[1], line[2]) for line in lines if line[0] == name]
+        yield compared(title, pairs, "s", peer, at_most=bar, note=note)

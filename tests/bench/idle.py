@@ -18,7 +18,7 @@ from tests.fakes.images import built_image
 from tests.integration.harness import Running, World, eventually
 from tests.integration.namespaces import Host, Network
 
-_MEMORY_BAR_MB = 50.0
+_IDLE_BAR_MB, _CONTAINER_BAR_MB = 20.0, 32.0
 _NETWORK_BAR_MB = 5.0
 _DAY_S = 86_400
 
@@ -47,9 +47,8 @@ def figures(plan: Plan) -> Iterator[Figure]:
         fresh = processes.resident(agent.process.pid) / MB
         settle_s = plan.pick(30, 5, 0)
         time.sleep(settle_s)
-        yield _memory(
-            f"memory of an idle joined agent, after {settle_s} s", agent, f"{fresh:.1f} MB when it joined"
-        )
+        note = f"after {settle_s} s; {fresh:.1f} MB when it joined"
+        yield _memory("memory of an idle joined agent", agent, _IDLE_BAR_MB, note)
         yield from _used(_use(world, agent, hosts, plan.pick(8, 2, 1)))
         if not plan.quick:
             yield from _container(plan, world, agent)
@@ -81,10 +80,9 @@ def _hosts(stack: contextlib.ExitStack) -> list[Host]:
     return [net.host("c"), net.host("n")]
 
 
-def _memory(what: str, agent: Running, note: str) -> Figure:
+def _memory(what: str, agent: Running, bar: float, note: str) -> Figure:
     used = processes.resident(agent.process.pid) / MB
-    note = f"{note}; CPython on this machine's C library"
-    return Figure(what, used, "MB RSS", bar=f"{_MEMORY_BAR_MB:g} MB", met=used <= _MEMORY_BAR_MB, note=note)
+    return Figure(what, used, "MB RSS", bar=f"{bar:g} MB", met=used <= bar, note=note)
 
 
 def _use(world: World, agent: Running, hosts: list[Host], heartbeats: int) -> _Use:
@@ -162,8 +160,8 @@ def _container(plan: Plan, world: World, agent: Running) -> Iterator[Figure]:
             world.stratoswarm_ok("run", "--name", "container", image)
             eventually(lambda: world.view("inspect", "container")["running"] == 1, "the container running")
             time.sleep(5)
-            yield _memory(what, agent, "5 s after the container ran")
+            yield _memory(what, agent, _CONTAINER_BAR_MB, "5 s after the container ran")
             world.stratoswarm_ok("stop", "container")
     except (docker.errors.DockerException, AssertionError) as why:
         note = f"not measured: no container could be run here ({str(why)[:200]})"
-        yield Figure(what, None, "MB RSS", bar=f"{_MEMORY_BAR_MB:g} MB", note=note)
+        yield Figure(what, None, "MB RSS", bar=f"{_CONTAINER_BAR_MB:g} MB", note=note)

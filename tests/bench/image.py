@@ -15,7 +15,7 @@ from tests.bench.processes import MB
 from tests.image import rootfs, tiny
 from tests.image.boxes import NATIVE, Fleet, absent
 
-_MEMORY_BAR_MB, _MEMORY_AIM_MB = 50.0, 20.0
+_MEMORY_BAR_MB = 20.0
 _DEADLINE_S = 60.0
 
 
@@ -147,13 +147,11 @@ def _memory(plan: Plan, fleet: Fleet) -> Figure:
     settle_s = plan.pick(30, 5, 0)
     time.sleep(settle_s)
     used = processes.resident(box.pid) / MB
-    aim = "reached" if used <= _MEMORY_AIM_MB else "not reached"
     return Figure(
         "memory of an idle joined agent in its container",
         used,
         "MB RSS",
         bar=f"{_MEMORY_BAR_MB:g} MB",
         met=used <= _MEMORY_BAR_MB,
-        note=f"{settle_s} s after it joined, {fresh:.1f} MB then; the image's own CPython on musl; the aim of"
-        f" {_MEMORY_AIM_MB:g} MB is {aim}",
+        note=f"{settle_s} s after it joined, {fresh:.1f} MB then",
     )

@@ -12,7 +12,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from tests.integration.harness import World
+from tests.integration.harness import TODAY, Programs, World
+
+#: A ratio stands when its median is known within this share.
+_SETTLED = 0.1
 
 
 class Figure(msgspec.Struct):
@@ -20,6 +23,8 @@ class Figure(msgspec.Struct):
 
     ``bar`` is what the design asks for and ``met`` whether it was reached; ``None`` where it names none.
     ``value`` is ``None`` for what could not be measured here; ``note`` says why, or how it was done.
+    ``ratio_range`` is the spread of a ratio that did not stand within a tenth, ``by_pip`` the value of an
+    installation by pip.
     """
 
     what: str
@@ -31,6 +36,8 @@ class Figure(msgspec.Struct):
     bar: str = ""
     met: bool | None = None
     note: str = ""
+    ratio_range: tuple[float, float] | None = None
+    by_pip: float | None = None
 
 
 class Plan(NamedTuple):
@@ -42,6 +49,7 @@ class Plan(NamedTuple):
     quick: bool
     directory: Path
     trial: bool = False
+    programs: Programs = TODAY
 
     def pick(self, full: int, quick: int, trial: int | None = None) -> int:
         """Return the number for this kind of run; a trial takes the quick one unless it has its own."""
@@ -56,6 +64,7 @@ class Plan(NamedTuple):
         world = World(directory)
         # Forked programs start faster than installed ones, and share memory: good enough for a trial only.
         world.forks = self.trial
+        world.of_cluster = world.of_devices = self.programs
         return world
 
 
@@ -104,6 +113,50 @@ def paired(plan: Plan, ours: Callable[[], int], peer: Callable[[], int]) -> tupl
         statistics.median(one for one, _ in pairs),
         statistics.median(other for _, other in pairs),
         statistics.median(one / other for one, other in pairs),
+    )
+
+
+def in_turn(plan: Plan, ours: Callable[[], float], peer: Callable[[], float]) -> list[tuple[float, float]]:
+    """Measure both in turn after one round to warm up, until their ratio stands or the rounds are used up."""
+    if not plan.trial:
+        ours(), peer()
+    pairs = [(ours(), peer()) for _ in range(plan.pick(9, 3, 1))]
+    while len(pairs) < plan.pick(41, 5, 1) and not is_settled([one / other for one, other in pairs]):
+        pairs.append((ours(), peer()))
+    return pairs
+
+
+def is_settled(values: Sequence[float]) -> bool:
+    """Return whether the 95 % confidence interval of the median lies within a tenth of it."""
+    ordered, middle = sorted(values), statistics.median(values)
+    outside = max(0, int(len(values) / 2 - 0.98 * len(values) ** 0.5))  # ranks, by the binomial distribution
+    return ordered[outside] >= middle * (1 - _SETTLED) and ordered[-1 - outside] <= middle * (1 + _SETTLED)
+
+
+def compared(
+    what: str,
+    pairs: Sequence[tuple[float, float]],
+    unit: str,
+    peer: str,
+    *,
+    at_most: float | None = None,
+    note: str,
+) -> Figure:
+    """Return the figure of pairs that were measured in turn; ``at_most`` is the bar for their ratio."""
+    ours, theirs = zip(*pairs, strict=True)
+    ratios = [one / other for one, other in pairs]
+    ratio = statistics.median(ratios)
+    return Figure(
+        what,
+        statistics.median(ours),
+        unit,
+        peer=peer,
+        peer_value=statistics.median(theirs),
+        ratio=ratio,
+        ratio_range=None if is_settled(ratios) else (min(ratios), max(ratios)),
+        bar="" if at_most is None else f"{at_most:g}x",
+        met=None if at_most is None else ratio <= at_most,
+        note=f"{note}; ours: {spread(ours, unit)}; the peer: {spread(theirs, unit)}",
     )
 
 

@@ -7,16 +7,30 @@ from pathlib import Path
 
 import msgspec
 
+from tests.bench import chart
 from tests.bench.machine import Machine
 from tests.bench.measure import Figure
 
 _HEAD = """# Benchmarks
 
-Written by `make bench`; do not edit. Every peer ran on the same machine in the same run. A bar is what the
-design asks for; a miss is written down as one. The load runs on the machine it measures, and others may use
-that machine too: figures are medians of repeated measurements, ratios (measured by peer) say more than bare
-numbers, and a busy moment can cost a factor of two.
+Written by `make bench`; do not edit. It measures the one-file programs and the image; *by pip* is the same
+version in an environment of the system's Python. Every peer ran on the same machine in the same run, and the
+load shares that machine. Figures are medians. A ratio is ours by the peer's; a range behind it says that
+it did not stand within a tenth. A bar is what the design asks for, and a miss is written down as one.
 """
+#: The beginnings of the figures that people ask for first.
+FIRST = (
+    "swarmlet join, process start",
+    "stratoswarm ps",
+    "submit to running",
+    "500 short tasks",
+    "Swarm.map, 1,000 short calls",
+    "a Python workload",
+    "leader killed until",
+    "a crash known to all of 50",
+    "memory of an idle joined agent",
+    "image for linux/amd64, files",
+)
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -31,10 +45,17 @@ class Report(msgspec.Struct, frozen=True):
 
 
 def write(report: Report, directory: Path) -> None:
-    """Write both files."""
+    """Write both files, and the chart."""
     encoded = msgspec.json.format(msgspec.json.encode(report), indent=2)
     (directory / "benchmarks.json").write_bytes(encoded + b"\n")
     (directory / "benchmarks.md").write_text(markdown(report))
+    (directory / "benchmarks.svg").write_text(chart.svg(_first(report)))
+
+
+def _first(report: Report) -> list[Figure]:
+    every = [figure for group in report.figures.values() for figure in group]
+    found = (next((one for one in every if one.what.startswith(start)), None) for start in FIRST)
+    return [figure for figure in found if figure is not None]
 
 
 def markdown(report: Report) -> str:
@@ -42,7 +63,8 @@ def markdown(report: Report) -> str:
     every = [figure for group in report.figures.values() for figure in group]
     judged = [figure for figure in every if figure.met is not None]
     missed = [figure for figure in judged if not figure.met]
-    lines = [_HEAD, *_machine(report), ""]
+    first = _first(report)
+    lines = [_HEAD, *_table(first), "", "![How many times as fast as each peer](benchmarks.svg)", ""]
     if report.machine.extension.get("profile") != "release":
         lines += [
             "**The extension that was measured is not a release build: these are no figures to quote.**",
@@ -51,8 +73,10 @@ def markdown(report: Report) -> str:
     lines.append(f"**{len(judged) - len(missed)} of {len(judged)} bars met.**")
     lines += [f"- missed: {one.what}: {number(one.value)} {one.unit} (bar {one.bar})" for one in missed]
     lines += [f"- broke: {name}: {why}" for name, why in report.failed.items()]
-    lines += ["", *_table(every), "", "## How each was measured", ""]
-    lines += [f"- **{figure.what}**: {figure.note}." for figure in every if figure.note]
+    lines += ["", "## All other figures", "", *_table([one for one in every if one not in first])]
+    lines += ["", "## How they were measured", "", *_machine(report)]
+    lines += [f"- **{figure.what}**: {figure.note}." for figure in first if figure.note]
+    lines.append("\n`docs/benchmarks.json` has the method and the spread of every figure.")
     return "\n".join(lines) + "\n"
 
 
@@ -68,21 +92,20 @@ def _machine(report: Report) -> list[str]:
         "swarmlet": f"{machine.swarmlet}; extension: {extension}",
         "load average before": ", ".join(f"{one:.1f}" for one in machine.load),
         "flood limits": report.limits,
-        "seconds of each measurement": ", ".join(
-            f"{name} {seconds:.0f}" for name, seconds in report.seconds.items()
-        ),
     }
     return [f"- {label}: {text}" for label, text in facts.items()]
 
 
 def _table(figures: Sequence[Figure]) -> list[str]:
-    lines = ["| What | Measured | Peer | Ratio | Bar | |", "|---|--:|--:|--:|--:|---|"]
+    lines = ["| What | Measured | By pip | Peer | Ratio | Bar | |", "|---|--:|--:|--:|--:|--:|---|"]
     for one in figures:
         peer = "" if one.peer_value is None else f"{number(one.peer_value)} {one.unit} ({one.peer})"
         ratio = "" if one.ratio is None else f"{one.ratio:.2f}x"
+        ratio += " ({:.2f} to {:.2f})".format(*one.ratio_range) if one.ratio_range else ""
+        by_pip = "" if one.by_pip is None else f"{number(one.by_pip)} {one.unit}"
         verdict = {None: "", True: "met", False: "**missed**"}[one.met]
         measured = "not measured" if one.value is None else f"{number(one.value)} {one.unit}"
-        lines.append(f"| {one.what} | {measured} | {peer} | {ratio} | {one.bar} | {verdict} |")
+        lines.append(f"| {one.what} | {measured} | {by_pip} | {peer} | {ratio} | {one.bar} | {verdict} |")
     return lines
 
 

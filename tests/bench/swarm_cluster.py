@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import json
 import os
-import statistics
 import subprocess
 import venv
 from collections.abc import Iterator
 from pathlib import Path
 
 from tests.bench import cluster
-from tests.bench.measure import Figure, Plan, spread
+from tests.bench.measure import Figure, Plan, compared
 from tests.integration.interpreters import use_open_python
 
 _AGENTS = 2
@@ -29,19 +28,9 @@ def figures(plan: Plan) -> Iterator[Figure]:
     lines = measure_pair(plan, "dask_pair.py")
     for name, (title, bar) in _BARS.items():
         tasks, ours, theirs = zip(*(line[1:] for line in lines if line[0] == name), strict=True)
-        ratio = statistics.median(one / other for one, other in zip(ours, theirs, strict=True))
-        yield Figure(
-            title.format(f"{tasks[0]:,}"),
-            statistics.median(ours),
-            "s",
-            peer=_PEER,
-            peer_value=statistics.median(theirs),
-            ratio=ratio,
-            bar=f"{bar:g}x",
-            met=ratio <= bar,
-            note=f"medians, measured in turn; ours: {spread(ours, 's')}; the peer: {spread(theirs, 's')}; "
-            f"{_AGENTS} warm workers of one thread each, no dashboard; all our bytes pass published ports",
-        )
+        note = f"{_AGENTS} warm workers of one thread each, no dashboard; all our bytes pass published ports"
+        pairs = list(zip(ours, theirs, strict=True))
+        yield compared(title.format(f"{tasks[0]:,}"), pairs, "s", _PEER, at_most=bar, note=note)
 
 
 def _install(directory: Path) -> Path:

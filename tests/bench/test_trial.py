@@ -11,7 +11,7 @@ import pytest
 
 from tests.bench import machine, report
 from tests.bench.__main__ import NAMES
-from tests.bench.measure import OverdueError, Plan, limited
+from tests.bench.measure import OverdueError, Plan, compared, limited
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -36,3 +36,9 @@ def test_a_measurement_works(name: str, tmp_path: Path) -> None:
 def test_a_measurement_that_takes_too_long_is_interrupted() -> None:
     with pytest.raises(OverdueError, match=r"not done after 0\.01 s"), limited(0.01):
         time.sleep(20)
+
+
+def test_a_ratio_that_does_not_stand_within_a_tenth_keeps_its_spread() -> None:
+    steady = [(1.0 + step / 100, 1.0) for step in range(20)]
+    assert compared("a", [*steady, (9.0, 1.0)], "s", "peer", note="").ratio_range is None
+    assert compared("a", [(1.0, 1.0), (1.5, 1.0), (2.0, 1.0)], "s", "peer", note="").ratio_range == (1.0, 2.0)

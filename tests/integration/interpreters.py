@@ -9,13 +9,17 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.harness import Programs, World
+from tests.integration.harness import TODAY, Programs, World
 
 
 def use_open_python(world: World) -> str:
     """Have agents run on an interpreter that workloads may run too, who are other users; return it."""
     own = Path(sys.executable).resolve()
-    if os.geteuid() or all(place.stat().st_mode & 0o001 for place in own.parents):
+    if (
+        world.of_devices != TODAY
+        or os.geteuid()
+        or all(place.stat().st_mode & 0o001 for place in own.parents)
+    ):
         return sys.executable
     usual = f"/usr/bin/python3.{sys.version_info.minor}"
     if not Path(usual).exists():
