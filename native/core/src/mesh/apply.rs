@@ -200,6 +200,9 @@ impl Membership {
             }
             (State::Alive, false) => (State::Alive, differs.then_some(Event::Updated(about.uid))),
         };
+        if matches!(event, Some(Event::Joined(_))) {
+            self.look_for_others();
+        }
         self.turn(slot, state, Why::Itself);
         if let Some(event) = event {
             world.event(event);

@@ -40,7 +40,12 @@ pub(super) struct Sync {
     pause: u64,
     /// Requests that were sent soon after joining, for facts about nodes that joined at the same time.
     settling: u32,
+    /// The running time until which this node counts as one of many that may be starting together.
+    young_until: u64,
 }
+
+/// Milliseconds after its start for which a node counts so.
+const YOUNG_MS: u64 = 20_000;
 
 /// The number of these requests; their pauses begin at half of that between attempts to join, and double.
 const SETTLE: u32 = 3;
@@ -54,6 +59,7 @@ impl Default for Sync {
             not_before: 0,
             pause: 0,
             settling: SETTLE,
+            young_until: 0,
         }
     }
 }
@@ -88,6 +94,7 @@ impl Membership {
         self.advance(now);
         self.take_all(seeds, world);
         self.sync.joining = Some(0);
+        self.sync.young_until = self.at.run + YOUNG_MS * MS;
         self.timers.join = self.at.run;
         self.tick(now, world)
     }
@@ -233,6 +240,15 @@ impl Membership {
             _ => return None,
         }
         Some(())
+    }
+
+    /// Compares views soon after a member joined, while this node is young itself: gossip misses about one pair in
+    /// 3,000, and fifty nodes that start together are 2,500 pairs.
+    pub(super) fn look_for_others(&mut self) {
+        if self.at.run < self.sync.young_until && self.sync.joining.is_none() && !self.config.hub {
+            let pause = self.rng.about(u64::from(self.config.join_retry_ms) * MS);
+            self.timers.sync = self.timers.sync.min(self.at.run + pause);
+        }
     }
 
     fn settle(&mut self) {
