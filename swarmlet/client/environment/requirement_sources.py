@@ -33,7 +33,7 @@ class Source(NamedTuple):
 def as_lines(requirements: AnyPath | Sequence[AnyPath] | None) -> tuple[str, ...] | None:
     """Return the argument ``requirements`` as texts."""
     listed = [requirements] if isinstance(requirements, str | os.PathLike) else requirements
-    return None if listed is None else tuple(map(os.fspath, listed))
+    return None if listed is None else tuple(os.fspath(line) for line in listed)
 
 
 def chosen(

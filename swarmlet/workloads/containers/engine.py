@@ -379,9 +379,9 @@ class Engine:
             except PermissionError:
                 why = f"this user may not use {path}"
                 continue
-            self._version, self._facts = await self._in_thread(partial(handshake, path))
-            self._path, self._is_open = path, True
-            return self._facts
+            self._version, facts = await self._in_thread(partial(handshake, path))
+            self._path, self._facts, self._is_open = path, facts, True
+            return facts
         raise error(Code.ENGINE_MISSING, detail=why)
 
     async def ask(
