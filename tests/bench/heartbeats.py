@@ -12,7 +12,7 @@ from tests.bench.measure import Figure, Plan, quantile
 from tests.bench.processes import Meter
 from tests.integration.harness import World
 
-_BAR = 20_000.0
+_BAR = 100_000.0
 _LEASE_MS = 15_000
 _RETURN_S = 60.0
 

@@ -339,8 +339,8 @@ def test_a_script_brings_its_installed_versions_and_its_own_modules_and_then_nee
     eventually(lambda: not swarm.workloads(), "the workers of ended programs to stop")
 
 
-PICKLING_PROGRAM = """
-import functools, multiprocessing
+DISPATCHING_PROGRAM = """
+import functools
 from swarmlet.client import Swarm
 
 @functools.singledispatch
@@ -349,21 +349,12 @@ def kind(value):
 
 kind.register(int, lambda value: "number")
 
-def inner(value):
-    return kind(value)
-
-def work(values):
-    with multiprocessing.get_context("fork").Pool(2) as pool:
-        return pool.map(inner, values)
-
-print(*Swarm().map(work, [[1, "a"]]))
+print(list(Swarm().map(lambda value: kind(value), [1, "a"])))
 """
 
 
-def test_functions_of_a_script_dispatch_and_can_be_pickled_again_on_the_node(
-    swarm: Swarm, tmp_path: Path
-) -> None:
-    done = run(tmp_path, PICKLING_PROGRAM)
+def test_a_generic_function_of_a_script_dispatches_on_the_node(swarm: Swarm, tmp_path: Path) -> None:
+    done = run(tmp_path, DISPATCHING_PROGRAM)
     assert done.stdout == "['number', 'other']\n", done.stderr
 
 

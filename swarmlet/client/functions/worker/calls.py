@@ -10,7 +10,6 @@ import sys
 import time
 import traceback
 from collections.abc import Callable
-from types import ModuleType
 from typing import Any, Final
 
 from . import wire
@@ -84,15 +83,6 @@ class _Caller:
             self._function, self._pickled = self._load(self._pickled), b""
         return self._function
 
-    def _namespace(self, attributes: dict[str, Any]) -> dict[str, Any]:
-        """Return a module's globals; the script's become ``__main__``, where ``pickle`` looks for them."""
-        name = attributes["__name__"]
-        if name == "__main__" and name not in self._namespaces:
-            script = sys.modules[name] = ModuleType(name)
-            vars(script).update(attributes)
-            attributes = vars(script)
-        return self._namespaces.setdefault(name, attributes)
-
     def _load(self, pickled: wire.Bytes) -> Any:
         """Unpickle; the initializer's globals and their classes stay, though code brings the client's."""
         kept = [
@@ -104,7 +94,9 @@ class _Caller:
         own = (one for _, _, one in kept if isinstance(one, type) and one.__module__ in self._namespaces)
         attributes = [(kind, name, value) for kind in own for name, value in vars(kind).items()]
         try:
-            return _Loader(pickled, self._namespace).load()
+            return _Loader(
+                pickled, lambda names: self._namespaces.setdefault(names["__name__"], names)
+            ).load()
         finally:
             for namespace, name, value in kept:
                 namespace[name] = value
