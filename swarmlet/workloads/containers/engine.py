@@ -318,7 +318,10 @@ class Engine:
             SwarmletError: ``SWL-507``: the engine cannot remove it, or needs minutes for it.
         """
         try:
-            await self.ask(f"/containers/{container_id}?force=1&v=1", "DELETE")
+            # On a thread, so that an agent that ends waits for it.
+            await self._blocking(
+                lambda calls: calls.json(f"/containers/{container_id}?force=1&v=1", "DELETE")
+            )
         except UnderWayError as failure:
             for _ in range(REMOVAL_LOOKS):
                 if await self.state(container_id) is None:
