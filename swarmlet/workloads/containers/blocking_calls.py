@@ -1,4 +1,4 @@
-"""Sends requests to an engine from a thread: the first ones, and those whose archives ``tarfile`` reads."""
+"""Sends requests to an engine from a thread: the first ones, removals, and those for archives."""
 
 from __future__ import annotations
 
@@ -49,6 +49,10 @@ class Calls(NamedTuple):
         """Return the decoded answer, ``None`` when it is empty."""
         with self.open(target, method, b"" if body is None else msgspec.json.encode(body)) as answer:
             return decoded(answer.body.read())
+
+    def remove(self, container_id: str) -> None:
+        """Kill and remove a container and its anonymous volumes."""
+        self.json(f"/containers/{container_id}?force=1&v=1", "DELETE")
 
     def archive(
         self, container_id: str, path: str, method: str = "GET"

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager
 from functools import partial
@@ -230,7 +230,7 @@ class Engine:
 
     async def state(self, container_id: str) -> dict[str, Any] | None:
         """Return ``State`` of a container's inspection, or ``None`` when it is gone."""
-        inspected = await self._ask_if_there(f"/containers/{container_id}/json")
+        inspected = await _unless_gone(self.ask(f"/containers/{container_id}/json"))
         return None if inspected is None else dict(inspected["State"])
 
     async def address(self, container_id: str, port: int, *, udp: bool) -> tuple[str, int] | None:
@@ -240,7 +240,7 @@ class Engine:
             SwarmletError: ``SWL-507``: a rootless engine does not forward that port.
         """
         facts = await self.connect()
-        inspected = await self._ask_if_there(f"/containers/{container_id}/json")
+        inspected = await _unless_gone(self.ask(f"/containers/{container_id}/json"))
         if inspected is None:
             return None
         host = read_address(inspected)
@@ -266,18 +266,17 @@ class Engine:
 
     async def command_state(self, command_id: str) -> dict[str, Any] | None:
         """Return the inspection of a command, ``None`` when its container is gone."""
-        return await self._maybe(lambda client: client.exec_inspect(command_id))
+        return await _unless_gone(self._with_sdk(lambda client: client.exec_inspect(command_id)))
 
     async def resize(self, command_id: str, rows: int, columns: int) -> None:
         """Change the size of a command's terminal."""
-        await self._maybe(lambda client: client.exec_resize(command_id, height=rows, width=columns))
+        await _unless_gone(
+            self._with_sdk(lambda client: client.exec_resize(command_id, height=rows, width=columns))
+        )
 
     async def program(self, container_id: str) -> tuple[str, bytes]:
         """Return the path of a container's program, and its first bytes; both empty when it is missing."""
-        try:
-            return await self._blocking(lambda calls: program_of(calls, container_id))
-        except GoneError:
-            return "", b""
+        return await _unless_gone(self._blocking(lambda calls: program_of(calls, container_id))) or ("", b"")
 
     async def memory_used(self, container_id: str) -> float:
         """Return the megabytes that a container uses, 0 when it is gone."""
@@ -285,7 +284,8 @@ class Engine:
 
     async def stats(self, container_id: str) -> dict[str, Any]:
         """Return the engine's statistics of a container; empty when it is gone."""
-        return await self._ask_if_there(f"/containers/{container_id}/stats?stream=false&one-shot=true") or {}
+        target = f"/containers/{container_id}/stats?stream=false&one-shot=true"
+        return await _unless_gone(self.ask(target)) or {}
 
     async def bound(self, container_id: str, bounds: Resources) -> None:
         """Change the limits of a running container.
@@ -299,8 +299,10 @@ class Engine:
         if self.podman:  # it has Docker's route only since 5.1
             target, body = f"/libpod{target}", as_oci(new)
         if new:
-            await self._maybe(
-                lambda client: answered(client.post(self._url(client, target), json=body, timeout=CALL_S))
+            await _unless_gone(
+                self._with_sdk(
+                    lambda client: answered(client.post(self._url(client, target), json=body, timeout=CALL_S))
+                )
             )
 
     def _url(self, client: _Client, target: str) -> str:
@@ -309,7 +311,7 @@ class Engine:
 
     async def kill(self, container_id: str, signal: str) -> None:
         """Send a signal to a container if it runs."""
-        await self._ask_if_there(f"/containers/{container_id}/kill?signal={quote(signal)}", "POST")
+        await _unless_gone(self.ask(f"/containers/{container_id}/kill?signal={quote(signal)}", "POST"))
 
     async def remove(self, container_id: str) -> None:
         """Kill and remove a container and its anonymous volumes; return once it is gone.
@@ -319,9 +321,7 @@ class Engine:
         """
         try:
             # On a thread, so that an agent that ends waits for it.
-            await self._blocking(
-                lambda calls: calls.json(f"/containers/{container_id}?force=1&v=1", "DELETE")
-            )
+            await self._blocking(lambda calls: calls.remove(container_id))
         except UnderWayError as failure:
             for _ in range(REMOVAL_LOOKS):
                 if await self.state(container_id) is None:
@@ -396,25 +396,11 @@ class Engine:
         with self._noting_loss():
             return await request_json(path, target, method, body=body, limit_s=limit_s)
 
-    async def _ask_if_there(self, target: str, method: str = "GET") -> Any:
-        """Return the answer to a request, or ``None`` when its object does not exist or has ended."""
-        try:
-            return await self.ask(target, method)
-        except GoneError:
-            return None
-
     async def _call(self, work: _Work[_T]) -> _T:
         try:
             return await self._with_sdk(work)
         except GoneError as failure:
             raise error(Code.ENGINE_REFUSED, detail=str(failure)) from failure
-
-    async def _maybe(self, work: _Work[_T]) -> _T | None:
-        """Return the result of ``work``, or ``None`` when the object does not exist or has ended."""
-        try:
-            return await self._with_sdk(work)
-        except GoneError:
-            return None
 
     async def _with_sdk(self, work: _Work[_T]) -> _T:
         """Call ``work`` with the package's client; raise ``GoneError`` when the object does not exist."""
@@ -447,6 +433,14 @@ class Engine:
                 return await asyncio.get_running_loop().run_in_executor(self._threads, work)
         except TimeoutError as failure:
             raise error(Code.ENGINE_MISSING, detail=f"it did not answer within {CALL_S:.0f} s") from failure
+
+
+async def _unless_gone(call: Awaitable[_T]) -> _T | None:
+    """Return the result of a call, or ``None`` when its object does not exist or has ended."""
+    try:
+        return await call
+    except GoneError:
+        return None
 
 
 def _pull_query(name: str) -> dict[str, str]:

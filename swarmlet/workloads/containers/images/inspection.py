@@ -64,7 +64,7 @@ def look_into(calls: Calls, image: Image, labels: Mapping[str, str]) -> Places:
     try:
         return read_places(partial(_fetch, calls, container_id), image.user, image.volumes, image.directory)
     finally:
-        calls.json(f"/containers/{container_id}?force=1&v=1", "DELETE")
+        calls.remove(container_id)
 
 
 def _fetch(calls: Calls, container_id: str, path: str) -> Generator[bytes] | None:
