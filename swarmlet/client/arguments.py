@@ -149,3 +149,9 @@ def checked(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, _Re
             return method(*bound.args, **bound.kwargs)
 
     return call
+
+
+def as_lines(requirements: AnyPath | Sequence[AnyPath] | None) -> tuple[str, ...] | None:
+    """Return the argument ``requirements`` as texts."""
+    listed = [requirements] if isinstance(requirements, str | os.PathLike) else requirements
+    return None if listed is None else tuple(os.fspath(line) for line in listed)

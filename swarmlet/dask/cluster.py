@@ -18,8 +18,7 @@ from distributed.objects import SchedulerInfo
 from msgspec.structs import replace
 
 from swarmlet.client.api import Api
-from swarmlet.client.arguments import AnyPath, checked
-from swarmlet.client.environment.requirement_sources import as_lines
+from swarmlet.client.arguments import AnyPath, as_lines, checked
 from swarmlet.client.log_reporter import LogReporter
 from swarmlet.client.swarm import Swarm
 from swarmlet.dask import node_program

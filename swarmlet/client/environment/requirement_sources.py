@@ -10,7 +10,6 @@ from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from swarmlet.client.arguments import AnyPath
 from swarmlet.errors import Code, error, usage_error
 from swarmlet.manifests.deploy_file.script_metadata import MOST_SCRIPT_BYTES, metadata
 
@@ -28,12 +27,6 @@ class Source(NamedTuple):
 
     requirements: tuple[str, ...]
     origin: str
-
-
-def as_lines(requirements: AnyPath | Sequence[AnyPath] | None) -> tuple[str, ...] | None:
-    """Return the argument ``requirements`` as texts."""
-    listed = [requirements] if isinstance(requirements, str | os.PathLike) else requirements
-    return None if listed is None else tuple(os.fspath(line) for line in listed)
 
 
 def chosen(

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from swarmlet.client.arguments import AnyPath
-from swarmlet.client.environment.requirement_sources import as_lines
+from swarmlet.client.arguments import AnyPath, as_lines
 from swarmlet.client.functions.pickling import Function, function_of
 from swarmlet.config.parse import near_miss
 from swarmlet.errors import usage_error
