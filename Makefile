@@ -37,8 +37,9 @@ docs: setup ## Write the generated documents (commands, settings, errors, the de
 site: setup ## Build the manual into build/site; a broken link fails it
 	$(VENV)/mkdocs build --strict
 
-bench: ## Measure, with peers in the same run; writes docs/benchmarks.md
+bench: ## Measure the programs and the image, with peers in the same run; writes docs/benchmarks.md
 	@SWARMLET_PROFILE=release scripts/setup.sh
+	@scripts/programs.sh here
 	$(VENV)/python -m tests.bench
 
 sim: setup ## Replay one simulation: make sim SEED=123
