@@ -95,6 +95,7 @@ class Workers:
             if piece.answer.done():  # the caller does not wait any more
                 continue
             self._done.append(_done(piece))
+            del piece  # its answer may hold descriptors, and this thread may wait for the next piece
             # The loop clears this before it reads the results, so a set flag means that it will read this
             # one.
             if not self._is_notified:

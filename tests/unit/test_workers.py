@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+import weakref
 
 import pytest
 
@@ -84,3 +85,13 @@ async def test_after_the_end_whoever_waits_is_cancelled_and_nobody_else_is_taken
         await second
     with pytest.raises(RuntimeError):
         await workers.do(abs, 1)
+
+
+async def test_a_thread_that_waits_for_work_holds_no_earlier_answer(monkeypatch) -> None:
+    monkeypatch.setattr("swarmlet.workers._LINGER_S", 600)
+    workers, freed = Workers(1, "crew"), threading.Event()
+    try:
+        weakref.finalize(await workers.do(threading.Event), freed.set)
+        assert await asyncio.to_thread(freed.wait, 20)
+    finally:
+        workers.close()
