@@ -41,6 +41,9 @@ class Parser(argparse.ArgumentParser):
     #: Commands or options of other tools, with their equivalents here (``foreign_commands.py``).
     equivalents: Mapping[str, str] = MappingProxyType({})
 
+    #: Says whether a word is only the first part of a secret, which a mail has broken into lines.
+    is_partial: Callable[[str], bool] | None = None
+
     #: Adds the options when they are needed.
     later: Callable[[], None] | None = None
 
@@ -115,11 +118,26 @@ def parse(parser: Parser, argv: Sequence[str]) -> tuple[argparse.Namespace, tupl
     active = commands[-1]
     if rest and not (isinstance(active, Parser) and active.takes_command):
         words, rest = [*words, "--", *rest], ()
+    if isinstance(active, Parser) and active.is_partial is not None:
+        words = _join_secret(words, active.is_partial, _options(commands))
     namespace, unknown = parser.parse_known_args(words)
     unknown = [word for word in unknown if word != "--"]
     if unknown:
         raise _unused(active, namespace, words, unknown, _options(commands))
     return namespace, rest
+
+
+def _join_secret(
+    words: Sequence[str], is_partial: Callable[[str], bool], options: Sequence[str]
+) -> list[str]:
+    """Join the lines of a secret to one word: a line may begin with a hyphen, and is no option then."""
+    joined: list[str] = []
+    for word in words:
+        if joined and word.partition("=")[0] not in options and is_partial(joined[-1]):
+            joined[-1] += f" {word}"
+        else:
+            joined.append(word)
+    return joined
 
 
 def _check_dashes(commands: Sequence[argparse.ArgumentParser], words: Sequence[str]) -> None:

@@ -95,6 +95,11 @@ def pasted_token(text: str) -> str | None:
     return next(filter(read_token, _as_typed(text, TOKEN)), None)
 
 
+def is_partial(text: str) -> bool:
+    """Return whether a text has the beginning of an invitation or a token, and not its end."""
+    return (INVITATION in text or TOKEN in text) and not (read_pasted_invitation(text) or pasted_token(text))
+
+
 def _as_typed(text: str, prefix: str) -> Iterator[str]:
     """Yield what a pasted secret with this prefix may have been; its checksum tells which is right.
 

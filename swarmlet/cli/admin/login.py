@@ -23,7 +23,14 @@ from swarmlet.model.names import is_node_name, to_node_name, with_number
 from swarmlet.model.people import Granted, LoginRequest
 from swarmlet.system import portable
 from swarmlet.system.private_files import save, sync
-from swarmlet.tokens.access import TOKEN, Invitation, digest_of, read_pasted_invitation, token_text
+from swarmlet.tokens.access import (
+    TOKEN,
+    Invitation,
+    digest_of,
+    is_partial,
+    read_pasted_invitation,
+    token_text,
+)
 
 
 def add_login(parser: Parser) -> None:
@@ -46,6 +53,7 @@ def add_login(parser: Parser) -> None:
     )
     parser.add_argument("--name", metavar="NAME", help="what the cluster is called here (its own name)")
     parser.set_defaults(run=login)
+    parser.is_partial = is_partial
 
 
 def login(args: argparse.Namespace, render: Renderer) -> Exit:

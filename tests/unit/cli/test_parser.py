@@ -7,6 +7,7 @@ import pytest
 from swarmlet.cli import cluster, node
 from swarmlet.cli.parser import Parser, add_common, add_output, parse
 from swarmlet.errors import Exit, SwarmletError
+from swarmlet.tokens.access import Invitation, invitation_text, token_text
 
 
 @pytest.fixture
@@ -49,6 +50,22 @@ def test_a_command_without_its_group_names_the_group(word: str, meant: str) -> N
     with pytest.raises(SwarmletError) as caught:
         parse(cluster.build(), [word, "x"])
     assert caught.value.next == f"did you mean  stratoswarm {meant} ?"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        invitation_text(Invitation(("a:1",), bytes(32), b"\xfb\xef\xbe" * 9)),
+        token_text(b"\xfb\xef\xbe\xfa" * 8),
+    ],
+)
+def test_a_line_of_a_broken_secret_may_begin_with_a_hyphen(text: str) -> None:
+    assert "--" in text
+    for cut in range(len("swarm_user_"), len(text) - 2):
+        args, _ = parse(cluster.build(), ["login", text[:cut], text[cut:], "--name", "home"])
+        assert ("".join(args.invitation).replace(" ", ""), args.name) == (text, "home")
+    with pytest.raises(SwarmletError, match="does not know the option --nmae"):
+        parse(cluster.build(), ["login", text, "--nmae", "home"])
 
 
 @pytest.mark.parametrize("words", [["join", "swarm_join_secret"], ["swarm_join_secret"]])
