@@ -86,7 +86,7 @@ def test_a_line_that_is_too_long_comes_in_parts() -> None:
 def test_followers_hear_of_replicas_that_start_later_and_end_with_the_last() -> None:
     async def follow() -> list[bytes]:
         changes = Changes()
-        buffers = {"0.1": LogBuffer(all_changes=changes)}
+        buffers = {"0.1": LogBuffer(all_changes=changes, now_ms=lambda: 0)}
         buffers["0.1"].append(STDOUT, b"first\n")
         goes_on = True
         parts = read_lines(lambda: buffers, changes, lambda: goes_on, Range(follow=True))
@@ -96,7 +96,8 @@ def test_followers_hear_of_replicas_that_start_later_and_end_with_the_last() -> 
             found += [line.text for line in reader.feed(part) if line.text]
             if found == [b"first"]:
                 buffers["0.1"].close()
-                buffers["1.1"] = LogBuffer(all_changes=changes)
+                # Its clock stands still: else the unfinished line may be due before the end.
+                buffers["1.1"] = LogBuffer(all_changes=changes, now_ms=buffers["0.1"].now_ms)
                 buffers["1.1"].append(STDOUT, b"second\nthird")
             elif found[-1] == b"second":
                 goes_on = False

@@ -93,7 +93,7 @@ PLAIN = {
     "LoginRequest": "code digest",
 }
 PLAIN_QUERIES = """after all before block follow leave-volumes limit offset parts port previous prune replica
-    since size span tail verify view"""
+    since size span tail verify view wait"""
 
 
 def structs_in(*types: Any) -> set[type]:
