@@ -24,7 +24,7 @@ from swarmlet.client.transport import query_of
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.exec_frames import Part, read_exit
 from swarmlet.model.log_lines import PARTS, Line, LineKind
-from swarmlet.model.outputs import is_output
+from swarmlet.model.outputs import is_missing_remark, is_output
 from swarmlet.model.requests import ExecRequest, ScaleRequest
 from swarmlet.model.spec import Mode
 from swarmlet.model.views import WorkloadView
@@ -106,6 +106,8 @@ class Workload:
     def logs(self, *, follow: bool = True, tail: int | None = None) -> Iterator[str]:
         """Yield the lines of all replicas without their ends, also across restarts of the coordinator.
 
+        Lines that are gone, and outputs that were not kept, are logged as warnings.
+
         Args:
             follow: Whether to go on until the workload ends.
             tail: How many of the earlier lines of each replica come first; by default all.
@@ -118,8 +120,8 @@ class Workload:
                 begun[stream] += line.text
             elif line.kind in _OUT | _ERR:
                 yield (begun.pop(stream, b"") + line.text).decode(errors="replace")
-            elif line.is_gap:
-                self._reporter.warn(f"{self.name}: {line.text.decode(errors='replace')}")
+            elif is_missing_remark(remark := line.text.decode(errors="replace")) or line.is_gap:
+                self._reporter.warn(f"{self.name}: {remark}")
         yield from (text.decode(errors="replace") for text in begun.values())
 
     @checked

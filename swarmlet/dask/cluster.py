@@ -119,12 +119,18 @@ class SwarmCluster(Cluster):
             raise usage_error(f"SwarmCluster cannot have {n!r} workers", "give a whole number from 0")
         if self.status != Status.running:
             raise not_started("this SwarmCluster is closed", "start a new one")
-        for_memory = math.ceil(parse_bytes(memory or 0) / self._settings.memory)
+        try:
+            for_memory = math.ceil(parse_bytes(memory or 0) / self._settings.memory)
+        except (ValueError, AttributeError):
+            raise usage_error(f"memory={memory!r} is no size", 'write it as memory="8g"') from None
         return self.sync(self._scale, max(n, for_memory, math.ceil((cores or 0) / self._settings.threads)))
 
     def adapt(self, *args: Any, minimum: int = 0, maximum: float | None = None, **options: Any) -> Any:
         """Scale with the load; by default up to the number of workers that the nodes have room for."""
         most = max(minimum, self._room) if maximum is None else maximum
+        if not 0 <= minimum <= most:
+            detail = f"SwarmCluster cannot adapt between {minimum} and {most} workers"
+            raise usage_error(detail, "give a minimum from 0, and a maximum that is not below it")
         return super().adapt(*args, minimum=minimum, maximum=most, **options)
 
     async def scale_down(self, workers: Iterable[str]) -> None:

@@ -12,6 +12,7 @@ from swarmlet.model.workload import WorkloadFields
 
 #: Seconds for which a node keeps outputs unless their workload sets another time.
 KEEP_S: Final = DAY_S
+_NOT_KEPT: Final = " is not kept: "
 
 
 def keep_s(spec: WorkloadFields) -> int:
@@ -37,7 +38,23 @@ def is_output(spec: WorkloadFields, path: str) -> bool:
 
 def undeclared(workload: str, spec: WorkloadFields, path: str) -> SwarmletError:
     """Return the error for a path of an ended task that is none of its outputs."""
+    import difflib  # noqa: PLC0415 - only a mistake needs it
+
     outputs = ", ".join(spec.outputs or ())
     detail = f"the task has ended, and only its outputs are kept: {outputs or 'it names none'}"
     hint = "name the path in  outputs  (--outputs PATH), and run the task again"
+    if outputs and {*path} & {*"*?"}:
+        hint = "patterns are not expanded: name each path, or  .  for all outputs"
+    elif near := difflib.get_close_matches(path[:200], spec.outputs or (), n=1, cutoff=0.75):
+        hint = f"did you mean {near[0]}?"
     return error(Code.OUTPUT_NOT_KEPT, workload=workload, path=path, detail=detail, hint=hint)
+
+
+def missing_remark(place: str, why: str) -> str:
+    """Return the line of a task's log for an output that was not kept."""
+    return f"the output {place[1:]}{_NOT_KEPT}{why}"
+
+
+def is_missing_remark(text: str) -> bool:
+    """Return whether a remark in a log is one of :func:`missing_remark`."""
+    return text.startswith("the output ") and _NOT_KEPT in text

@@ -339,6 +339,8 @@ class Runner:
         """Keep the outputs of an ended program before its end is reported; its log names missing ones."""
         if not activity.spec.outputs or replica.step or self._closing:
             return
+        from swarmlet.model.outputs import missing_remark  # noqa: PLC0415 - few tasks have outputs
+
         _stop_health_check(activity)
         if deadline := activity.timers.pop(ev.Timer.DEADLINE, None):
             deadline.cancel()  # the time of the copy is not the task's
@@ -347,7 +349,7 @@ class Runner:
         except Exception as failure:  # noqa: BLE001 - the replica must not hang after any failure
             faults = {"/": _sentence(failure)}
         for place, why in list(faults.items())[:_MOST_REMARKS]:
-            self._logs.open(replica.key.assignment_id).note(f"the output {place[1:]} is not kept: {why}")
+            self._logs.open(replica.key.assignment_id).note(missing_remark(place, why))
 
     def _exited(self, key: Key, activity: _Activity, outcome: Exit, attempt: int) -> None:
         if (reason := activity.out_of_memory) and not outcome.success:

@@ -83,6 +83,11 @@ print(client.gather(client.map(double, range(3))), cluster.scheduler_address[:6]
 print(urllib.request.urlopen(cluster.dashboard_link.replace("/status", "/health")).read().decode())
 cluster.scale(0)
 print(client.nthreads())
+for wrong in (lambda: cluster.scale(memory="lots"), lambda: cluster.adapt(minimum=3, maximum=1)):
+    try:
+        wrong()
+    except Exception as failure:
+        print(failure.code)
 print(cluster.security.tls_client_key.splitlines()[2])
 """
 
@@ -92,7 +97,7 @@ def test_a_function_of_a_second_file_runs_and_nothing_is_left(world: World, run:
         pack_installed(installed.name_of(line), tmp_path)
     (tmp_path / "prices.py").write_text("def double(price):\n    return 2 * price\n")
     *lines, key = run(WORK)
-    assert lines == ["[0, 2, 4] tls://", "ok", "{}"]
+    assert lines == ["[0, 2, 4] tls://", "ok", "{}", "SWL-400", "SWL-400"]
     eventually(lambda: not world.ask("/v1/workloads")["items"], "the end of all workloads")
     files = (file for file in world.directory.rglob("*") if "packages" not in file.parts and file.is_file())
     assert [file for file in files if key.encode() in file.read_bytes()] == []

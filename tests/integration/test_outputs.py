@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -83,6 +84,31 @@ def test_the_command_line_copies_files_and_folders_of_a_failed_task_and_names_wh
     assert "the output never is not kept" in world.stratoswarm_ok("logs", "half")
     assert "--outputs PATH" in world.stratoswarm("run", "--output", "model.pt", "--", "true").stderr
     assert "only its outputs are kept: out/, last" in world.stratoswarm("cp", "half:other", ".").stderr
+    assert "did you mean last?" in world.stratoswarm("cp", "half:lasst", ".").stderr
+    assert "patterns are not expanded" in world.stratoswarm("cp", "half:out*", ".").stderr
+    assert "repeat --outputs" in world.stratoswarm("run", "--outputs", "a,b", "--", "true").stderr
+
+
+def test_a_program_downloads_all_outputs_and_hears_of_missing_ones(
+    swarm: Swarm, caplog: pytest.LogCaptureFixture
+) -> None:
+    swarm.run(sh("mkdir out; echo 1 >out/a; echo 2 >b"), outputs=["out", "b"]).download(".", "all")
+    assert sorted(map(str, Path().rglob("*"))) == ["all", "all/b", "all/out", "all/out/a"]
+    assert list(swarm.run(["echo", "hi"], outputs=["never"]).logs()) == ["hi"]
+    assert "the output never is not kept: the task did not write it" in caplog.text
+
+
+def test_a_short_task_without_outputs_says_that_it_keeps_none(world: World, tmp_path: Path) -> None:
+    agent = world.device("open", token=world.token("--allow", "exec"))
+    world.wait_state("open", "ready")
+    access = world.stratoswarm_ok("users", "token", "dev", "--role", "operator", "--exec", "--access").strip()
+    with Swarm(access=access) as swarm:
+        for _ in range(10):
+            job = swarm.run(["true"], constraints=["name==open"])
+            with pytest.raises(SwarmletError) as refused:
+                job.download("model.pt", tmp_path)
+            assert refused.value.code in {Code.OUTPUT_NOT_KEPT, Code.COPY_FAILED}, refused.value
+    agent.stop()
 
 
 def test_no_link_leads_the_agent_to_files_that_are_not_the_tasks(
@@ -141,6 +167,7 @@ def test_outputs_outlive_their_agent_and_go_when_they_expire_or_work_needs_the_r
     brief = swarm.run(sh("echo >data"), outputs=["data"], outputs_keep="1s", constraints=here)
     old = swarm.run(write, outputs=["data"], constraints=here)
     assert (brief.wait(), old.wait()) == (0, 0)
+    expiry = time.monotonic() + 1
     newer = swarm.run(write, outputs=["data"], constraints=here)
     assert newer.wait() == 0
     agent.kill()
@@ -154,6 +181,7 @@ def test_outputs_outlive_their_agent_and_go_when_they_expire_or_work_needs_the_r
     assert newest.wait() == 0
     eventually(lambda: len(list(results.glob("*/files/data"))) == 2, "the oldest outputs going")
     assert "evicted" in refusal(lambda: old.download("data"), Code.OUTPUTS_GONE)
+    time.sleep(max(0, expiry - time.monotonic()))
     assert "expired at" in refusal(lambda: brief.download("data"), Code.OUTPUTS_GONE)
     newer.download("data")
     newest.download("data")

@@ -78,7 +78,7 @@ def test_a_script_finds_the_packages_that_it_requires(
     assert {one.name.split(".")[0] for one in packages.glob("__pycache__/*.pyc")} == {"plain", "native"}
 
     # What cannot be had is told with the nodes that lack it, and nothing is started.
-    for asked, told in (("nope", "there is no wheel of nope"), ("native==2.0", "but one of 1.0")):
+    for asked, told in (("nope", "there is no wheel of nope"), ("native==2.0", "only of the versions 1.0")):
         refused = world.stratoswarm("run", "--python", str(script), "--requirements", asked)
         assert (refused.returncode, told in refused.stderr, "(pi-1)" in refused.stderr) == (2, True, True)
     assert [one["name"] for one in world.view("ps", "--all")["items"]] == ["sensor"]

@@ -138,5 +138,5 @@ def why(output: str) -> str:
         return f"{missing[1]} was not found, and {_UNANSWERED}"
     versions = _OTHERS.search(output)
     available = [] if versions is None or versions[1] == "none" else versions[1].split(", ")
-    others = f", but one of {', '.join(available[-_VERSIONS:])}" if available else ""
+    others = f", only of the versions {', '.join(available[-_VERSIONS:])}" if available else ""
     return f"{NO_WHEEL} {missing[1]}{others}"

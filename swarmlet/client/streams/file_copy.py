@@ -23,7 +23,7 @@ from swarmlet.model.exec_frames import Part
 from swarmlet.model.names import few
 from swarmlet.model.outputs import is_output, undeclared
 from swarmlet.model.requests import FilesRequest, OutputsRequest
-from swarmlet.model.views import AssignmentView, WorkloadView
+from swarmlet.model.views import AssignmentView, Goal, WorkloadView
 from swarmlet.model.workload import TERMINAL, AssignmentState, ends_by_itself
 from swarmlet.system import portable
 from swarmlet.workloads.file_copy import as_text
@@ -34,8 +34,10 @@ _MOST_WORDS = 64 * 1024
 _NO_FAULT = re.compile(
     "Exiting with failure|Error is not recov|error exit delayed|Removing leading|time stamp"
 )
+#: Refusals of a copy out of a replica that does not run.
+_GONE = frozenset({Code.NONE_RUNS, Code.WORKLOAD_NOT_FOUND})
 #: Refusals of a copy out of a running replica that do not hold for the outputs of an ended one.
-_CLOSED = frozenset({Code.NONE_RUNS, Code.EXEC_NOT_ALLOWED, Code.NOT_GRANTED, Code.WORKLOAD_NOT_FOUND})
+_CLOSED = _GONE | {Code.EXEC_NOT_ALLOWED, Code.NOT_GRANTED}
 
 
 class Remote:
@@ -178,12 +180,19 @@ def open_source(
         SwarmletError: As :class:`Remote`; ``SWL-562`` for a path that an ended task does not keep.
     """
     open_remote = partial(Remote, api, view.name, path, replica, into=False, ref=view.workload_id)
-    states = {task.state for task in newest_tasks(view, replica)}
-    has_ended = bool(states) and states <= TERMINAL and ends_by_itself(view.spec)
+    has_ended = _has_ended(view, replica)
     if not is_output(view.spec, path):
-        if has_ended:
-            raise undeclared(view.name, view.spec, path)
-        return open_remote()
+        try:
+            if not has_ended:
+                return open_remote()
+        except SwarmletError as failure:
+            # A short task ends between the view and the copy.
+            may_have_ended = failure.code in _GONE and ends_by_itself(view.spec)
+            if not (
+                may_have_ended and _has_ended(api.workloads.get(view.workload_id, wait=Goal.ENDED), replica)
+            ):
+                raise
+        raise undeclared(view.name, view.spec, path)
     try:
         # The coordinator refuses a request that names none of several tasks.
         remote = open_remote(kept=has_ended or (replica is None and view.wanted > 1))
@@ -191,9 +200,14 @@ def open_source(
         if has_ended or failure.code not in _CLOSED:
             raise
         return open_remote(kept=True)  # says that the task has not ended, unless it has by now
-    if states != {AssignmentState.SUCCEEDED}:
+    if {task.state for task in newest_tasks(view, replica)} != {AssignmentState.SUCCEEDED}:
         warn(f"{path} may be incomplete: its task {'did not succeed' if has_ended else 'still runs'}")
     return remote
+
+
+def _has_ended(view: WorkloadView, replica: int | None) -> bool:
+    states = {task.state for task in newest_tasks(view, replica)}
+    return bool(states) and states <= TERMINAL and ends_by_itself(view.spec)
 
 
 def download(remote: Remote, target: str, remarks: Remarks) -> None:

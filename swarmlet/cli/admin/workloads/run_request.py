@@ -44,6 +44,8 @@ def build_request(
         "env": environment_of(args, warn),
     }
     _add_scratch(fields, args.scratch, warn)
+    for path in (path for path in args.outputs or () if "," in path):
+        warn(f"--outputs {path} is one path with a comma in its name; repeat --outputs for several")
     fields |= _secrets(args)
     fields |= _steps(args.before, kind)
     if args.count is not None:

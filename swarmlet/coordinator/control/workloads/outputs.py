@@ -34,9 +34,10 @@ async def download(context: Context, ref: str, request: OutputsRequest) -> Upgra
     if not is_output(row.spec, request.path):
         raise undeclared(name, row.spec, request.path)
     record = _ended_task(context, row, name, request)
-    until_s = record.state_since_ms // 1000 + keep_s(row.spec)
+    until_ms = record.state_since_ms + keep_s(row.spec) * 1000
+    until_s = until_ms // 1000
     node, again = cluster.nodes.get(record.node_uid), f"stratoswarm trigger {name}  runs it again"
-    if context.now_ms() // 1000 > until_s:
+    if context.now_ms() >= until_ms:
         detail = f"they expired at {instant(until_s)}"
         raise error(
             Code.OUTPUTS_GONE, workload=name, detail=detail, hint=f"{again}; outputs_keep sets the time"

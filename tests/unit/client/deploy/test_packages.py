@@ -38,7 +38,7 @@ def test_pip_is_asked_for_wheels_of_the_other_machine_only() -> None:
     [
         (
             f"{NONE} numpy==9 (from versions: 1.0, 2.0)\nERROR: No matching distribution found for numpy==9",
-            "there is no wheel of numpy==9, but one of 1.0, 2.0",
+            "there is no wheel of numpy==9, only of the versions 1.0, 2.0",
         ),
         (
             f"{NONE} nope (from versions: none)\nERROR: No matching distribution found for nope",
