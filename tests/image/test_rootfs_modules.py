@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import fnmatch
+import importlib.metadata
 import marshal
 import os
 import subprocess
@@ -92,6 +93,22 @@ def test_the_walk_finds_what_the_agent_imports_lazily_and_nothing_of_the_coordin
     found = modules.reachable([*agent["roots"], *commands], known, LEFT_OUT)
     assert {"swarmlet.workloads.containers.engine", "swarmlet.report.metrics", "swarmlet.agent.app"} <= found
     assert not [name for name in found if name.startswith(("swarmlet.coordinator", "swarmlet.cli.cluster"))]
+
+
+def test_the_clusters_side_imports_no_package_that_its_image_lacks() -> None:
+    """Its image is not built for every change, and would not build."""
+    image, known = MANIFEST["coordinator"], modules.sources([ROOT])
+    known = {name: source for name, source in known.items() if name.split(".")[0] == "swarmlet"}
+    left_out = [*MANIFEST["left_out"], *MANIFEST["left_out_of_coordinator"]]
+    commands = [name for pattern in image["hidden"] for name in fnmatch.filter(known, pattern)]
+    found = modules.reachable([*image["roots"], *commands], known, left_out)
+    packages = {name.lower() for name in (*MANIFEST["agent"]["packages"], *image["packages"])}
+    brought = [
+        module
+        for module, owners in importlib.metadata.packages_distributions().items()
+        if packages & {owner.lower() for owner in owners}
+    ]
+    assert modules.unknown(found, known, [*sys.stdlib_module_names, "_sha2", *brought, *left_out]) == {}
 
 
 def test_the_clusters_side_imports_nothing_that_its_image_leaves_out() -> None:

@@ -42,10 +42,10 @@ def resolve(modules: Iterable[str], beside: Path | None = None, *, only_beside: 
         paths = _paths_of(top, beside, only_beside=only_beside)
         missing.update(() if paths else [top])
         for path in paths:
-            if top == _CLIENT:
+            if top == _CLIENT and not only_beside:
                 own.add(path)
                 installed.add(_CLIENT_NEEDS)
-            elif _SITES & {*path.parts}:
+            elif _SITES & {*path.parts} and not only_beside:
                 installed.add(top)
             else:
                 own.add(path)
