@@ -5,7 +5,7 @@ VENV := .venv/bin
 export PYTHON
 
 .DEFAULT_GOAL := all
-.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-python proof-life proof-month proof-ports proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs wheels help clean
+.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-python proof-life proof-month proof-ports proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs python-profile wheels help clean
 
 all: lint test ## Everything CI runs: lint, then all tests
 
@@ -120,6 +120,11 @@ images: ## Build every image: the agent for three platforms, the coordinator for
 
 programs: ## Build, sign and try the one-file programs in dist/programs: make programs [PROCESSORS=here]
 	@scripts/programs.sh $(PROCESSORS)
+
+python-profile: ## Count anew which code of CPython is hot, after a change of its version: image/python_profile.tar.xz
+	scripts/buildx.sh && scripts/image_base.sh debian:trixie-slim
+	docker run --rm --volume "$(CURDIR)/image:/image" "$$(docker buildx build --quiet --load --target sources .)" \
+		/image/train_python.sh /sources /image
 
 wheels: ## Build the wheels for six platforms in Docker, with what they need from PyPI, and verify them
 	@wheels/make.sh $(PLATFORM)

@@ -3,7 +3,7 @@
 # TARGETARCH: OUT/MODULE.so and OUT/licenses. SOURCES has Python's sources and the libraries', PYTHON is what build_python.sh left.
 here=$(dirname "$(readlink -f "$0")")
 . "$here/target.sh"
-. "$here/relink.sh"
+. "$here/link.sh"
 sources=$(readlink -f "$1") python=$(readlink -f "$2") out=$(mkdir -p "$3/licenses" && readlink -f "$3")
 shift 3
 # A library inside a module is the module's alone: what nothing of it calls is left out.
@@ -15,7 +15,7 @@ modules=$work/python/Modules
 module() { # NAME WORDS... : links one module; what it needs of Python it finds in the interpreter.
   local name=$1; shift
   ZIG_VERBOSE_LINK=1 "$CC" -shared $small -I"$modules" -I"$python/include" -I"$python/include/internal" -DPy_BUILD_CORE_MODULE \
-    "$@" -Wl,--gc-sections -s -o "$out/$name.so" 2>"$work/linked" || { tail -n 40 "$work/linked" >&2; exit 1; }
+    "$@" "$(memory_object)" -Wl,--gc-sections -s -o "$out/$name.so" 2>"$work/linked" || { tail -n 40 "$work/linked" >&2; exit 1; }
   relink "$out/$name.so" "$work/linked"
 }
 unpacked() { # NAME PATCHES : goes into a library's source, mended by those of Debian's patches whose names match.
@@ -55,7 +55,7 @@ build__lzma() {
 build_libz() {
   unpacked zlib ''
   mkdir -p "$out/lib"
-  "$CC" -shared ${small/-fvisibility=hidden/} -DHAVE_HIDDEN -DHAVE_UNISTD_H -D_LARGEFILE64_SOURCE=1 ./*.c \
+  "$CC" -shared ${small/-fvisibility=hidden/} -DHAVE_HIDDEN -DHAVE_UNISTD_H -D_LARGEFILE64_SOURCE=1 ./*.c "$(memory_object)" \
     -Wl,-soname,libz.so.1 -s -o "$out/lib/libz.so.1"
 }
 

@@ -3,6 +3,7 @@
 # Leaves OUT/PACKAGE/... and OUT/licenses/.
 here=$(dirname "$(readlink -f "$0")")
 . "$here/target.sh"
+. "$here/link.sh"
 packages=$(readlink -f "$1") python=$(readlink -f "$2") out=$(mkdir -p "$3" && readlink -f "$3")
 
 for wheel in "$packages"/*.whl; do python3 -m zipfile -e "$wheel" "$out"; done
@@ -10,7 +11,7 @@ for name in msgspec psutil zeroconf; do mkdir "$work/$name" && tar -C "$work/$na
 cp -r "$work/msgspec/src/msgspec" "$work/psutil/psutil" "$work/zeroconf/src/zeroconf" "$out/"
 extension() { # NAME FLAGS... : links one extension module; what it needs of Python it finds in the interpreter.
   local to=$1; shift
-  "$CC" -shared $small -I"$python/include" -I"$python/include/internal" "$@" -Wl,--gc-sections -s -o "$out/$to"
+  "$CC" -shared $small -I"$python/include" -I"$python/include/internal" "$@" "$(memory_object)" -Wl,--gc-sections -s -o "$out/$to"
 }
 extension msgspec/_core.so "$work/msgspec/src/msgspec/_core.c"
 digits=$(sed -n 's/^__version__ = "\(.*\)"/\1/p' "$work/psutil/psutil/__init__.py" | tr -d .)

@@ -4,7 +4,8 @@
 # OUT/builtin.txt (the modules built in), OUT/triplet.txt (the platform in the names of extensions) and OUT/licenses.
 here=$(dirname "$(readlink -f "$0")")
 . "$here/target.sh"
-. "$here/relink.sh"
+. "$here/link.sh"
+. "$here/python_source.sh"
 sources=$(readlink -f "$1") out=$(mkdir -p "$2" && readlink -f "$2")
 
 # zlib: zipimport reads the library through it.
@@ -12,14 +13,7 @@ mkdir "$work/zlib" && tar -C "$work/zlib" --strip-components=1 -xf "$sources"/zl
 (cd "$work/zlib" && CFLAGS="$small" ./configure --static --prefix="$work/prefix" >/dev/null && make -s -j"$(nproc)" libz.a \
   && install -D -t "$work/prefix/include" zlib.h zconf.h && install -D -t "$work/prefix/lib" libz.a)
 
-mkdir "$work/python" && tar -C "$work/python" --strip-components=1 -xf "$sources"/python3.13_*.orig.tar.*
-tar -C "$work" -xf "$sources"/python3.13_*.debian.tar.*
-cd "$work/python"
-# Of Debian's patches only the mended faults; the others move files about for a Debian system.
-grep -E '^(CVE-|dict-use-after-free|traverse-managed-dicts|gchead-alignment)' "$work/debian/patches/series" |
-  while read -r name; do
-    patch -s -p1 -f <"$work/debian/patches/$name" || { printf 'image: %s does not apply\n' "$name" >&2; exit 1; }
-  done
+unpack_python "$work"
 
 # A program that names the minute of its build is never built twice the same.
 sed -i 's/define DATE __DATE__/define DATE "Jan  1 2026"/; s/define TIME __TIME__/define TIME "00:00:00"/' Modules/getbuildinfo.c
@@ -36,15 +30,22 @@ for module in $without; do export "py_cv_module_$module=n/a"; done
 CFLAGS="$small" CPPFLAGS="-I$work/prefix/include" OPT= \
 LDFLAGS="-dynamic -pie -flto -Os -Wl,--gc-sections -s -L$work/prefix/lib" \
 ZLIB_CFLAGS="-I$work/prefix/include" ZLIB_LIBS="-L$work/prefix/lib -lz" \
-./configure --quiet --prefix=/usr --host="$host" --build="$(gcc -dumpmachine)" --with-build-python=python3.13 --enable-ipv6 \
-  --without-doc-strings --without-ensurepip --disable-test-modules --without-mimalloc --without-readline \
-  --with-system-libmpdec=no --with-builtin-hashlib-hashes=md5,sha1,sha2,sha3,blake2
+./configure --quiet --prefix=/usr --host="$host" --build="$(gcc -dumpmachine)" --with-build-python=python3.13 $python_options
 grep -q "^SOABI=.*-$host\$" Makefile || { printf 'image: the interpreter would not be one for %s\n' "$host" >&2; exit 1; }
+
+# The hot functions of the profile (train_python.sh) are compiled for speed, all others for size. Inlining at the default
+# threshold would add half a megabyte and no speed.
+tar -C "$work" -xf "$here/python_profile.tar.xz"
+inlining=-hot-callsite-threshold=500
+sed 's/.*/-mllvm -force-remove-attribute=&:minsize/' "$work/hot.txt" >"$work/hot.options"
+fast="-O2 -fomit-frame-pointer -ftls-model=initial-exec -fprofile-instr-use=$work/counts.profdata -mllvm $inlining"
+fast+=" -mllvm -force-attribute=minsize @$work/hot.options"
 # Modules inside the interpreter need no columns either: nobody has the source to point into.
-PYTHONOPTIMIZE=2 PYTHONNODEBUGRANGES=1 ZIG_VERBOSE_LINK=1 make -s -j"$(nproc)" python >"$work/make.log" 2>&1 || { tail -n 60 "$work/make.log" >&2; exit 1; }
+PYTHONOPTIMIZE=2 PYTHONNODEBUGRANGES=1 ZIG_VERBOSE_LINK=1 make -s -j"$(nproc)" python EXTRA_CFLAGS="$fast" \
+  LINKCC="$CC $(memory_object)" >"$work/make.log" 2>&1 || { tail -n 60 "$work/make.log" >&2; exit 1; }
 
 # Wheels find libz.so.1 in the interpreter's own folder of libraries, wherever a one-file program was unpacked.
-relink python "$work/make.log" --rpath '$ORIGIN/../lib'
+relink python "$work/make.log" --mllvm="$inlining" --rpath '$ORIGIN/../lib'
 install -D python "$out/bin/python3"
 mkdir -p "$out/include" && cp -r Include/. pyconfig.h "$out/include/"
 sed -n 's/^ *{"\([^"]*\)", .*/\1/p' Modules/config.c | sort >"$out/builtin.txt"

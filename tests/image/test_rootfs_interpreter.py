@@ -55,6 +55,10 @@ def test_a_library_of_c_is_called_and_calls_back(platform: str) -> None:
     assert rootfs.python(platform, CALLED) == "[1, 2, 3, 4]\n"
 
 
+def test_strings_are_hashed_so_that_nobody_can_make_them_collide(platform: str) -> None:
+    assert rootfs.python(platform, "import sys; print(sys.hash_info.algorithm)") == "siphash13\n"
+
+
 def test_what_a_one_line_program_imports_is_there(platform: str) -> None:
     assert rootfs.python(platform, SMALL) == "packed 2026\nZoneInfo /usr/lib/python3.13\n"
 
