@@ -841,7 +841,7 @@ class Code:
     OUTPUT_NOT_KEPT: Final = _entry(
         "SWL-562", WorkError, Exit.FAILED,
         "{path} is not among the kept outputs of {workload}: {detail}",
-        "nothing was copied", "{hint}",
+        "none of it was copied", "{hint}",
     )
     OUTPUTS_GONE: Final = _entry(
         "SWL-563", NotFoundError, Exit.NOT_FOUND,
@@ -1057,6 +1057,11 @@ class Code:
         "it wrote more than its scratch directories may hold: {size} of {limit}",
         "its volumes stay",
         "deploy it with more in  container: {{scratch: SIZE}},  or in an emptyDir's sizeLimit",
+    )
+    FUNCTION_LATE: Final = _entry(
+        "SWL-569", WorkError, Exit.TIMED_OUT,
+        "{subject} has not returned on {node} within {seconds} s",
+        "it was ended, and may have done a part of its work", "give it a longer  timeout=",
     )
     NOT_SENT: Final = _entry(
         "SWL-595", UsageError, Exit.USAGE,

@@ -284,6 +284,8 @@ def test_each_asks_every_node_and_unpickles_nothing(swarm: Swarm, tmp_path: Path
     assert not mark.exists()
     assert isinstance(swarm.each(lambda: 1 / 0, constraints=["name==pi"])["pi"], ZeroDivisionError)
     assert swarm.each(lambda: {1}, constraints=["name==pi"], results="pickle") == {"pi": {1}}
+    late = swarm.each(lambda: time.sleep(600), constraints=["name==pi"], timeout=1)
+    assert late["pi"].code == Code.FUNCTION_LATE
 
 
 PROGRAM = """

@@ -18,6 +18,7 @@ from swarmlet.client.functions.pickling import arguments_of, function_of
 from swarmlet.client.functions.pool import Pool
 from swarmlet.client.functions.pools import Pools
 from swarmlet.client.functions.worker_request import worker_request
+from swarmlet.errors import Code, error
 from swarmlet.model.membership import NodeState
 from swarmlet.model.spec import Mode
 
@@ -55,8 +56,7 @@ def each(
                     name, outcome = arrived.get(timeout=0.1)
                     results[name] = outcome.value if outcome.failure is None else outcome.failure
     for name in states.keys() - results.keys():
-        detail = f"{function.name} has not returned within {timeout:g} s, and was ended"
-        results[name] = start_faults.no_worker(detail, "give it a longer  timeout=", name)
+        results[name] = error(Code.FUNCTION_LATE, subject=function.name, node=name, seconds=f"{timeout:g}")
     return dict(sorted(results.items()))
 
 

@@ -21,7 +21,8 @@ from swarmlet.client.uploads import Local, from_bytes
 
 NAME: Final = "_swarmlet_worker.zip"
 _PACKAGE: Final = "_swarmlet_worker"
-_MAIN: Final = f"from {_PACKAGE}.server import main\nmain()\n"
+#: Imports make no garbage; ``main`` enables the collector again.
+_MAIN: Final = f"import gc\ngc.disable()\nfrom {_PACKAGE}.server import main\nmain()\n"
 #: PEP 552: bytecode with the hash of a source, which nobody checks.
 _HEADER: Final = importlib.util.MAGIC_NUMBER + (0b01).to_bytes(4, "little") + bytes(8)
 #: Later formats depend on reference counts, so each run would upload another file.

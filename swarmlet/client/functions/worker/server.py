@@ -6,6 +6,7 @@ So the client learns how a child has died, and hears of the worker while a funct
 from __future__ import annotations
 
 import contextlib
+import gc
 import os
 import selectors
 import signal
@@ -145,6 +146,8 @@ def main() -> None:
     sys.path.insert(1, os.getcwd())  # noqa: PTH109 - pathlib is slow to import; own modules are here
     with socket.create_server(("127.0.0.1", int(os.environ["SWARM_PORT"]))) as listener:
         calls.prepare()
+        gc.freeze()  # a collection in a child would copy all pages
+        gc.enable()
         while True:
             if client := client or _accept(listener, key):
                 session, client = _Session(client, listener), None
