@@ -41,6 +41,20 @@ print(lzma.decompress(packed), unicodedata.name("\\xe9"), "\\u0434".encode("cp12
 print(passed, version()[:3].decode())
 """
 
+#: Memory in blocks of middle size is taken and freed, and the process forks while threads allocate.
+ALLOCATING = """
+import os, threading, warnings
+def megabytes(): return int(open("/proc/self/statm").read().split()[1]) * os.sysconf("SC_PAGE_SIZE") / 1e6
+blocks = [b"x" * size for size in range(10_000, 20_000)]
+most = megabytes()
+del blocks
+print(most - megabytes() > 100)
+def allocate(): [len(bytearray(size)) for size in range(600, 30_000)]
+[threading.Thread(target=allocate).start() for _ in range(3)]
+warnings.simplefilter("ignore")
+print({os.waitpid(os.fork() or os._exit(len(bytearray(5000)) % 5), 0)[1] for _ in range(30)})
+"""
+
 TABLE = """
 import sqlite3
 table = sqlite3.connect(":memory:")
@@ -57,6 +71,10 @@ def test_a_library_of_c_is_called_and_calls_back(platform: str) -> None:
 
 def test_strings_are_hashed_so_that_nobody_can_make_them_collide(platform: str) -> None:
     assert rootfs.python(platform, "import sys; print(sys.hash_info.algorithm)") == "siphash13\n"
+
+
+def test_freed_memory_goes_back_and_a_fork_finds_malloc_unlocked(platform: str) -> None:
+    assert rootfs.python(platform, ALLOCATING) == "True\n{0}\n"
 
 
 def test_what_a_one_line_program_imports_is_there(platform: str) -> None:

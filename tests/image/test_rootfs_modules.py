@@ -254,7 +254,8 @@ def test_a_file_with_another_hash_is_not_believed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "name", ["sources.lock", "shell.lock", "modules.lock", "openssl.lock", "sqlite.lock", "buildx.lock"]
+    "name",
+    [f"{name}.lock" for name in ("sources", "allocator", "shell", "modules", "openssl", "sqlite", "buildx")],
 )
 def test_every_pin_is_a_hash_of_a_file_in_the_pool(name: str) -> None:
     lock = fetch.parse((IMAGE / name).read_text(encoding="ascii"))
