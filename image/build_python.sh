@@ -36,8 +36,8 @@ ZLIB_CFLAGS="-I$work/prefix/include" ZLIB_LIBS="-L$work/prefix/lib -lz" \
 ./configure --quiet --prefix=/usr --host="$host" --build="$(gcc -dumpmachine)" --with-build-python=python3.13 $python_options
 grep -q "^SOABI=.*-$host\$" Makefile || { printf 'image: the interpreter would not be one for %s\n' "$host" >&2; exit 1; }
 
-# The hot functions of the profile (train_python.sh) are compiled for speed, all others for size. Inlining at the default
-# threshold would add half a megabyte and no speed.
+# The hot functions of the profile (train_python.sh) are compiled for speed, all others for size. Hot calls are inlined
+# less than by default, for size too.
 tar -C "$work" -xf "$here/python_profile.tar.xz"
 inlining=-hot-callsite-threshold=500
 sed 's/.*/-mllvm -force-remove-attribute=&:minsize/' "$work/hot.txt" >"$work/hot.options"
