@@ -15,6 +15,22 @@ class NativeError(Exception):
     and never contains a secret.
     """
 
+# ---------------------------------------------------------------- digest
+
+@final
+class Sha256:
+    """The SHA-256 of the bytes so far, as in ``hashlib``. For one thread at a time."""
+
+    def __new__(cls) -> Self: ...
+    def update(self, data: bytes | bytearray | memoryview, /) -> None:
+        """Add bytes."""
+
+    def digest(self) -> bytes:
+        """Return the 32 bytes of the hash."""
+
+    def hexdigest(self) -> str:
+        """Return the hash as 64 small hexadecimal digits."""
+
 # ---------------------------------------------------------------- keys (native/host/keys.rs)
 
 @final

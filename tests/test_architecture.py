@@ -39,6 +39,7 @@ OWNERS = {
     "sqlite3": {"coordinator/store"},
     "psutil": {"hardware/readings.py"},
     "prometheus_client": {"report/metrics.py", "coordinator/views/metrics.py"},
+    "hashlib": {"model/digest.py", "cli/admin/template_files"},
     "h11": {"report/http.py"},
     "aiohttp": {f"coordinator/{folder}" for folder in ("api", "dashboard", "http", "kube", "peers")},
     "jsonpatch": {"coordinator/kube/protocol/patches.py"},

@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod datagrams;
+mod digest;
 mod engine;
 mod error;
 mod frames;
@@ -21,6 +22,7 @@ use pyo3::prelude::*;
 #[pymodule]
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     error::register(module)?;
+    digest::register(module)?;
     keys::register(module)?;
     identity::register(module)?;
     tokens::register(module)?;

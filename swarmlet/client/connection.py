@@ -113,13 +113,12 @@ def authority_of(invitation: Invitation) -> str:
     """
     if not invitation.pin:
         return ""
-    import hashlib  # noqa: PLC0415 - for other machines alone
-
     from swarmlet.link.tls import der, unproven_context  # noqa: PLC0415 - loads OpenSSL
+    from swarmlet.model.digest import sha256  # noqa: PLC0415 - for other machines alone
 
     unproven = There(invitation.endpoints, unproven_context())
     text = b"".join(Api(unproven).cluster.authority()).decode("ascii", "replace")
-    if hashlib.sha256(der(text)).digest() != invitation.pin:
+    if sha256(der(text)).digest() != invitation.pin:
         detail = "its authority is not the one that the invitation names"
         raise error(Code.OTHER_AUTHORITY, address=unproven.shown, detail=detail)
     return text

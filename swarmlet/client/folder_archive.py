@@ -6,7 +6,6 @@ disk, but created again for each reading.
 
 from __future__ import annotations
 
-import hashlib
 import os
 import posixpath
 import stat
@@ -18,6 +17,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from swarmlet.errors import SwarmletError, usage_error
+from swarmlet.model.digest import sha256_of_file
 from swarmlet.model.folder_listing import MOST_ENTRIES, Entries, Form, Listed
 from swarmlet.system import portable
 
@@ -141,7 +141,7 @@ def _listed(path: Path, entry: FolderEntry) -> Listed:
     if is_folder or entry.leads_to:
         return Listed(Form.FOLDER if is_folder else Form.LINK, os.fsencode(entry.leads_to), rights)
     with path.open("rb") as file:
-        return Listed(Form.FILE, hashlib.file_digest(file, "sha256").digest(), rights)
+        return Listed(Form.FILE, sha256_of_file(file).digest(), rights)
 
 
 def _content(path: Path, size: int) -> Iterator[bytes]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import posixpath
 import shlex
 import weakref
@@ -17,6 +16,7 @@ from swarmlet.client import folder_archive
 from swarmlet.client.api import Api
 from swarmlet.client.transport import riding
 from swarmlet.errors import SwarmletError, usage_error
+from swarmlet.model.digest import sha256
 from swarmlet.model.spec import MOST_LISTING_BYTES, File, Listing
 from swarmlet.model.uploads import ContentView
 from swarmlet.model.workload_requests import SubmitRequest
@@ -290,7 +290,7 @@ def bring(api: Api, local: Local) -> int:
 
 
 def _measure(pieces: Iterator[bytes]) -> tuple[str, int]:
-    digest, size = hashlib.sha256(), 0
+    digest, size = sha256(), 0
     for piece in pieces:
         digest.update(piece)
         size += len(piece)

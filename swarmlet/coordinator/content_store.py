@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import hashlib
 import os
 import threading
 import time
@@ -17,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from swarmlet.errors import Code, error
-from swarmlet.model.digest import Growing
+from swarmlet.model.digest import Growing, sha256_of_file
 from swarmlet.model.names import is_digest
 
 _PART = ".part"
@@ -62,7 +61,7 @@ class Content:
     def is_well(self, digest: str) -> bool:
         """Return whether a file matches its digest; delete it otherwise, so that it is uploaded again."""
         with contextlib.suppress(FileNotFoundError), (self._directory / digest).open("rb") as file:
-            if hashlib.file_digest(file, "sha256").hexdigest() == digest:
+            if sha256_of_file(file).hexdigest() == digest:
                 return True
             (self._directory / digest).unlink()
         return False

@@ -1,4 +1,4 @@
-"""The events of the native engine as values. One dataclass per kind of event; no rules, no I/O.
+"""The events of the native engine as values. One class per kind of event; no rules, no I/O.
 
 The engine returns plain tuples ``(kind, conn, a, b, c, d)``; :func:`decode` names their fields.
 """
@@ -6,9 +6,10 @@ The engine returns plain tuples ``(kind, conn, a, b, c, d)``; :func:`decode` nam
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Any, Final, Literal, NamedTuple
 from uuid import UUID
+
+import msgspec
 
 from swarmlet import _native
 
@@ -29,8 +30,7 @@ class Peer(NamedTuple):
     expired: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Opened:
+class Opened(msgspec.Struct, frozen=True, gc=False):
     """A handshake succeeded.
 
     On an outbound connection the coordinator may still refuse this side's certificate: TLS 1.3 reports that
@@ -44,8 +44,7 @@ class Opened:
     listener: int  # 0 for an outbound connection
 
 
-@dataclass(frozen=True, slots=True)
-class Frame:
+class Frame(msgspec.Struct, frozen=True, gc=False):
     """A received control, data or credit frame; a control frame was checked for depth and lengths."""
 
     conn: int
@@ -54,8 +53,7 @@ class Frame:
     payload: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Closed:
+class Closed(msgspec.Struct, frozen=True, gc=False):
     """A connection ended. ``reason`` is a stable slug, ``detail`` a sentence for a person."""
 
     conn: int
@@ -69,15 +67,13 @@ def keys_in(detail: str) -> dict[str, str]:
     return {side: value for side, equals, value in pairs if equals and side in {"found", "expected"}}
 
 
-@dataclass(frozen=True, slots=True)
-class Drained:
+class Drained(msgspec.Struct, frozen=True, gc=False):
     """A connection whose buffer was full accepts frames again."""
 
     conn: int
 
 
-@dataclass(frozen=True, slots=True)
-class Carried:
+class Carried(msgspec.Struct, frozen=True, gc=False):
     """All bytes of a stream were copied (``errno`` is 0), or the stream ended early.
 
     ``errno`` is then that of a descriptor, or ECANCELED: dropped on this side, ECONNRESET: the connection
@@ -92,8 +88,7 @@ class Carried:
     errno: int
 
 
-@dataclass(frozen=True, slots=True)
-class Lease:
+class Lease(msgspec.Struct, frozen=True, gc=False):
     """The lease of a node changed.
 
     On a coordinator ``uid`` names the node and ``state`` is joined, suspect, lost or back; on a node ``uid``
@@ -107,8 +102,7 @@ class Lease:
     age_ms: int
 
 
-@dataclass(frozen=True, slots=True)
-class Health:
+class Health(msgspec.Struct, frozen=True, gc=False):
     """A node reports another health than before (``model.health.Health``)."""
 
     conn: int
@@ -116,8 +110,7 @@ class Health:
     health: int
 
 
-@dataclass(frozen=True, slots=True)
-class Gossip:
+class Gossip(msgspec.Struct, frozen=True, gc=False):
     """An event of the mesh about a member, or about this node (``uid`` is all zeros or its own).
 
     ``what`` is in-touch, joined, suspect, unreachable, back, left, updated, removed, expelled, twin, event,
@@ -137,24 +130,21 @@ class Gossip:
         return str(UUID(bytes=self.uid)) if any(self.uid) else ""
 
 
-@dataclass(frozen=True, slots=True)
-class GossipBody:
+class GossipBody(msgspec.Struct, frozen=True, gc=False):
     """A body of anti-entropy to send over ``conn``; 0 is the connection to the coordinator."""
 
     conn: int
     body: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Https:
+class Https(msgspec.Struct, frozen=True, gc=False):
     """An HTTPS client connected to a listener. Its socket is unread, and the receiver must close it."""
 
     conn: int
     descriptor: int
 
 
-@dataclass(frozen=True, slots=True)
-class Failed:
+class Failed(msgspec.Struct, frozen=True, gc=False):
     """The engine failed: no event will follow, and all connections ended."""
 
     detail: str

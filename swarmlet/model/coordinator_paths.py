@@ -42,10 +42,10 @@ def admin_socket(directory: str, owner: int) -> str:
     usual = f"{directory.rstrip('/')}/{SOCKET}"
     if len(usual.encode()) <= MAX_SOCKET_PATH:
         return usual
-    # This import loads OpenSSL; an agent uses only the other names of this module.
-    import hashlib  # noqa: PLC0415
+    # This import loads the native extension, which most commands do without.
+    from swarmlet.model.digest import sha256_hex  # noqa: PLC0415
 
-    name = hashlib.sha256(directory.encode()).hexdigest()[:16]
+    name = sha256_hex(directory.encode())[:16]
     return f"{short_directory(owner)}/{name}.sock"
 
 

@@ -1,36 +1,40 @@
-"""SHA-256 without OpenSSL. Pure.
+"""SHA-256 (FIPS 180-4) by the native extension, which uses the processor's instructions for it.
 
-``hashlib`` loads OpenSSL where Python was built with it: 4 MB of the agent's memory for a hash or two. The
-interpreter's own implementation returns the same bytes; ``random`` of the standard library uses it too.
+``hashlib`` loads OpenSSL, which takes 4 MB of an agent's memory; in the images it has no assembler, and is
+several times slower. It serves only the clients for macOS and Windows, which have no extension.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import IO, Any, Final
+from typing import IO, TYPE_CHECKING, Final
+
+try:
+    from swarmlet._native import Sha256
+except ImportError:
+    if not TYPE_CHECKING:
+        from hashlib import sha256 as Sha256  # noqa: N812 - in place of the class
 
 #: Bytes of a file that are read at a time.
 _PIECE: Final = 256 * 1024
 
 
-def _builtin_sha256() -> Callable[[bytes], Any]:
-    try:
-        from _sha2 import sha256  # type: ignore[import-not-found,unused-ignore]  # noqa: PLC0415 - from 3.12 on
-    except ImportError:
-        try:
-            from _sha256 import sha256  # type: ignore[import-not-found,unused-ignore]  # noqa: PLC0415 - 3.11
-        except ImportError:
-            from hashlib import sha256  # noqa: PLC0415 - an interpreter without its own
-    function: Callable[[bytes], Any] = sha256
-    return function
-
-
-_sha256 = _builtin_sha256()
+def sha256(data: bytes | bytearray | memoryview = b"") -> Sha256:
+    """Return a hash that has begun with ``data``, as ``hashlib.sha256`` does."""
+    digest = Sha256()
+    digest.update(data)
+    return digest
 
 
 def sha256_hex(data: bytes) -> str:
-    """Return the SHA-256 (FIPS 180-4) of ``data`` as 64 small hexadecimal digits."""
-    digest: str = _sha256(data).hexdigest()
+    """Return the SHA-256 of ``data`` as 64 small hexadecimal digits."""
+    return sha256(data).hexdigest()
+
+
+def sha256_of_file(file: IO[bytes]) -> Sha256:
+    """Return the hash of an open file from its position to its end."""
+    digest = Sha256()
+    while piece := file.read(_PIECE):
+        digest.update(piece)
     return digest
 
 
@@ -38,9 +42,7 @@ class Growing:
     """The SHA-256 of a file that arrives in order, updated with each piece. For one thread at a time."""
 
     def __init__(self) -> None:
-        from hashlib import sha256  # noqa: PLC0415 - many bytes are hashed here, and OpenSSL is faster
-
-        self._digest = sha256()
+        self._digest = Sha256()
         self._seen = 0
 
     def update(self, data: bytes | bytearray | memoryview) -> str:
@@ -53,6 +55,5 @@ class Growing:
         """Read the bytes that were not read before, up to the current end; return the digest of all bytes."""
         file.seek(self._seen)
         while piece := file.read(_PIECE):
-            self._digest.update(piece)
-            self._seen += len(piece)
+            self.update(piece)
         return self._digest.hexdigest()

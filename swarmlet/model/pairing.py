@@ -8,11 +8,12 @@ each exchange: the attacker cannot try values until two codes are equal.
 
 from __future__ import annotations
 
-import hashlib
 import hmac
 from typing import Final, NamedTuple
 
 import msgspec
+
+from swarmlet.model.digest import sha256
 
 #: Bytes of each side's random value, and of a commitment.
 RANDOM: Final = 32
@@ -57,7 +58,7 @@ class Transcript(NamedTuple):
 
 def commitment(value: bytes) -> bytes:
     """Return the commitment that a device sends before it receives the coordinator's random value."""
-    return hashlib.sha256(_COMMIT + value).digest()
+    return sha256(_COMMIT + value).digest()
 
 
 def opens(value: bytes, committed: bytes) -> bool:
@@ -67,7 +68,7 @@ def opens(value: bytes, committed: bytes) -> bool:
 
 def code_of(transcript: Transcript) -> str:
     """Return the code, as ``7KD-2QF``: 30 bits of a hash over everything."""
-    digest = hashlib.sha256(_CODE + _encoder.encode(tuple(transcript))).digest()
+    digest = sha256(_CODE + _encoder.encode(tuple(transcript))).digest()
     number = int.from_bytes(digest[:4], "big") >> 2
     symbols = "".join(_ALPHABET[number >> shift & 31] for shift in range(25, -1, -5))
     return f"{symbols[:3]}-{symbols[3:]}"

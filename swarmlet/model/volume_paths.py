@@ -6,6 +6,7 @@ import re
 from collections.abc import Collection, Iterable
 from typing import Final
 
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.paths import from_root
 from swarmlet.model.spec import Volume
 from swarmlet.model.workload import WorkloadSpec
@@ -30,9 +31,7 @@ def free_name(name: str, path: str, taken: Collection[str]) -> str:
     """Return the name of a volume, with a part of the path's hash if another volume has that name."""
     if name and name not in taken:
         return name
-    import hashlib  # noqa: PLC0415 - loads OpenSSL, which an agent rarely needs
-
-    digest = hashlib.sha256(path.encode()).hexdigest()[:6]
+    digest = sha256_hex(path.encode())[:6]
     return f"{name[: _MOST_LETTERS - len(digest) - 1]}-{digest}".lstrip("-")
 
 

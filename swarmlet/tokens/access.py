@@ -14,7 +14,6 @@ parts are URL-safe base64 (RFC 4648, section 5) without padding.
 from __future__ import annotations
 
 import base64
-import hashlib
 import re
 from collections.abc import Iterator
 from itertools import accumulate
@@ -24,6 +23,7 @@ import msgspec
 
 from swarmlet import decoding
 from swarmlet.config.text_decoding import DASHES
+from swarmlet.model.digest import sha256
 
 TOKEN: Final = "swarm_api_"  # noqa: S105 - the prefix of each token
 INVITATION: Final = "swarm_user_"
@@ -49,7 +49,7 @@ class Invitation(NamedTuple):
 
 def digest_of(secret: bytes) -> bytes:
     """Return the hash of a secret that a cluster stores."""
-    return hashlib.sha256(secret).digest()
+    return sha256(secret).digest()
 
 
 def id_of(digest: bytes) -> str:

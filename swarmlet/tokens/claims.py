@@ -6,8 +6,9 @@ one-use key does (T4), and the coordinator decides whether the token is still va
 
 from __future__ import annotations
 
-import dataclasses
 from typing import TYPE_CHECKING, Final
+
+import msgspec
 
 if TYPE_CHECKING:
     from swarmlet._native import ClaimsTuple
@@ -19,8 +20,7 @@ VERSION: Final = 1
 CAPABILITIES: Final = ("device", "docker", "exec", "gpu", "host-network", "net-admin", "root")
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
-class Claims:
+class Claims(msgspec.Struct, frozen=True):
     """The signed part of a token, in wire order.
 
     Attributes:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 from asyncio import Future
 from collections.abc import Awaitable, Callable, Collection
-from dataclasses import dataclass
 from typing import NamedTuple, Protocol
+
+import msgspec
 
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.devices import Listed
@@ -42,8 +43,7 @@ class NotYetError(Exception):
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}\Z")
 
 
-@dataclass(slots=True)
-class Node:
+class Node(msgspec.Struct):
     """The node that owns workloads; several agents may share one machine and one engine.
 
     Its name changes when the cluster renames it.

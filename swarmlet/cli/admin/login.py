@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import hashlib
 import os
 from collections.abc import Callable
 from pathlib import Path
@@ -19,6 +18,7 @@ from swarmlet.client.context_files import LOCAL, ContextInfo
 from swarmlet.client.endpoints import There
 from swarmlet.client.inputs import piped_text
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
+from swarmlet.model.digest import sha256
 from swarmlet.model.names import is_node_name, to_node_name, with_number
 from swarmlet.model.people import Granted, LoginRequest
 from swarmlet.system import portable
@@ -122,7 +122,7 @@ def admitted(text: str, say: Callable[[str], None], kept: Path) -> tuple[Api, st
     invitation = _read(text)
     from swarmlet.link.tls import client_context  # noqa: PLC0415 - loads OpenSSL
 
-    context, mark = client_context(authority_of(invitation)), hashlib.sha256(invitation.code).digest()
+    context, mark = client_context(authority_of(invitation)), sha256(invitation.code).digest()
     stored = kept.read_bytes() if kept.exists() else b""
     secret = stored[len(mark) :] if stored.startswith(mark) else b""
     if not secret:

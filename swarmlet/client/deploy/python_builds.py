@@ -6,7 +6,6 @@ They are the builds of python-build-standalone: a tar archive with ``python/bin/
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import os
 import re
 import shutil
@@ -22,6 +21,7 @@ from msgspec.structs import replace
 from swarmlet.client.folder_archive import refuse_special
 from swarmlet.client.uploads import Local, look
 from swarmlet.errors import Code, SwarmletError, error, usage_error
+from swarmlet.model.digest import sha256
 from swarmlet.model.tar_limits import BoundedTar
 from swarmlet.model.views import View
 from swarmlet.system import glibc, portable
@@ -168,7 +168,7 @@ def _download(version: str, processor: str) -> None:
 
 def _copy_checked(source: IO[bytes], target: IO[bytes], expected: str) -> None:
     """Copy a file, or raise ``OSError`` if its SHA-256 is not the expected one."""
-    digest = hashlib.sha256()
+    digest = sha256()
     while target.tell() < _MOST_BYTES and (piece := source.read(1024 * 1024)):
         digest.update(piece)
         target.write(piece)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import http.client
 import os
 import shutil
@@ -15,6 +14,7 @@ import msgspec
 
 from swarmlet.client.docker.relay import RelayedConnection
 from swarmlet.errors import SwarmletError, usage_error
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.engines import usual_sockets
 from swarmlet.system import portable
 from swarmlet.system.engine_connection import EngineConnection
@@ -81,7 +81,7 @@ def _engine_of_docker() -> tuple[str, str]:
     context = os.environ.get("DOCKER_CONTEXT") or _text_at(folder / "config.json", "currentContext")
     if context in {"", "default"}:
         return "", ""
-    stored = folder / "contexts/meta" / hashlib.sha256(os.fsencode(context)).hexdigest() / "meta.json"
+    stored = folder / "contexts/meta" / sha256_hex(os.fsencode(context)) / "meta.json"
     if address := _text_at(stored, "Endpoints", "docker", "Host"):
         return f"Docker's context {context}", address
     raise usage_error(f"Docker has no context {context} in {folder}", "docker context ls")

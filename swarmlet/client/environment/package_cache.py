@@ -6,7 +6,6 @@ The cache has names and digests; the files are those that the cluster keeps.
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import os
 from pathlib import Path
 from typing import Final
@@ -14,6 +13,7 @@ from typing import Final
 import msgspec
 
 from swarmlet.client.api import Api
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.workload_requests import PackagesRequest
 from swarmlet.system import portable
 
@@ -25,7 +25,7 @@ Bundles = tuple[PackagesRequest, ...]
 
 def key_of(*inputs: object) -> str:
     """Return the name of the entry for all that the choice depends on."""
-    return hashlib.sha256(msgspec.json.encode(inputs)).hexdigest()
+    return sha256_hex(msgspec.json.encode(inputs))
 
 
 def load(api: Api, key: str) -> Bundles | None:

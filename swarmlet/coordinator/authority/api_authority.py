@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import base64
 import datetime as dt
-import hashlib
 import ipaddress
 from collections.abc import Sequence
 from typing import Final, NamedTuple
@@ -37,6 +36,7 @@ from swarmlet.coordinator.authority.ca import (
     Role,
 )
 from swarmlet.model.address import is_ip
+from swarmlet.model.digest import sha256
 
 LEAF_MS: Final = 90 * DAY_MS
 #: The end of a certificate that has none, in Unix milliseconds (RFC 5280, section 4.1.2.5).
@@ -66,7 +66,7 @@ def pinned_leaf(secret: bytes) -> PinnedLeaf:
     name = _name("StratoSwarm downloads")
     certificate = _draft(name, name, key.public_key(), EARLY_MS, _NEVER_MS - EARLY_MS).sign(key, SHA256())
     public = key.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-    pin = base64.b64encode(hashlib.sha256(public).digest()).decode()
+    pin = base64.b64encode(sha256(public).digest()).decode()
     return PinnedLeaf(certificate.public_bytes(Encoding.PEM), _bytes(key, Encoding.PEM), f"sha256//{pin}")
 
 

@@ -15,7 +15,6 @@ from __future__ import annotations
 import dataclasses
 import datetime as dt
 import enum
-import hashlib
 from collections.abc import Callable
 from typing import Final
 
@@ -30,6 +29,7 @@ from swarmlet import _native
 from swarmlet.coordinator.authority.certificate_template import Leaf, Stamp, signed
 from swarmlet.coordinator.sealing.authority_format import BEGIN, Sealed, SealError, armour, armoured, checked
 from swarmlet.errors import Code, error
+from swarmlet.model.digest import sha256, sha256_hex
 from swarmlet.tokens.durations import instant
 
 #: The longest certificate request that is parsed, in bytes (C2).
@@ -70,7 +70,7 @@ class CheckedCsr:
     @property
     def key_digest(self) -> str:
         """Return the hex SHA-256 of the public key, by which a repeated request of a device is recognised."""
-        return hashlib.sha256(self.public_key).hexdigest()
+        return sha256_hex(self.public_key)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -117,7 +117,7 @@ def check_csr(csr: bytes) -> CheckedCsr:
 def spki_pin(certificate: bytes) -> bytes:
     """Return the SHA-256 of a DER certificate's SubjectPublicKeyInfo, which tokens pin."""
     key = x509.load_der_x509_certificate(certificate).public_key()
-    return hashlib.sha256(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).digest()
+    return sha256(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).digest()
 
 
 class Authority:

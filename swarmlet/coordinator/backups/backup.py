@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import errno
 import fcntl
-import hashlib
 import os
 import shutil
 import stat
@@ -34,6 +33,7 @@ from swarmlet.coordinator.store.backup_copy import cluster_in, copy_database, ne
 from swarmlet.coordinator.store.encryption_migration import holds_sealed
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import coordinator_paths
+from swarmlet.model.digest import sha256_hex, sha256_of_file
 from swarmlet.model.records import ClusterRecord
 
 _NEWER: Final = "run the same command with the  stratoswarm  of the coordinator's version (docs/upgrade.md)"
@@ -121,7 +121,7 @@ def _compose(options: BackupOptions, directory: Path, out: BinaryIO) -> Manifest
     with copy.open("rb") as database:
         digests = {
             archive_format.MANIFEST: _digest(text),
-            archive_format.DATABASE: hashlib.file_digest(database, "sha256").hexdigest(),
+            archive_format.DATABASE: sha256_of_file(database).hexdigest(),
         }
     sealed_keys = seal(
         passphrase, msgspec.msgpack.encode(keys), archive_format.write_sums({**digests, **content})
@@ -158,13 +158,13 @@ def _content(directory: Path, copy: Path) -> dict[str, str]:
         with contextlib.suppress(OSError):
             os.utime(path)  # a new age keeps the coordinator from deleting the file during the backup
         with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
-            if hashlib.file_digest(file, "sha256").hexdigest() == digest:
+            if sha256_of_file(file).hexdigest() == digest:
                 digests[archive_format.content_name(digest)] = digest
     return digests
 
 
 def _digest(data: bytes) -> str:
-    return hashlib.sha256(data).hexdigest()
+    return sha256_hex(data)
 
 
 def _keys(directory: Path) -> dict[str, bytes]:

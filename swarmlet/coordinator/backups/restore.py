@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import hashlib
 import os
 import shutil
 import sys
@@ -34,6 +33,7 @@ from swarmlet.coordinator.sealing.authority_format import SealError
 from swarmlet.coordinator.store.backup_copy import cluster_in, needed_content
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import coordinator_paths
+from swarmlet.model.digest import sha256, sha256_hex
 
 #: Files and directories that are moved, in this order.
 _MOVE_ORDER: Final = (
@@ -140,7 +140,7 @@ class _Archive:
         text = self._read_file(archive_format.MANIFEST)
         self.manifest = archive_format.read_manifest(text)
         self._digests = archive_format.read_sums(self._read_file(archive_format.SUMS))
-        self._verify(archive_format.MANIFEST, hashlib.sha256(text).hexdigest())
+        self._verify(archive_format.MANIFEST, sha256_hex(text))
 
     def unpack(self, directory: Path, passphrase: Callable[[], bytes]) -> None:
         """Write all files into ``directory``."""
@@ -164,7 +164,7 @@ class _Archive:
 
     def _keys(self, passphrase: bytes) -> dict[str, bytes]:
         sealed_keys = self._read_file(archive_format.KEYS)
-        self._verify(archive_format.KEYS, hashlib.sha256(sealed_keys).hexdigest())
+        self._verify(archive_format.KEYS, sha256_hex(sealed_keys))
         other_digests = {
             name: digest for name, digest in self._digests.items() if name != archive_format.KEYS
         }
@@ -181,7 +181,7 @@ class _Archive:
         if free is not None and size > free:
             detail = f"it needs {size / 1e6:.1f} MB more and its disk has {free / 1e6:.1f} MB left"
             raise _TakenError(detail, "free some space, or choose another disk with --data-dir")
-        digest = hashlib.sha256()
+        digest = sha256()
         while remaining:
             part = self._read_exactly(min(remaining, _PART))
             digest.update(part)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import hashlib
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, Protocol, TypeVar
@@ -34,6 +33,7 @@ from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.transfers.schedule import Transfers
 from swarmlet.coordinator.updating.node_updates import NodeUpdates
 from swarmlet.coordinator.updating.own_program import OwnProgram
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.views import ClusterView
 from swarmlet.model.workload import WorkloadSpec
 
@@ -173,4 +173,4 @@ class Context:
         The digest is recorded, so nobody may find a ``secret`` request by trying which one has this digest.
         """
         text = b"{}" if request is None else msgspec.json.encode(request)
-        return self.services.keys.mark(text) if secret else hashlib.sha256(text).hexdigest()
+        return self.services.keys.mark(text) if secret else sha256_hex(text)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import gzip
-import hashlib
 from collections.abc import Awaitable, Callable
 from importlib import resources
 from operator import itemgetter
@@ -12,6 +11,7 @@ from typing import Final, NamedTuple
 
 from aiohttp import web
 
+from swarmlet.model.digest import sha256_hex
 from swarmlet.system.package_data import files_below
 
 _TYPES: Final = {
@@ -60,7 +60,7 @@ def add_files(app: web.Application) -> None:
 
 
 def _file(kind: str, data: bytes) -> File:
-    return File(kind, gzip.compress(data, mtime=0), hashlib.sha256(data).hexdigest()[:32])
+    return File(kind, gzip.compress(data, mtime=0), sha256_hex(data)[:32])
 
 
 def _sender(file: File) -> Callable[[web.Request], Awaitable[web.Response]]:

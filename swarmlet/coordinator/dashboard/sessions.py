@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import hashlib
 import secrets
 from typing import Final
 
 from swarmlet.clock import Clock
+from swarmlet.model.digest import sha256
 
 #: Seconds for which a code and a session are good. A session ends with its server too; a screen on the wall
 #: needs a new address once a week.
@@ -51,4 +51,4 @@ def _add(known: dict[bytes, float], until: float) -> str:
 
 
 def _hash(secret: str) -> bytes:
-    return hashlib.sha256(secret.encode("utf-8", "surrogatepass")).digest()
+    return sha256(secret.encode("utf-8", "surrogatepass")).digest()

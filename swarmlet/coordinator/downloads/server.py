@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import hashlib
 import io
 import resource
 import socket
@@ -26,6 +25,7 @@ from swarmlet.coordinator.host.limiter import source_of
 from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.link.tls import Context, Tunnel, download_context
 from swarmlet.model.address import Address
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.views import SCRIPT_PATH, Installer
 
 #: The most connections; fewer if they would take more than a quarter of the descriptors, two each.
@@ -64,7 +64,7 @@ class Downloads:
         addresses = tuple(address for address in addresses if "%" not in address)  # a zone is of this machine
         if offer is None or not addresses:
             return None
-        digest = hashlib.sha256(offer.script).hexdigest()
+        digest = sha256_hex(offer.script)
         return Installer(addresses, self._leaf.pin, digest, tuple(offer.agents))
 
     async def processors(self) -> tuple[str, ...]:

@@ -5,7 +5,6 @@ The certificate is checked when a client connects, so that it is always valid an
 
 from __future__ import annotations
 
-import hashlib
 import logging
 from collections.abc import Callable
 from pathlib import Path
@@ -18,6 +17,7 @@ from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.control.context import Reach
 from swarmlet.link.tls import Context, node_context, server_context
 from swarmlet.model.address import parse_address
+from swarmlet.model.digest import sha256
 
 #: Seconds between two checks of whether a new certificate is needed.
 _LOOK_S: Final = 30.0
@@ -86,7 +86,7 @@ class ServerCertificate:
         if isinstance(self._source, Own):
             return Reach(self._endpoints())
         certificate = self._source.certificate
-        pin = hashlib.sha256(certificate).digest()
+        pin = sha256(certificate).digest()
         return Reach(self._endpoints(), api_authority.pem(certificate), pin)
 
     def context(self) -> Context:

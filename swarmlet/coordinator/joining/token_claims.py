@@ -8,7 +8,6 @@ unlimited unless a request limits them. Many images begin as root, so a token th
 from __future__ import annotations
 
 import dataclasses
-import hashlib
 import ipaddress
 import re
 from collections.abc import Callable, Sequence
@@ -19,6 +18,7 @@ import msgspec
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.address import parse_address
 from swarmlet.model.classification import NODE_CLASSES, parse_class
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.requests import MintRequest
 from swarmlet.tokens.check import network
 from swarmlet.tokens.claims import CAPABILITIES, VERSION, Claims
@@ -105,7 +105,7 @@ def build_claims(request: MintRequest, mint: Mint) -> Claims:
 
 def intent(request: MintRequest) -> str:
     """Return a digest of a request that identifies a repeat (P3)."""
-    return hashlib.sha256(msgspec.json.encode(request)).hexdigest()
+    return sha256_hex(msgspec.json.encode(request))
 
 
 def _value_problems(request: MintRequest, now_s: int) -> list[str]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import hashlib
 import hmac
 import logging
 from collections.abc import Awaitable, Callable
@@ -22,6 +21,7 @@ from swarmlet.coordinator.http.connection_origins import opener
 from swarmlet.coordinator.peers.connections import HEARTBEAT_S, LONGEST, PATH, WAITING
 from swarmlet.errors import SwarmletError
 from swarmlet.link.outbox import Outbox
+from swarmlet.model.digest import sha256_hex
 
 #: The header by which coordinators recognise each other.
 HEADER: Final = "Swarmlet-Group"
@@ -40,7 +40,7 @@ logger = logging.getLogger("swarmlet.coordinator.api.group.messages")
 
 def group_key(authority: bytes) -> str:
     """Return the shared key of coordinators: only they have the key of the authority for other machines."""
-    return hashlib.sha256(b"swarmlet/group/v1\0" + authority).hexdigest()
+    return sha256_hex(b"swarmlet/group/v1\0" + authority)
 
 
 class PeerServer:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import hashlib
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from typing import Final, NamedTuple
@@ -26,6 +25,7 @@ from swarmlet.link.messages import Vote
 from swarmlet.link.voting import Begin, Forget
 from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.coordinators import CoordinatorRecord, CoordinatorView, Part, VoterRecord
+from swarmlet.model.digest import sha256
 from swarmlet.model.features import VOTES
 from swarmlet.model.membership import PAST, NodeState
 
@@ -66,7 +66,7 @@ class VotingNodes:
         self._others, self._coordinators, self._require_format = shared[4:]
         self._ballots = ballots
         #: Encrypts the log on nodes; only coordinators have the key that it is derived from.
-        self._secret = hashlib.sha256(b"swarmlet/votes/v1\0" + authority).digest()
+        self._secret = sha256(b"swarmlet/votes/v1\0" + authority).digest()
         self.records: Mapping[int, VoterRecord] = {}
         #: The state of the cluster while this coordinator leads.
         self.cluster: ClusterState | None = None

@@ -10,7 +10,6 @@ another workload or name cannot be decrypted. Nonces are random, which is safe f
 
 from __future__ import annotations
 
-import hashlib
 import hmac
 import os
 from collections.abc import Callable, Sequence
@@ -86,7 +85,7 @@ class DataKeys:
 
     def mark(self, data: bytes) -> str:
         """Return a keyed digest of ``data``, which reveals nothing about the data without the key."""
-        return hmac.digest(self._mark, data, hashlib.sha256).hex()
+        return hmac.digest(self._mark, data, "sha256").hex()
 
     def turn(self, keep: Callable[[DataKeys], None]) -> None:
         """Encrypt with a new key from now on. Every earlier key stays for decryption.

@@ -12,12 +12,13 @@ can be deleted later without breaking the chain.
 
 from __future__ import annotations
 
-import hashlib
 import struct
 from collections.abc import Callable, Iterable
 from typing import Final
 
 import msgspec
+
+from swarmlet.model.digest import sha256
 
 _DOMAIN: Final = b"swarmlet/audit/v1\0"
 _NUMBERS: Final = struct.Struct(">QqBII")
@@ -89,14 +90,14 @@ def record_hash(record: AuditRecord) -> bytes:
     """
     actor, kind = record.actor.encode(), record.kind.encode()
     numbers = _NUMBERS.pack(record.seq, record.at_ms, record.audited, len(actor), len(kind))
-    return hashlib.sha256(b"".join((_DOMAIN, numbers, actor, kind, record.digest, record.previous))).digest()
+    return sha256(b"".join((_DOMAIN, numbers, actor, kind, record.digest, record.previous))).digest()
 
 
 def next_record(  # noqa: PLR0913 - one parameter for each field
     head: Head, *, at_ms: int, actor: str, kind: str, payload: bytes, audited: bool
 ) -> AuditRecord:
     """Return the record that follows ``head``."""
-    digest = hashlib.sha256(payload).digest()
+    digest = sha256(payload).digest()
     draft = AuditRecord(head.seq + 1, at_ms, actor, kind, audited, payload, digest, head.hash, b"")
     return msgspec.structs.replace(draft, hash=record_hash(draft))
 
@@ -166,7 +167,7 @@ def _problem_of(
 
 
 def _is_digest(digest: bytes, payload: bytes, as_written: Callable[[bytes], bytes]) -> bool:
-    return digest in (hashlib.sha256(form(payload)).digest() for form in (unchanged, as_written))
+    return digest in (sha256(form(payload)).digest() for form in (unchanged, as_written))
 
 
 def _broken(seq: int, problem: str) -> AuditVerdict:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import hashlib
 import logging
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
@@ -12,6 +11,7 @@ from msgspec.structs import replace
 
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.backups import TransferView
+from swarmlet.model.digest import sha256_hex
 
 #: Ended jobs that are remembered.
 _REMEMBERED: Final = 100
@@ -102,4 +102,4 @@ async def _run(job: Job, work: Callable[[Job], Awaitable[None]]) -> None:
 
 
 def _id_of(key: str) -> str:
-    return hashlib.sha256(key.encode()).hexdigest()[:16]
+    return sha256_hex(key.encode())[:16]

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import hashlib
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -31,6 +30,7 @@ from swarmlet.link.stream_targets import (
     VolumesTarget,
 )
 from swarmlet.model.backups import VOLUMES
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord
 from swarmlet.model.sizes import amount
@@ -56,7 +56,7 @@ class Move:
         self._target = target
         self._job = job
         # The same replicas have the same transfer, so that a later move goes on with an interrupted one.
-        self._transfer = "move-" + hashlib.sha256(repr(unit.replicas).encode()).hexdigest()[:16]
+        self._transfer = "move-" + sha256_hex(repr(unit.replicas).encode())[:16]
 
     async def run(self) -> None:
         """Carry the move out.

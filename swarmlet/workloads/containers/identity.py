@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import hashlib
 import re
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
@@ -11,6 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.spec import as_hashed
 from swarmlet.model.workload import Assignment, OnPartition, WorkloadSpec
 from swarmlet.workloads.driver_protocol import Node
@@ -88,7 +88,7 @@ def spec_hash(spec: WorkloadSpec) -> str:
     later = (_set_later(spec, _FIRST), _set_later(spec.resources, _FIRST_RESOURCES))
     if any(later):
         packed += as_hashed(msgspec.msgpack.encode(later, order="deterministic"))
-    return hashlib.sha256(packed).hexdigest()[:32]
+    return sha256_hex(packed)[:32]
 
 
 def _set_later(value: msgspec.Struct, first: tuple[str, ...]) -> dict[str, Any]:
@@ -128,7 +128,7 @@ def labels(assignment: Assignment, node: Node) -> dict[str, str]:
 def name_of(assignment: Assignment, node: Node) -> str:
     """Return a container's name: readable, and unique over the agents that share an engine."""
     readable = _NOT_IN_NAMES.sub("-", assignment.spec.name).strip("-.")[:40] or "workload"
-    unique = hashlib.sha256(f"{node.node_uid}/{assignment.assignment_id}".encode()).hexdigest()[:8]
+    unique = sha256_hex(f"{node.node_uid}/{assignment.assignment_id}".encode())[:8]
     return f"swarmlet-{readable}-{assignment.replica}-e{assignment.epoch}-{unique}"
 
 

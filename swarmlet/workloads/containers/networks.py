@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import hashlib
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping
 from typing import Any, Final, NamedTuple
@@ -17,6 +16,7 @@ from urllib.parse import quote
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.digest import sha256, sha256_hex
 from swarmlet.model.names import to_node_name
 from swarmlet.model.spec import Together
 from swarmlet.model.workload import Assignment
@@ -51,7 +51,7 @@ class ApplicationNetworks:
 
     def name_of(self, app: str) -> str:
         """Return the name of an application's network, which no other agent of this engine uses."""
-        unique = hashlib.sha256(f"{self._node.node_uid}/{app}".encode()).hexdigest()[:8]
+        unique = sha256_hex(f"{self._node.node_uid}/{app}".encode())[:8]
         return f"swarmlet-{to_node_name(app) or 'app'}-{unique}"
 
     @contextlib.asynccontextmanager
@@ -197,7 +197,7 @@ def address_of(replica: str, subnet: str, taken: Collection[str | None]) -> str 
 
     network = ipaddress.IPv4Network(subnet)
     count = network.num_addresses - 3  # without the network's own, the engine's, and that for all
-    first = int.from_bytes(hashlib.sha256(replica.encode()).digest()[:8]) % count
+    first = int.from_bytes(sha256(replica.encode()).digest()[:8]) % count
     addresses = (str(network[2 + (first + step) % count]) for step in range(count))
     return next((address for address in addresses if address not in taken), None)
 

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from swarmlet import _native
 from swarmlet.errors import Code, error
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.interpreter import choose, choose_build, version, words
 from swarmlet.model.spec import File
 from swarmlet.model.spec import Packages as PackagesOf
@@ -254,6 +255,4 @@ def _names(chosen: PackagesOf) -> tuple[str, str]:
 
 def _name(files: Sequence[File]) -> str:
     """Return the directory name for packages made of ``files``."""
-    import hashlib  # noqa: PLC0415 - only workloads with packages need it
-
-    return hashlib.sha256("".join(sorted(file.digest for file in files)).encode()).hexdigest()[:32]
+    return sha256_hex("".join(sorted(file.digest for file in files)).encode())[:32]

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 import pytest
 
 from swarmlet import _native
@@ -33,7 +31,7 @@ def test_a_tuple_becomes_the_value_it_stands_for(item: _native.EventTuple, event
 
 
 def test_events_cannot_be_changed() -> None:
-    with pytest.raises(dataclasses.FrozenInstanceError):
+    with pytest.raises(AttributeError, match="immutable"):
         events.Drained(1).conn = 2  # type: ignore[misc]
 
 

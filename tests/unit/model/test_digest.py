@@ -1,8 +1,9 @@
-"""The interpreter's own SHA-256 is SHA-256."""
+"""The native SHA-256 is SHA-256."""
 
 from __future__ import annotations
 
 import hashlib
+import io
 import subprocess
 import sys
 from pathlib import Path
@@ -10,12 +11,28 @@ from pathlib import Path
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.model.digest import sha256_hex
+from swarmlet.model.digest import sha256, sha256_hex, sha256_of_file
 
 
 @given(st.binary())
 def test_it_gives_what_openssl_gives(data):
     assert sha256_hex(data) == hashlib.sha256(data).hexdigest()
+
+
+@given(
+    st.lists(st.tuples(st.sampled_from([bytes, bytearray, memoryview]), st.binary(), st.integers(0, 9000)))
+)
+def test_pieces_of_any_size_and_type_give_the_hash_of_the_whole(pieces):
+    ours, theirs = sha256(), hashlib.sha256()
+    for kind, data, times in pieces:
+        ours.update(kind(data * times))
+        theirs.update(data * times)
+        assert ours.digest() == theirs.digest()
+
+
+def test_a_file_is_hashed_to_its_end():
+    data = bytes(range(251)) * 4000
+    assert sha256_of_file(io.BytesIO(data)).digest() == hashlib.sha256(data).digest()
 
 
 def test_it_does_not_load_openssl():

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -48,5 +46,5 @@ def test_t1_claims_survive_the_tuple_and_the_bytes(made: Claims) -> None:
 def test_claims_cannot_be_changed() -> None:
     made = Claims.from_tuple((1, b"", "", b"", b"", 0, 1, [], [], 1, [], [], [], "", b""))
     assert made.endpoints == ()
-    with pytest.raises(dataclasses.FrozenInstanceError):
+    with pytest.raises(AttributeError, match="immutable"):
         made.max_uses = 2  # type: ignore[misc]

@@ -6,7 +6,6 @@ if a workload of their part has it, or once they have sent all of it themselves.
 
 from __future__ import annotations
 
-import hashlib
 import threading
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator
@@ -14,6 +13,7 @@ from typing import Final
 
 from swarmlet.coordinator.content_store import Content
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.digest import sha256
 
 #: Most files that are remembered for one part; an earlier one has to be sent again.
 _MOST: Final = 20_000
@@ -26,7 +26,7 @@ class Proof:
 
     def __init__(self, digest: str) -> None:
         self._digest = digest
-        self._hash = hashlib.sha256()
+        self._hash = sha256()
         self._adding = threading.Lock()
         self.held = 0
         self.is_whole = False
@@ -51,13 +51,13 @@ class Proof:
         try:
             content.add(self._digest, offset, size, rest)
         except SwarmletError:
-            self._hash, self.held = hashlib.sha256(), 0
+            self._hash, self.held = sha256(), 0
             raise
         deque(rest, maxlen=0)
         if self.held >= size:
             actual = self._hash.hexdigest()
             if actual != self._digest:
-                self._hash, self.held = hashlib.sha256(), 0
+                self._hash, self.held = sha256(), 0
                 raise error(Code.CONTENT_DAMAGED, digest=self._digest[:12], found=actual[:12])
             self.is_whole = True
         return self.held

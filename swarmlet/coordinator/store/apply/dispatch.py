@@ -13,7 +13,6 @@ histories.
 
 from __future__ import annotations
 
-import hashlib
 import sqlite3
 from collections.abc import Callable
 from typing import Any, Final
@@ -50,6 +49,7 @@ from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import invalid_request
+from swarmlet.model.digest import sha256
 from swarmlet.model.spec import as_hashed
 
 
@@ -227,7 +227,7 @@ def intent_of(command: AnyCommand) -> bytes:
         parts += [
             (field, getattr(command, field)) for field in command.__struct_fields__ if field not in excluded
         ]
-    return hashlib.sha256(as_hashed(_encoder.encode(parts))).digest()
+    return sha256(as_hashed(_encoder.encode(parts))).digest()
 
 
 def _stored_result(db: sqlite3.Connection, command: AnyCommand) -> Result | None:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import hashlib
 import posixpath
 from collections.abc import Iterator
 from functools import partial
@@ -18,6 +17,7 @@ from urllib.parse import quote
 import msgspec
 
 from swarmlet.errors import Code, error
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.oci import short_name
 from swarmlet.model.paths import is_in
 from swarmlet.model.spec import File, with_listings
@@ -65,7 +65,7 @@ class Filling:
         volumes = tuple(path for path in map(_from_root, _paths(spec)) if _holds_files(path, spec))
         command = spec.command or (spec.container.entrypoint if spec.container else ())
         content = (self._node_uid, image.identity, command, sorted(copied, key=order), volumes)
-        tag = hashlib.sha256(msgspec.msgpack.encode(content)).hexdigest()[:32]
+        tag = sha256_hex(msgspec.msgpack.encode(content))[:32]
         if holder:
             self._held[holder] = f"{_REPOSITORY}:{tag}"
         existing = await self._engine.image(f"{_REPOSITORY}:{tag}")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import hashlib
 import os
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
@@ -13,6 +12,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from swarmlet.model.digest import sha256
 from swarmlet.model.folder_listing import Entries, Form, Found, Listed, is_alike
 from swarmlet.model.spec import File, Volume
 from swarmlet.transfer import tree_editor
@@ -140,7 +140,7 @@ def _entries_of(source: Path, archive: File) -> Entries:
     for member in members(source, archive):
         entry = Listed(Form.FOLDER if member.info.isdir() else Form.LINK, os.fsencode(member.info.linkname))
         if member.content:
-            digest = hashlib.sha256()
+            digest = sha256()
             for piece in _pieces(member.content):
                 digest.update(piece)
             entry = Listed(Form.FILE, digest.digest())

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import hashlib
 import tarfile
 import time
 from collections.abc import AsyncIterator
@@ -16,6 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.errors import Code, error
+from swarmlet.model.digest import sha256
 from swarmlet.model.spec import Access, File
 from swarmlet.model.volume_paths import SINGLE_FILE
 from swarmlet.workloads.containers.engine import Engine
@@ -129,7 +129,7 @@ class SingleFile:
             return None if found is None else found[0].mode & 0o777
 
     async def _digest(self) -> str:
-        digest = hashlib.sha256()
+        digest = sha256()
         async with self._opened(SINGLE_FILE) as found:
             if found is None:
                 return ""

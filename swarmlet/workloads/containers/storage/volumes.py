@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import hashlib
 import io
 import os
 import tarfile
@@ -16,6 +15,7 @@ from urllib.parse import quote
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.spec import Access, File
 from swarmlet.model.tar_limits import BoundedTar
 from swarmlet.model.volumes import Key
@@ -60,7 +60,7 @@ class EngineVolumes:
     def name_of(self, key: Key) -> str:
         """Return the engine's name of a new volume."""
         label = ".".join(map(str, key))
-        unique = hashlib.sha256(f"{self._node.node_uid}/{label}".encode()).hexdigest()[:8]
+        unique = sha256_hex(f"{self._node.node_uid}/{label}".encode())[:8]
         return f"swarmlet-{label}-{unique}"
 
     async def has(self, name: str) -> bool:
