@@ -122,8 +122,8 @@ programs: ## Build, sign and try the one-file programs in dist/programs: make pr
 	@scripts/programs.sh $(PROCESSORS)
 
 python-profile: ## Count anew which code of CPython is hot, after a change of its version: image/python_profile.tar.xz
-	scripts/buildx.sh && scripts/image_base.sh debian:trixie-slim
-	docker run --rm --volume "$(CURDIR)/image:/image" "$$(docker buildx build --quiet --load --target sources .)" \
+	. scripts/image_lock.sh && scripts/buildx.sh && scripts/image_base.sh debian:trixie-slim && \
+		docker run --rm --volume "$(CURDIR)/image:/image" "$$(docker buildx build --quiet --load --target sources .)" \
 		/image/train_python.sh /sources /image
 
 wheels: ## Build the wheels for six platforms in Docker, with what they need from PyPI, and verify them

@@ -15,6 +15,7 @@ mkdir "$work/zlib" && tar -C "$work/zlib" --strip-components=1 -xf "$sources"/zl
 
 mkdir "$work/malloc" && tar -C "$work/malloc" --strip-components=1 -xf "$sources"/wasi-libc_*.orig.tar.*
 "$CC" -c -O2 -g0 -fPIC -fomit-frame-pointer -fno-builtin -I"$work/malloc" "$here/allocator.c" -o "$work/allocator.o"
+memory=$(memory_object)
 
 unpack_python "$work"
 
@@ -45,7 +46,7 @@ fast="-O2 -fomit-frame-pointer -ftls-model=initial-exec -fprofile-instr-use=$wor
 fast+=" -mllvm -force-attribute=minsize @$work/hot.options"
 # Modules inside the interpreter need no columns either: nobody has the source to point into.
 PYTHONOPTIMIZE=2 PYTHONNODEBUGRANGES=1 ZIG_VERBOSE_LINK=1 make -s -j"$(nproc)" python EXTRA_CFLAGS="$fast" \
-  LINKCC="$CC $(memory_object) $work/allocator.o" >"$work/make.log" 2>&1 || { tail -n 60 "$work/make.log" >&2; exit 1; }
+  LINKCC="$CC $memory $work/allocator.o" >"$work/make.log" 2>&1 || { tail -n 60 "$work/make.log" >&2; exit 1; }
 
 # Wheels find libz.so.1 in the interpreter's own folder of libraries, wherever a one-file program was unpacked.
 relink python "$work/make.log" --mllvm="$inlining" --rpath '$ORIGIN/../lib'

@@ -1,6 +1,7 @@
 """Leaves out of bytecode what no running program asks for: nothing that it does or says changes.
 
 Annotations of functions are for readers and type checkers. Those of classes stay: records are made of them.
+What ``typing.NamedTuple`` would compile at each start is compiled here.
 """
 
 from __future__ import annotations
@@ -12,16 +13,24 @@ from types import CodeType
 _FIRST = 0x80
 _LINE_ALONE, _NO_LINE = 13, 15
 _LONGEST = 8
+_NAMED_TUPLE = """\
+class _(__import__("_named_tuple").Base):
+    __slots__ = ()
+    def __new__(_cls, {fields}):
+        return tuple.__new__(_cls, ({fields}))
+"""
 
 
 class _Bare(ast.NodeTransformer):
     """Removes annotations outside classes, and what stands under ``if TYPE_CHECKING``."""
 
     def visit_ClassDef(self, node: ast.ClassDef) -> ast.AST:
-        """Leave the annotations of a class itself."""
+        """Leave the annotations of a class itself; write a plain ``NamedTuple`` out."""
         for inner in node.body:
             if isinstance(inner, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
                 self.visit(inner)
+        if [ast.unparse(base) for base in node.bases] == ["NamedTuple"]:
+            _write_out(node)
         return node
 
     def visit_FunctionDef(self, node: ast.FunctionDef) -> ast.AST:
@@ -52,6 +61,16 @@ class _Bare(ast.NodeTransformer):
         if ast.unparse(node.test) in {"TYPE_CHECKING", "typing.TYPE_CHECKING"}:
             return node.orelse or ast.copy_location(ast.Pass(), node)
         return node
+
+
+def _write_out(node: ast.ClassDef) -> None:
+    """Give a ``NamedTuple`` its constructor, and the base class of ``standins/_named_tuple.py``."""
+    fields = "".join(f"{ast.unparse(line.target)}," for line in node.body if isinstance(line, ast.AnnAssign))
+    (written,) = ast.parse(_NAMED_TUPLE.format(fields=fields)).body
+    for inner in ast.walk(written):
+        ast.copy_location(inner, node)
+    node.bases = written.bases
+    node.body += written.body
 
 
 def bare(source: bytes) -> ast.Module:

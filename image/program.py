@@ -6,11 +6,13 @@ archive. The shell and the authorities of the image stay out, since a device has
 
 from __future__ import annotations
 
+import copy
 import hashlib
 import io
 import struct
 import sys
 import tarfile
+import zipfile
 import zlib
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
@@ -24,6 +26,7 @@ MARK = b"swarmlet-payload:"
 #: As in ``launcher/``: the bytes of the mark with its text, of an entry's head, and of the loader's path.
 DESCRIPTION_BYTES, HEAD_BYTES, LOADER_BYTES = 192, 256, 1024
 PYTHON = "bin/python3"
+_LOADED_AT_START = {"lib/python313.zip", "lib/swarmlet/app.zip", "lib/swarmlet/packages.zip"}
 _PT_INTERP = 3
 
 
@@ -60,7 +63,18 @@ def payload_of(image: Mapping[str, Entry]) -> dict[str, Entry]:
     payload["lib/libc.so"] = next(entry for path, entry in image.items() if path.startswith("lib/ld-musl-"))
     payload["bin"] = Entry("d")
     payload[PYTHON] = Entry("i", with_loader_behind(image[f"usr/{PYTHON}"].content))
+    for path in payload.keys() & _LOADED_AT_START:
+        payload[path] = Entry("f", stored(payload[path].content))
     return payload
+
+
+def stored(archive: bytes) -> bytes:
+    """Return a zip without its compression, which costs a tenth of each start; the payload has its own."""
+    plain = io.BytesIO()
+    with zipfile.ZipFile(io.BytesIO(archive)) as source, zipfile.ZipFile(plain, "w") as target:
+        for entry in source.infolist():
+            target.writestr(copy.copy(entry), source.read(entry), zipfile.ZIP_STORED)
+    return plain.getvalue()
 
 
 def with_loader_behind(elf: bytes) -> bytes:

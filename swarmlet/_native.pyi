@@ -512,7 +512,10 @@ class Engine:
         ``unknown`` where no heartbeat came. For thousands of nodes at once: it makes no object for any of them.
         """
     def set_reading(self, reading: Sequence[int]) -> None:
-        """Client: what the next heartbeats of every outbound connection carry; the first time they go at once."""
+        """Client: what the next heartbeats of every outbound connection carry.
+
+        They go at once for the first reading, and for the first with the size of the memory.
+        """
     def deny(self, serials: Sequence[bytes]) -> int:
         """Refuse these certificate serials in every handshake, cut live connections and return how many.
 

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import signal
-from collections.abc import Callable
+import socket
+from collections.abc import Callable, Iterator, Mapping
 from types import FrameType
 from typing import Final
 
 _log = logging.getLogger(__name__)
+
+#: Gets the number of a signal.
+Reaction = Callable[[int], object]
 
 #: By default these would end a process without a log line; the sender expected a program that uses them.
 MEANINGLESS: Final = (
@@ -31,19 +36,35 @@ def asking_to_end() -> tuple[signal.Signals, ...]:
     return usual if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN else (*usual, signal.SIGHUP)
 
 
-def listen(loop: asyncio.AbstractEventLoop, stop: Callable[[int], None]) -> Callable[[], None]:
-    """Call ``stop`` with each signal that asks to end; return a function that removes the handlers."""
-    stopping = asking_to_end()
-    for number in stopping:
-        loop.add_signal_handler(number, stop, int(number))
-    for number in MEANINGLESS:
-        loop.add_signal_handler(number, go_on, int(number))
+def reactions(stop: Reaction) -> dict[int, Reaction]:
+    """Return the reaction to each signal: ``stop`` for those that ask to end."""
+    return {**dict.fromkeys(asking_to_end(), stop), **dict.fromkeys(MEANINGLESS, go_on)}
 
-    def end() -> None:
-        for number in (*stopping, *MEANINGLESS):
-            loop.remove_signal_handler(number)
 
-    return end
+@contextlib.contextmanager
+def handled(loop: asyncio.AbstractEventLoop, by_number: Mapping[int, Reaction]) -> Iterator[None]:
+    """Let the loop of the main thread call the reaction to each signal, for the length of a block.
+
+    ``loop.add_signal_handler`` would load ``inspect``, which takes a megabyte of an agent's memory.
+    """
+
+    def schedule(number: int, _frame: FrameType | None) -> None:
+        loop.call_soon_threadsafe(by_number[number], number)
+
+    with contextlib.ExitStack() as stack:
+        # A signal may interrupt any thread, and only the main thread runs handlers: this wakes it.
+        woken, waking = map(
+            stack.enter_context, socket.socketpair(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        )
+        loop.add_reader(woken, woken.recv, 4096)
+        stack.callback(loop.remove_reader, woken)
+        stack.callback(signal.set_wakeup_fd, signal.set_wakeup_fd(waking.fileno(), warn_on_full_buffer=False))
+        for number in by_number:
+            default = signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL
+            stack.callback(signal.signal, number, default)
+            signal.signal(number, schedule)
+            signal.siginterrupt(number, False)  # noqa: FBT003 - it takes no keywords
+        yield
 
 
 def go_on(number: int, _frame: FrameType | None = None) -> None:

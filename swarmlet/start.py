@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import atexit
 import contextlib
-import gc
 import os
 import signal
 import sys
 from collections.abc import Iterator
 from typing import NoReturn
+
+from swarmlet.imports import uncollected
 
 
 def swarmlet() -> NoReturn:
@@ -31,17 +32,12 @@ def stratoswarm() -> NoReturn:
 
 @contextlib.contextmanager
 def _loading() -> Iterator[None]:
-    """Restore the default reaction to Ctrl-C, unless the parent process ignores it.
-
-    Modules stay until the end, so the garbage collector need not search them.
-    """
+    """Restore the default reaction to Ctrl-C, unless the parent process ignores it."""
     handler = signal.getsignal(signal.SIGINT)
     if handler is signal.default_int_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
-    gc.disable()
-    yield
-    gc.freeze()
-    gc.enable()
+    with uncollected():
+        yield
     signal.signal(signal.SIGINT, handler)
 
 

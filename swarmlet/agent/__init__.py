@@ -4,10 +4,10 @@ The rules are in ``connection/session.py`` and ``connection/reconnect.py``, whic
 
 Importing this package loads asyncio without OpenSSL. The native link handles TLS, so the agent never uses
 Python's, and asyncio works without it; the library would take five megabytes of a small device's memory. A
-later import of ``ssl`` still works.
+later import of ``ssl`` still works. What asyncio needs only to describe its tasks is loaded when it does.
 """
 
-from swarmlet.imports import without as _without
+from swarmlet import imports as _imports
 
-with _without("ssl"):
+with _imports.without("ssl"), _imports.deferred("asyncio.sslproto", "inspect", "locale"):
     import asyncio as _asyncio  # noqa: F401

@@ -29,7 +29,7 @@ from swarmlet.discovery.direct import Resolver
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.identity.store import Credentials, Vault, recall_time
 from swarmlet.link.engine import Link
-from swarmlet.model.views import View
+from swarmlet.model.responses import View
 from swarmlet.workloads.supervisor import Supervisor
 
 #: Seconds to wait for a running agent, which first ends its workloads within their grace.

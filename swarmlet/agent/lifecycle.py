@@ -10,7 +10,6 @@ import contextlib
 import logging
 import os
 import signal
-from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from swarmlet import _native, signals
@@ -47,18 +46,12 @@ class Signals:
         self.stopped = asyncio.Event()
         self.number = 0
 
-    @contextlib.contextmanager
-    def handled(self) -> Iterator[None]:
+    def handled(self) -> contextlib.AbstractContextManager[None]:
         """Handle signals to end, and as PID 1 the ends of orphans, for the length of a block."""
-        loop = asyncio.get_running_loop()
-        stop_listening = signals.listen(loop, self._stop)
+        reactions = signals.reactions(self._stop)
         if os.getpid() == 1:
-            loop.add_signal_handler(signal.SIGCHLD, _native.reap_orphans)
-        try:
-            yield
-        finally:
-            stop_listening()
-            loop.remove_signal_handler(signal.SIGCHLD)
+            reactions[signal.SIGCHLD] = lambda _number: _native.reap_orphans()
+        return signals.handled(asyncio.get_running_loop(), reactions)
 
     def _stop(self, number: int) -> None:
         if not self.number:

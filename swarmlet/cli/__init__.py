@@ -1,7 +1,10 @@
 """The two programs: ``swarmlet`` on the device, ``stratoswarm`` for the cluster."""
 
-from swarmlet.imports import without as _without
+from swarmlet import imports as _imports
 
-# It would load all of ``inspect`` with it, at each start of a program, for what Python 3.11 has itself.
-with _without("typing_extensions"):
+# The first would load all of ``inspect``, for what Python 3.11 has itself; few commands use the others.
+with (
+    _imports.without("typing_extensions"),
+    _imports.deferred("msgspec.inspect", "msgspec.toml", "msgspec.yaml", "textwrap"),
+):
     import msgspec as _msgspec  # noqa: F401

@@ -16,8 +16,7 @@ import contextlib
 import os
 import stat
 from collections.abc import Iterator
-from pathlib import Path
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
@@ -26,9 +25,13 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.names import is_node_name
 from swarmlet.system import portable
 
+if TYPE_CHECKING:
+    from pathlib import Path
+
 #: The context of this machine's own cluster.
 LOCAL: Final = "local"
 _FACTS, _AUTHORITY, _TOKEN, _CHOSEN = "context.json", "ca.pem", "token", "chosen"
+_FOLDER: Final = "stratoswarm"
 _LONGEST: Final = 64 * 1024
 
 
@@ -56,6 +59,8 @@ def directory() -> Path:
     Raises:
         SwarmletError: ``SWL-711``: the user's home is unknown.
     """
+    from pathlib import Path  # noqa: PLC0415 - commands for this machine's cluster do without
+
     base = Path(portable.config_home())
     if not base.is_absolute():
         hint = "set HOME, or XDG_CONFIG_HOME, to a directory of yours"
@@ -65,7 +70,7 @@ def directory() -> Path:
             detail="this machine does not know your home",
             hint=hint,
         )
-    return base / "stratoswarm"
+    return base / _FOLDER
 
 
 def names() -> tuple[str, ...]:
@@ -84,8 +89,10 @@ def usable() -> tuple[str, ...]:
 
 def chosen() -> str:
     """Return the context of commands that name none."""
-    with contextlib.suppress(OSError, SwarmletError, UnicodeDecodeError):
-        return (directory() / _CHOSEN).read_text("utf-8").strip()[:_LONGEST] or LOCAL
+    path = f"{portable.config_home()}/{_FOLDER}/{_CHOSEN}"
+    if os.path.isabs(path):  # noqa: PTH117 - pathlib costs milliseconds at every start
+        with contextlib.suppress(OSError, UnicodeDecodeError), open(path, encoding="utf-8") as file:  # noqa: PTH123
+            return file.read().strip()[:_LONGEST] or LOCAL
     return LOCAL
 
 

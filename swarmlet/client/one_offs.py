@@ -19,7 +19,8 @@ from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model.in_place import sources_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import OneOffRequest
-from swarmlet.model.views import WorkloadState, WorkloadView
+from swarmlet.model.states import WorkloadState
+from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload_requests import SubmitRequest
 
 

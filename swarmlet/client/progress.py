@@ -12,8 +12,9 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Condition, Mode
-from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadState, WorkloadView
-from swarmlet.model.workload import TERMINAL, AssignmentState, ends_by_itself
+from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
+from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadView
+from swarmlet.model.workload import ends_by_itself
 
 #: A replica that restarted so often does not recover by itself.
 _MOST_RESTARTS = 3

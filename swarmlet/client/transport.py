@@ -12,7 +12,6 @@ import socket
 import time
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
-from urllib.parse import quote, urlencode
 
 import msgspec
 
@@ -20,8 +19,7 @@ from swarmlet import decoding
 from swarmlet.client.endpoints import Here, Way
 from swarmlet.client.http1 import SWITCHING, Answer, BrokenAnswerError, Connection, Payload
 from swarmlet.errors import CATALOGUE, Code, SwarmletError, error, usage_error
-from swarmlet.model.coordinators import OTHERS
-from swarmlet.model.views import ErrorView
+from swarmlet.model.responses import OTHERS, ErrorView
 
 T = TypeVar("T")
 #: A connection that has left HTTP, and the bytes that already arrived over it.
@@ -382,7 +380,7 @@ def part(text: str) -> str:
     if not text:
         raise usage_error("the name or id is empty", "give a name, an id or its beginning")
     # No name is so long: its beginning alone is as unknown, and fits into the first line of a request.
-    return quote(text[:_LONGEST_REFERENCE], safe="")
+    return _quoted(text[:_LONGEST_REFERENCE])
 
 
 def query_of(**values: str | int | None) -> dict[str, str]:
@@ -392,7 +390,16 @@ def query_of(**values: str | int | None) -> dict[str, str]:
 
 
 def _with_query(path: str, query: dict[str, str]) -> str:
-    return f"{path}?{urlencode(query)}" if query else path
+    pairs = "&".join(f"{_quoted(name)}={_quoted(str(value))}" for name, value in query.items())
+    return f"{path}?{pairs}" if query else path
+
+
+def _quoted(text: str) -> str:
+    if text.isascii() and text.replace("-", "").isalnum():
+        return text
+    from urllib.parse import quote  # noqa: PLC0415 - costs milliseconds, and most texts need nothing of it
+
+    return quote(text, safe="")
 
 
 def _decode(kind: type[T], body: bytes) -> T:

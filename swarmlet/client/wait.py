@@ -15,9 +15,9 @@ from swarmlet.client.shells import in_a_shell
 from swarmlet.errors import CATALOGUE, CatalogueEntry, Code, SwarmletError, WorkError, error
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import CHECK_FAILED
-from swarmlet.model.views import FINISHED, AssignmentView, Goal, WaitsFor, WorkloadState, WorkloadView
+from swarmlet.model.states import FINISHED, TERMINAL, WorkloadState
+from swarmlet.model.views import AssignmentView, Goal, WaitsFor, WorkloadView
 from swarmlet.model.volume_paths import DATA_ELSEWHERE, FILE_KEPT
-from swarmlet.model.workload import TERMINAL
 
 #: Seconds for a workload to be placed and started when the user does not wait for its end.
 PLACE_S = 30.0

@@ -27,8 +27,8 @@ from swarmlet.model.log_lines import PARTS, Line, LineKind
 from swarmlet.model.outputs import is_missing_remark, is_output
 from swarmlet.model.requests import ExecRequest, ScaleRequest
 from swarmlet.model.spec import Mode
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import WorkloadView
-from swarmlet.model.workload import AssignmentState
 from swarmlet.system.portable import with_slashes
 
 _OUT: Final = frozenset({LineKind.OUT, LineKind.OUT_PART})

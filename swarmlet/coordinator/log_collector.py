@@ -18,7 +18,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.features import EXPORTS, LINES
 from swarmlet.model.log_lines import AGENT, NOBODY, Line, Range, Reader, Seen, UnreadableError
 from swarmlet.model.records import AssignmentRecord
-from swarmlet.model.workload import TERMINAL
+from swarmlet.model.states import TERMINAL
 
 #: Seconds between two checks for output to read, and between two writes.
 EVERY_S: Final = 1.0

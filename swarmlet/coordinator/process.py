@@ -158,7 +158,8 @@ async def _until_ended(config: CoordinatorConfig, cleanup: contextlib.ExitStack)
     From then on the process has a deadline, until ``cleanup`` is closed.
     """
     stop, told, program, loop = asyncio.Event(), asyncio.Event(), config.program, asyncio.get_running_loop()
-    signals.listen(loop, lambda _number: told.set())
+    for number, react in signals.reactions(lambda _number: told.set()).items():
+        loop.add_signal_handler(number, react, number)
     program.parent.watch(told.set)
     deadline = threading.Timer(_STOP_S, _end_now, (loop, told, program))
     cleanup.callback(deadline.cancel)

@@ -6,7 +6,8 @@ from typing import Final, NamedTuple
 
 from swarmlet.dask.node_program import OUT_OF_MEMORY, UNREACHABLE
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.views import FINISHED, WorkloadState, WorkloadView
+from swarmlet.model.states import FINISHED, WorkloadState
+from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import Resources
 
 _MORE_MEMORY: Final = 'give workers more, as in memory="{megabytes}m", or use smaller chunks'

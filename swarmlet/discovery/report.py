@@ -14,7 +14,7 @@ from swarmlet.discovery.cluster_probe import Proof
 from swarmlet.discovery.finder import Outcome, Trial
 from swarmlet.discovery.methods import Way
 from swarmlet.discovery.sightings import BROADCAST, MDNS
-from swarmlet.model.views import View
+from swarmlet.model.responses import View
 
 ANSWERED, SILENT, IDLE, FAILED = "answered", "silent", "idle", "failed"
 #: Ways that a container's own network limits to that network.

@@ -20,7 +20,7 @@ from swarmlet.model.folders import why_denied
 from swarmlet.model.health import Sample, is_hot
 from swarmlet.model.interpreter import OPENED
 from swarmlet.model.node_conditions import MEANINGS, Ailment
-from swarmlet.model.views import View
+from swarmlet.model.responses import View
 from swarmlet.report.readings import judge
 
 OK, WARNING, FAILED, UNKNOWN = "ok", "warning", "failed", "unknown"

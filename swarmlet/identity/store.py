@@ -7,7 +7,6 @@ by a timer (SD cards wear out), and stores only times from the coordinator (C10)
 from __future__ import annotations
 
 import contextlib
-import shutil
 import threading
 from pathlib import Path
 
@@ -281,6 +280,8 @@ class Vault:
         Raises:
             StateError: ``SWL-301``.
         """
+        import shutil  # noqa: PLC0415 - only a node that leaves needs it
+
         try:
             with self._lock:
                 self._store.wipe()

@@ -6,8 +6,6 @@ and lengths before this module decodes a payload (D3). ``docs/protocol.md`` give
 debug every message is logged by its kind; never its content, which may be secret.
 """
 
-from __future__ import annotations
-
 import logging
 
 import msgspec

@@ -1,7 +1,5 @@
 """Control messages about streams and their content, and the base of all messages (``messages.py``)."""
 
-from __future__ import annotations
-
 import msgspec
 
 from swarmlet.link.stream_targets import AnyTarget

@@ -3,8 +3,6 @@
 A node lists its supported kinds in its features (``model/features.py``); other kinds are never sent to it.
 """
 
-from __future__ import annotations
-
 import enum
 
 import msgspec

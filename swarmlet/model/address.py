@@ -77,6 +77,8 @@ def is_ip(text: str) -> bool:
     """Return whether ``text`` is an IPv4 or IPv6 address (a zone such as ``%eth0`` is allowed)."""
     if "]" in text:  # a leftover of a bracket is no zone
         return False
+    if text == "0.0.0.0":  # noqa: S104 - a default, which every command reads
+        return True
     # Importing this costs milliseconds, and many runs of the programs check no address at all.
     import ipaddress  # noqa: PLC0415
 

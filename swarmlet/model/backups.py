@@ -10,8 +10,8 @@ from msgspec import UNSET, UnsetType
 from swarmlet.errors import Code
 from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.requests import DeployRequest, Name
+from swarmlet.model.responses import View
 from swarmlet.model.spec import Called, limits
-from swarmlet.model.views import View
 from swarmlet.model.workload import MOST_REPLICAS
 
 #: The tree of a backup that says how its application is deployed, and the files in it.

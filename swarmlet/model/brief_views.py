@@ -4,16 +4,14 @@ Every row has a part of the fields of the whole row in ``views.py``, by the same
 rows can also read whole rows, which a coordinator without support for ``view`` sends.
 """
 
-from __future__ import annotations
-
 from typing import Generic, TypeVar
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
 from swarmlet.model.membership import Availability, NodeState
-from swarmlet.model.views import MeshNodeView, TokenState, View, WorkloadState
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.responses import View
+from swarmlet.model.states import AssignmentState, TokenState, WorkloadState
 
 Row = TypeVar("Row")
 
@@ -24,6 +22,23 @@ class Page(View, Generic[Row], frozen=True, kw_only=True):
     items: tuple[Row, ...]
     notes: tuple[str, ...] | UnsetType = UNSET
     next: str | UnsetType | None = UNSET
+
+
+class MeshNodeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
+    """The state of a node in the coordinator's mesh; only advice, since the lease decides.
+
+    ``state`` is alive, suspect, unreachable or left, since ``age_ms``; ``why`` names the source: itself,
+    members or coordinator. ``udp`` tells whether UDP reaches the node, ``rtt_ms`` is the smoothed round trip
+    from the coordinator. ``note`` explains in words what the mesh adds to the node's state.
+    """
+
+    state: str
+    why: str
+    age_ms: int
+    address: str
+    udp: bool
+    rtt_ms: float | None
+    note: str
 
 
 class NodeRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):

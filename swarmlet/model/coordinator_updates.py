@@ -9,8 +9,8 @@ from msgspec import Meta
 
 from swarmlet.model.coordinators import OF_NODES, CoordinatorList, Part
 from swarmlet.model.releases import Release, is_higher
+from swarmlet.model.responses import View
 from swarmlet.model.updates import SETTLE_S, TRIAL_S, UpdateStatus
-from swarmlet.model.views import View
 
 PROGRAM = "stratoswarm"
 

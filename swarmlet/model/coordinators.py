@@ -8,12 +8,10 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from swarmlet.model.views import View
+from swarmlet.model.responses import View
 
 #: The default port for other machines.
 API_PORT = 7947
-#: The header of an API response that lists the API addresses of all coordinators.
-OTHERS = "Swarmlet-Coordinators"
 #: The trouble of a coordinator with a full disk, as it reports it, and the consequence for a leader.
 DISK_FULL = "its disk is full"
 NO_ROOM = "nothing new starts until a disk has room"

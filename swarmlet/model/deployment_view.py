@@ -6,7 +6,7 @@ import enum
 
 import msgspec
 
-from swarmlet.model.views import View
+from swarmlet.model.responses import View
 
 
 class Change(enum.StrEnum):

@@ -9,8 +9,8 @@ import msgspec
 from msgspec import Meta
 
 from swarmlet.model.releases import Release
+from swarmlet.model.responses import View
 from swarmlet.model.updates import SETTLE_S, TRIAL_S
-from swarmlet.model.views import View
 
 #: Nodes that download at the same time, unless the request names another number.
 DOWNLOADS: Final = 8

@@ -7,8 +7,8 @@ from typing import Annotated, Any
 import msgspec
 
 from swarmlet.model.requests import DeployRequest, Name
+from swarmlet.model.responses import View
 from swarmlet.model.spec import limits
-from swarmlet.model.views import View
 from swarmlet.model.workload_requests import MOST_WORKLOADS
 
 _Object = Annotated[dict[str, Any], limits(max_length=100, takes="an object of Kubernetes")]

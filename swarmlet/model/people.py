@@ -8,7 +8,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from swarmlet.model.views import View
+from swarmlet.model.responses import View
 
 _NAMED = {"takes": "a name of small letters, digits and inner . _ @ + -, at most 63 characters"}
 _HASH = {"takes": "base64 of the 32 bytes of a SHA-256"}

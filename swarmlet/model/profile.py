@@ -3,8 +3,6 @@
 Unknown values are ``None``, never guessed. ``hardware/`` fills it, ``model/classification.py`` judges it.
 """
 
-from __future__ import annotations
-
 import functools
 
 import msgspec

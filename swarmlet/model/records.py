@@ -15,7 +15,8 @@ from swarmlet.model.profile import Profile
 from swarmlet.model.rollout import Rollout, numbers_of
 from swarmlet.model.runs import Ran
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import AssignmentState, ClosedEnv, WorkloadSpec
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import ClosedEnv, WorkloadSpec
 
 
 class ClusterRecord(msgspec.Struct, frozen=True, gc=False):

@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.model.oci import registry_names
 from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.spec import REGISTRY, ContainerOptions, Secret, Step
@@ -122,6 +121,8 @@ def all_images(spec: WorkloadSpec) -> tuple[WorkloadSpec, ...]:
 def login_of(spec: WorkloadSpec) -> Secret | None:
     """Return the login for the registry of a specification's image; steps may bring those of others."""
     logins = (secret for secret in spec.secrets if not secret.version)
+    from swarmlet.model.oci import registry_names  # noqa: PLC0415 - only for containers
+
     if spec.before:
         hosts = registry_names(spec.image or "")
         logins = (secret for secret in logins if secret.name.removeprefix(REGISTRY) in hosts)

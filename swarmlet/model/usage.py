@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from swarmlet.model.views import View
+from swarmlet.model.responses import View
 
 
 class Used(msgspec.Struct, frozen=True):

@@ -16,20 +16,14 @@ import enum
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from swarmlet.model.brief_views import MeshNodeView
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.profile import Profile
+from swarmlet.model.responses import View
 from swarmlet.model.rollout import UpdateView
 from swarmlet.model.runs import Ran
-from swarmlet.model.workload import AssignmentState, WorkloadSpec
-
-API_VERSION = "swarmlet/v1"
-
-
-class View(msgspec.Struct, frozen=True, gc=False, kw_only=True):
-    """Base of every body that is sent on its own."""
-
-    api_version: str = msgspec.field(name="apiVersion", default=API_VERSION)
-
+from swarmlet.model.states import AssignmentState, TokenState, WorkloadState
+from swarmlet.model.workload import WorkloadSpec
 
 # ---- cluster
 
@@ -66,15 +60,6 @@ class ClusterView(View, frozen=True, kw_only=True):
 
 
 # ---- tokens
-
-
-class TokenState(enum.StrEnum):
-    """Whether a token can be used, and why not."""
-
-    USABLE = "usable"
-    USED_UP = "used-up"
-    EXPIRED = "expired"
-    REVOKED = "revoked"
 
 
 #: The script that installs the agent, by HTTPS on the cluster's port.
@@ -264,25 +249,6 @@ class NodeList(View, frozen=True, kw_only=True):
 # ---- workloads
 
 
-class WorkloadState(enum.StrEnum):
-    """The state of a workload, derived from its replicas."""
-
-    PENDING = "pending"  # at least one replica has no node, and the reason says why
-    STARTING = "starting"  # some replicas are being placed or prepared
-    SCHEDULED = "scheduled"  # it is assigned to its node, and the reason says when it runs next
-    RUNNING = "running"  # every replica runs, or succeeded while others still run
-    STOPPING = "stopping"  # it was asked to stop, and not all replicas are known to have ended
-    SUCCEEDED = "succeeded"  # every replica ended with exit code 0
-    FAILED = "failed"  # every replica ended, at least one of them with a failure
-    STOPPED = "stopped"  # it ended because somebody stopped it
-
-
-#: Final states of a workload.
-FINISHED: frozenset[WorkloadState] = frozenset(
-    {WorkloadState.SUCCEEDED, WorkloadState.FAILED, WorkloadState.STOPPED}
-)
-
-
 class ScoreView(msgspec.Struct, frozen=True, gc=False):
     """The score of one node that could run a replica; the highest ``total`` won."""
 
@@ -382,7 +348,8 @@ class WorkloadView(View, frozen=True, kw_only=True):
     update: UpdateView | None = None
     leaving: tuple[int, ...] = ()
     stuck: str = ""
-    unserved: dict[int, str] = {}  # published ports that do not lead to the workload now, and the reasons
+    #: Published ports that do not lead to the workload now, and the reasons.
+    unserved: dict[int, str] = msgspec.field(default_factory=dict)
     reached: str | UnsetType = UNSET  # the addresses of the other published ports, in words
     agent_moved_to: int | UnsetType = UNSET  # the new port of the agent that gave one of them up
 
@@ -429,23 +396,6 @@ class AuditList(View, frozen=True, kw_only=True):
 # ---- the mesh
 
 
-class MeshNodeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
-    """The state of a node in the coordinator's mesh; only advice, since the lease decides.
-
-    ``state`` is alive, suspect, unreachable or left, since ``age_ms``; ``why`` names the source: itself,
-    members or coordinator. ``udp`` tells whether UDP reaches the node, ``rtt_ms`` is the smoothed round trip
-    from the coordinator. ``note`` explains in words what the mesh adds to the node's state.
-    """
-
-    state: str
-    why: str
-    age_ms: int
-    address: str
-    udp: bool
-    rtt_ms: float | None
-    note: str
-
-
 class RoundTripView(View, frozen=True, kw_only=True):
     """One node's view of another node; ``None`` for an unknown node or a value that was never measured."""
 
@@ -474,20 +424,3 @@ class EventList(View, frozen=True, kw_only=True):
 
 
 # ---- errors
-
-
-class ErrorBody(msgspec.Struct, frozen=True, gc=False):
-    """``SwarmletError.as_dict()`` as a value."""
-
-    code: str
-    what: str
-    unchanged: str
-    next: str
-    exit_code: int
-    fields: dict[str, str] = msgspec.field(default_factory=dict)
-
-
-class ErrorView(View, frozen=True, kw_only=True):
-    """The body of every response that is not 2xx."""
-
-    error: ErrorBody

@@ -45,6 +45,7 @@ from swarmlet.model.spec import (
     limits,
     with_listings,
 )
+from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.update_policy import UpdatePolicy
 
 #: Replicas that a workload may have.
@@ -472,24 +473,6 @@ class ClosedEnv(msgspec.Struct, frozen=True, gc=False):
 
     names: tuple[str, ...]
     values: bytes
-
-
-class AssignmentState(enum.StrEnum):
-    """Observed state of one assignment, in the order of its changes."""
-
-    ASSIGNED = "assigned"  # chosen by the scheduler, not yet accepted by the node
-    PREPARING = "preparing"  # the node pulls the image or prepares the directory
-    RUNNING = "running"
-    STOPPING = "stopping"
-    SUCCEEDED = "succeeded"
-    FAILED = "failed"
-    STOPPED = "stopped"  # ended because the cluster stopped it
-    LOST = "lost"  # the node's lease lapsed while it was not known to have ended
-
-
-TERMINAL: frozenset[AssignmentState] = frozenset(
-    {AssignmentState.SUCCEEDED, AssignmentState.FAILED, AssignmentState.STOPPED, AssignmentState.LOST}
-)
 
 
 class Assignment(msgspec.Struct, frozen=True, gc=False):

@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from swarmlet.model.health import Health
-from swarmlet.model.views import View
+from swarmlet.model.responses import View
 
 
 class Check(msgspec.Struct, frozen=True, kw_only=True):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from swarmlet.model.profile import Enforcement
-from swarmlet.model.views import View
+from swarmlet.model.responses import View
 
 
 class ConnectionView(msgspec.Struct, frozen=True, kw_only=True):

@@ -5,13 +5,12 @@ from __future__ import annotations
 import re
 from asyncio import Future
 from collections.abc import Awaitable, Callable, Collection
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.devices import Listed
-from swarmlet.model.exec_frames import Size
 from swarmlet.model.folders import ListedFolder
 from swarmlet.model.gpus import Card
 from swarmlet.model.node_conditions import NODE_FAULTS
@@ -20,6 +19,9 @@ from swarmlet.model.workload import Assignment, Resources
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.logs.output import LogBuffer
+
+if TYPE_CHECKING:
+    from swarmlet.model.exec_frames import Size
 
 #: Failures that may pass by themselves: an engine that starts late, a full disk, a used port, no process, an
 #: unplugged device.

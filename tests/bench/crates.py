@@ -1,7 +1,8 @@
 """Ed25519 verification beside the fastest Rust crates, in one program (``tests/bench/signatures``).
 
-This machine's processor is timed. For ARM, qemu counts instructions, where Rust's library for the target and
-a C compiler for it are installed. A count knows nothing of what an instruction costs.
+This machine's processor is timed. For ARM, qemu counts instructions, where a C compiler for the target is
+installed, and Rust's library for it or the source of that. A count knows nothing of what an instruction
+costs.
 """
 
 from __future__ import annotations
@@ -72,8 +73,8 @@ def _timed(plan: Plan, signed: Sequence[Triple]) -> Figure:
 def _counted(arm: _Arm, signed: Sequence[Triple]) -> Figure:
     what = f"{_WHAT}, {arm.name}, instructions under qemu"
     missing = [tool for tool in (arm.qemu, f"{arm.tools}-gcc") if not shutil.which(tool)]
-    if not Path(_output(["rustc", "--print", "target-libdir", "--target", arm.target]).strip()).is_dir():
-        missing.append(f"Rust's target {arm.target}")
+    if not (_has_library(arm) or (_of_rustc("sysroot") / "lib/rustlib/src").is_dir()):
+        missing.append(f"Rust's target {arm.target}, or rust-src")
     if missing:
         return Figure(what, None, "instructions", note=f"not installed: {', '.join(missing)}")
     program = [arm.qemu, "-cpu", arm.model, "-L", f"/usr/{arm.tools}", _program(arm)]
@@ -92,8 +93,18 @@ def _program(arm: _Arm | None = None) -> str:
     words += ["--target-dir", os.environ.get("CARGO_TARGET_DIR", str(_ROOT / "target")) + "/signatures"]
     if arm:
         words += ["--target", arm.target, "--config", f"target.{arm.target}.linker='{arm.tools}-gcc'"]
+        if not _has_library(arm):  # as wheels/build.sh does
+            words = ["env", "RUSTC_BOOTSTRAP=1", *words, "-Zbuild-std"]
     made = map(json.loads, _output(words).splitlines())
     return next(one["executable"] for one in made if one.get("executable"))
+
+
+def _has_library(arm: _Arm) -> bool:
+    return _of_rustc("target-libdir", "--target", arm.target).is_dir()
+
+
+def _of_rustc(*question: str) -> Path:
+    return Path(_output(["rustc", "--print", *question]).strip())
 
 
 def _output(words: list[str]) -> str:

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from tests.bench import cluster
 from tests.bench.crowd import Crowd
-from tests.bench.measure import Figure, Plan, quantile
-from tests.bench.processes import Meter
+from tests.bench.measure import FLOOR, Figure, Plan, quantile
+from tests.bench.processes import Meter, kernel_seconds
 from tests.integration.harness import World
 
 _BAR = 100_000.0
@@ -29,6 +29,7 @@ class _Step(NamedTuple):
     by_core: float
     cores: float
     late: int
+    by_kernel: float | None
 
     def __str__(self) -> str:
         late = f", {self.late} changes of standing" if self.late else ""
@@ -60,6 +61,8 @@ def figures(plan: Plan) -> Iterator[Figure]:
         note="acknowledged a second of the coordinator's processor time, at the shortest interval that "
         f"called no node late: {best}. All steps: {'; '.join(map(str, steps))}. The load shares the cores",
     )
+    note = "the same run by the coordinator's time in the kernel: one read and one write of TCP each"
+    yield Figure(f"{FLOOR}heartbeats through one core, the kernel alone", best.by_kernel, "1/s", note=note)
     yield Figure(
         f"{nodes} nodes back after the coordinator was killed",
         max(back),
@@ -73,7 +76,9 @@ def figures(plan: Plan) -> Iterator[Figure]:
 def _measure(plan: Plan, world: World, crowd: Crowd, interval_ms: int) -> _Step:
     crowd.hold(1)
     counted, meter = _counts(world, crowd), Meter(cluster.pid(world))
+    kernel_before = kernel_seconds(cluster.pid(world))
     crowd.hold(plan.pick(5, 3, 1))
+    kernel_s = kernel_seconds(cluster.pid(world)) - kernel_before
     after, (seconds, cpu) = _counts(world, crowd), meter.read()
     acknowledged = after[0] - counted[0]
     return _Step(
@@ -82,6 +87,7 @@ def _measure(plan: Plan, world: World, crowd: Crowd, interval_ms: int) -> _Step:
         by_core=acknowledged / cpu,
         cores=cpu / seconds,
         late=after[1] - counted[1],
+        by_kernel=acknowledged / kernel_s if kernel_s else None,
     )
 
 

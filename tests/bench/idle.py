@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,7 +13,7 @@ from typing import NamedTuple
 import docker.errors
 
 from tests.bench import cluster, processes
-from tests.bench.measure import Figure, Plan
+from tests.bench.measure import FLOOR, Figure, Plan
 from tests.bench.processes import MB
 from tests.fakes.images import built_image
 from tests.integration.harness import Running, World, eventually
@@ -21,6 +22,14 @@ from tests.integration.namespaces import Host, Network
 _IDLE_BAR_MB, _CONTAINER_BAR_MB = 20.0, 32.0
 _NETWORK_BAR_MB = 5.0
 _DAY_S = 86_400
+#: Loads the agent's libraries as the agent does, and waits. A one-file program has them in zips.
+_LIBRARIES = """
+import sys
+sys.path += [f"{sys.base_prefix}/lib/swarmlet/{name}.zip" for name in ("app", "packages")]
+import swarmlet.cli, swarmlet.agent, swarmlet._native, argparse, ipaddress, pathlib, psutil
+print(flush=True)
+sys.stdin.read()
+"""
 
 
 class _Use(NamedTuple):
@@ -49,6 +58,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
         time.sleep(settle_s)
         note = f"after {settle_s} s; {fresh:.1f} MB when it joined"
         yield _memory("memory of an idle joined agent", agent, _IDLE_BAR_MB, note)
+        yield _libraries(agent)
         yield from _used(_use(world, agent, hosts, plan.pick(8, 2, 1)))
         if not plan.quick:
             yield from _container(plan, world, agent)
@@ -82,7 +92,19 @@ def _hosts(stack: contextlib.ExitStack) -> list[Host]:
 
 def _memory(what: str, agent: Running, bar: float, note: str) -> Figure:
     used = processes.resident(agent.process.pid) / MB
+    note += f"; {processes.private(agent.process.pid) / MB:.1f} MB are its own, the rest pages of its files"
     return Figure(what, used, "MB RSS", bar=f"{bar:g} MB", met=used <= bar, note=note)
+
+
+def _libraries(agent: Running) -> Figure:
+    """Measure the agent's interpreter with the agent's libraries."""
+    python, first, *_ = Path(f"/proc/{agent.process.pid}/cmdline").read_text().split("\0")
+    words = [python, *([first] if first.startswith("-I") else []), "-c", _LIBRARIES]
+    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdout.readline()
+        used = processes.resident(process.pid) / MB
+    note = "Python with asyncio, argparse, msgspec, psutil and the native extension, loaded and not yet used"
+    return Figure(f"{FLOOR}memory of an agent, its libraries alone", used, "MB RSS", note=note)
 
 
 def _use(world: World, agent: Running, hosts: list[Host], heartbeats: int) -> _Use:

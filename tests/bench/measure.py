@@ -16,6 +16,8 @@ from tests.integration.harness import TODAY, Programs, World
 
 #: A ratio stands when its median is known within this share.
 _SETTLED = 0.1
+#: The beginning of a figure that measures only the part of another one which cannot be left out.
+FLOOR = "floor: "
 
 
 class Figure(msgspec.Struct):

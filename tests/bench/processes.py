@@ -18,6 +18,11 @@ def resident(pid: int) -> int:
     return _kilobytes(pid, "VmRSS") * 1024
 
 
+def private(pid: int) -> int:
+    """Return the resident bytes of a process that are no pages of files, which the kernel may drop."""
+    return _kilobytes(pid, "RssAnon") * 1024
+
+
 def resident_peak(pid: int) -> int:
     """Return the most resident memory a process ever had, in bytes."""
     return _kilobytes(pid, "VmHWM") * 1024
@@ -29,6 +34,11 @@ def cpu_seconds(pid: int) -> float:
     It is the clock of clock_getcpuclockid(3), which counts nanoseconds where /proc counts ticks.
     """
     return time.clock_gettime((~pid << 3) | _CPUCLOCK_SCHED)
+
+
+def kernel_seconds(pid: int) -> float:
+    """Return the part of a process' processor time that the kernel used, in ticks of 10 ms."""
+    return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[12]) / _TICKS
 
 
 def wanted_seconds(pid: int) -> float:

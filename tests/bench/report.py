@@ -9,7 +9,7 @@ import msgspec
 
 from tests.bench import chart
 from tests.bench.machine import Machine
-from tests.bench.measure import Figure
+from tests.bench.measure import FLOOR, Figure
 
 _HEAD = """# Benchmarks
 
@@ -73,9 +73,18 @@ def markdown(report: Report) -> str:
     lines.append(f"**{len(judged) - len(missed)} of {len(judged)} bars met.**")
     lines += [f"- missed: {one.what}: {number(one.value)} {one.unit} (bar {one.bar})" for one in missed]
     lines += [f"- broke: {name}: {why}" for name, why in report.failed.items()]
-    lines += ["", "## All other figures", "", *_table([one for one in every if one not in first])]
+    floors = [figure for figure in every if figure.what.startswith(FLOOR)]
+    lines += [
+        "",
+        "## Floors",
+        "",
+        "What is left of a figure without the rest of Swarmlet's work.",
+        "",
+        *_table(floors),
+    ]
+    lines += ["", "## All other figures", "", *_table([one for one in every if one not in first + floors])]
     lines += ["", "## How they were measured", "", *_machine(report)]
-    lines += [f"- **{figure.what}**: {figure.note}." for figure in first if figure.note]
+    lines += [f"- **{figure.what}**: {figure.note}." for figure in first + floors if figure.note]
     lines.append("\n`docs/benchmarks.json` has the method and the spread of every figure.")
     return "\n".join(lines) + "\n"
 

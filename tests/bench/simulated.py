@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.bench.measure import Figure, Plan
+from tests.bench.measure import FLOOR, Figure, Plan
 
 _ROOT = Path(__file__).resolve().parents[2]
 #: Parts that tell simulated times, the last of which a trial leaves out, and those that tell this machine's.
@@ -32,6 +32,7 @@ class _Bar(NamedTuple):
         return ours >= self.ratio * theirs if self.at_least else ours <= self.ratio * theirs
 
 
+_CIPHER = "the cipher alone"
 _BARS = {
     "alarms about healthy members while others pause": _Bar(0.02, at_least=False),
     "gossip packets a CPU second, 10000 members, nothing new": _Bar(10.0, at_least=True),
@@ -46,7 +47,7 @@ _NOTES = {
     "sealed gossip packets": "a ping with 4 statements that are known, opened, taken, the answer sealed; the "
     "peer under the same cipher, with one key for all where ours has one for each pair. A statement of ours "
     "has 119 bytes with its signature, one of the peer 9",
-    "the cipher alone": "the floor: our pings opened and our answers sealed, and nothing else, beside the "
+    _CIPHER: "our pings opened and our answers sealed, and nothing else, beside the "
     "peer's whole work with 100 members",
     "packets through sockets": "the same sealed pings on the loopback interface, 64 at a time, with the "
     "kernel's time; our engine receives and sends in batches, the peer one datagram at a time",
@@ -105,7 +106,7 @@ def _figure(what: str, unit: str, ours: str, theirs: str, seed: str) -> Figure:
     if peers is None and not what.startswith("memory"):
         note = f"{_PEER}: never; {note}".rstrip("; ")
     return Figure(
-        what,
+        f"{FLOOR}sealed gossip packets, {_CIPHER}" if what.startswith(_CIPHER) else what,
         mine,
         unit,
         peer=_PEER if peers is not None else "",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import statistics
 import subprocess
+import sys
 import time
 import venv
 from collections.abc import Callable, Iterator
@@ -12,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.bench import cluster, processes
-from tests.bench.measure import Figure, Plan, spread
+from tests.bench.measure import FLOOR, Figure, Plan, compared, is_settled, spread
 from tests.integration.harness import World
 
 _AGENTS = 2
@@ -41,7 +42,7 @@ _Run = Callable[[int], _Round]
 
 def figures(plan: Plan) -> Iterator[Figure]:
     """Measure both in turn; the peer's environment is thrown away."""
-    count, rounds = plan.pick(500, 50, 2), plan.pick(3, 1)
+    count, rounds = plan.pick(500, 50, 2), plan.pick(9, 1)
     with contextlib.ExitStack() as stack:
         peer, why = None, "the peer was not run in a quick run"
         if not plan.quick:
@@ -50,11 +51,18 @@ def figures(plan: Plan) -> Iterator[Figure]:
             except (OSError, subprocess.SubprocessError) as failure:
                 why = f"Dask could not be installed or run: {str(failure)[:200]}"
         run = stack.enter_context(_swarmlet(plan))
-        pairs = [(run(count), peer(count) if peer else None) for _ in range(rounds)]
-    ours = [one for one, _ in pairs]
-    theirs = [one for _, one in pairs if one is not None]
+        alone = stack.enter_context(_sandboxes(plan.directory / "sandboxes"))
+        turns = [(run(count), peer(count) if peer else None, alone(count)) for _ in range(rounds)]
+    ours = [one for one, _, _ in turns]
+    theirs = [one for _, one, _ in turns if one is not None]
     yield _rate(ours, theirs, why)
     yield _cost(ours, theirs)
+    if theirs:
+        pairs = [(rate, other.rate) for _, other, rate in turns]
+        note = (
+            f"{_AGENTS} processes start, await and clean up the same tasks: no command, coordinator or record"
+        )
+        yield compared(f"{FLOOR}short tasks, their sandboxes alone", pairs, "tasks/s", _PEER, note=note)
 
 
 def _rate(ours: list[_Round], theirs: list[_Round], why: str) -> Figure:
@@ -71,7 +79,9 @@ def _rate(ours: list[_Round], theirs: list[_Round], why: str) -> Figure:
         figure.note += f"; {why}"
         return figure
     figure.peer, figure.peer_value = _PEER, statistics.median(one.rate for one in theirs)
-    figure.ratio = statistics.median(one.rate / other.rate for one, other in zip(ours, theirs, strict=True))
+    ratios = [one.rate / other.rate for one, other in zip(ours, theirs, strict=True)]
+    figure.ratio = statistics.median(ratios)
+    figure.ratio_range = None if is_settled(ratios) else (min(ratios), max(ratios))
     figure.met = figure.ratio >= _BAR
     figure.note += (
         f"; the peer: {spread([one.rate for one in theirs], 'tasks/s')}, {_AGENTS} warm workers that call "
@@ -124,6 +134,28 @@ def _batch(world: World, count: int) -> float:
     began = time.perf_counter()
     world.stratoswarm_ok("run", "--count", str(count), "--wait", "--", "true")
     return time.perf_counter() - began
+
+
+@contextlib.contextmanager
+def _sandboxes(directory: Path) -> Iterator[Callable[[int], float]]:
+    """Start ``sandboxes.py`` in place of each agent; yield what runs tasks there and returns their rate."""
+    with contextlib.ExitStack() as stack:
+        words = [sys.executable, "-m", "tests.bench.sandboxes"]
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+        started = [
+            stack.enter_context(subprocess.Popen([*words, f"{directory}-{number}"], **pipes))
+            for number in range(_AGENTS)
+        ]
+
+        def run(count: int) -> float:
+            began = time.perf_counter()
+            for process in started:
+                print(count // _AGENTS, file=process.stdin, flush=True)
+            assert all(process.stdout.readline() for process in started)
+            return count / (time.perf_counter() - began)
+
+        run(_AGENTS * 4)
+        yield run
 
 
 @contextlib.contextmanager

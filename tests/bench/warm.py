@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import os
 import statistics
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 
+from swarmlet.hardware.engine import find_engine
 from tests.bench import cluster
 from tests.bench.docker_swarm import UnavailableError, join_times
-from tests.bench.measure import Figure, Plan, spread
+from tests.bench.measure import FLOOR, Figure, Plan, spread
 
 _BAR = 0.2
 _PEER = "docker swarm join"
+#: Syncs that a join waits for: seven on the device, and the coordinator's commit.
+_SYNCS = 8
 
 
 def figures(plan: Plan) -> Iterator[Figure]:
@@ -28,6 +33,11 @@ def figures(plan: Plan) -> Iterator[Figure]:
         note=f"medians; ours: {spread(ours, 'ms', 1000)}, the whole agent from its start to accepting "
         "work: profile, ports, join, identity synced to disk, second connection, first desired state",
     )
+    waits = [_waits(plan) for _ in ours]
+    note = f"the container engine's answer about its version, and {_SYNCS} syncs; {spread(waits, 'ms', 1000)}"
+    yield Figure(
+        f"{FLOOR}a warm join, engine and disk alone", statistics.median(waits) * 1000, "ms", note=note
+    )
     if plan.trial:
         yield figure
         return
@@ -42,6 +52,16 @@ def figures(plan: Plan) -> Iterator[Figure]:
     figure.met = figure.ratio <= _BAR
     figure.note += f"; the peer: {spread(theirs, 'ms', 1000)}, the engine's own answer to POST /swarm/join"
     yield figure
+
+
+def _waits(plan: Plan) -> float:
+    began = time.perf_counter()
+    find_engine()
+    with (plan.directory / "synced").open("ab", buffering=0) as file:
+        for _ in range(_SYNCS):
+            file.write(b".")
+            os.fsync(file.fileno())
+    return time.perf_counter() - began
 
 
 def _ours(plan: Plan, runs: int) -> list[float]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import signal
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -21,6 +21,7 @@ _CALL = re.compile(r"^\d+ +(\w+)\((.*)", re.MULTILINE)
 _MAKING = frozenset({"mkdir", "mkdirat", "symlink", "symlinkat", "link", "linkat", "creat"})
 #: Paths that depend on the machine and the test's place (control groups, mount points), and our own file.
 _ASIDE = re.compile(r'"/sys/|"/proc/|/work/[^/]+/tmp/|\.calls"')
+_COUNTED = Path(__file__).with_name("counted.py")
 _SYNCS = frozenset({"fsync", "fdatasync"})
 
 
@@ -46,13 +47,15 @@ def least(tries: Iterable[Counts]) -> Counts:
 class Counter:
     """The counts of one program and of all that it starts; ``words`` start the program."""
 
-    def __init__(self, directory: Path, name: str, program: str) -> None:
+    def __init__(
+        self, directory: Path, name: str, program: str, python: Sequence[str] = (sys.executable,)
+    ) -> None:
         self._calls, self._trace = directory / f"{name}.calls", directory / f"{name}.trace"
         self._calls.write_text("")
         self._before, self._offset = (0, 0), 0
         self.words = (
             "strace", "-D", "-f", "-qq", "-s", "0", "-e", f"trace=!{_UNSTEADY}", "-e", "signal=none",
-            "-o", str(self._trace), sys.executable, "-m", "tests.budgets.counted", str(self._calls), program,
+            "-o", str(self._trace), *python, str(_COUNTED), str(self._calls), program,
         )  # fmt: skip
 
     def seen(self, system_call: str) -> int:

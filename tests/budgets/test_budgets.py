@@ -1,6 +1,6 @@
 """A task, a join, a heartbeat and ``ps`` stay as cheap as they are. No test here reads a clock.
 
-Each budget is a fifth or more above today's count; system calls have most room: they depend on the machine.
+Most budgets are a fifth or more above today's count; system calls have most room: they depend on the machine.
 A test prints its counts. Lower a budget after a gain. Before you raise one, measure with ``make bench``.
 """
 
@@ -17,13 +17,15 @@ import pytest
 
 from swarmlet.client.transport import Transport
 from swarmlet.model.spec import Mode
-from swarmlet.model.views import FINISHED, WorkloadView
+from swarmlet.model.states import FINISHED
+from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
 from tests.bench import cluster
 from tests.bench.crowd import Crowd
 from tests.budgets.counter import Counter, Counts, least
 from tests.fakes.waiting import eventually
+from tests.integration import released
 from tests.integration.harness import Running, World, free_port
 
 pytestmark = [
@@ -35,10 +37,10 @@ BUDGETS = {
     "a task, on its node": Counts(calls=4_800, system_calls=700, files=7, syncs=3),
     "a task, on the coordinator": Counts(calls=5_700, system_calls=220, syncs=6),
     "a task of a batch, on the coordinator": Counts(calls=4_500, system_calls=120, syncs=3.5, modules=1),
-    "a join, on its device": Counts(calls=290_000, system_calls=8_500, files=8, syncs=7, modules=420),
+    "a join, on its device": Counts(calls=270_000, system_calls=8_500, files=8, syncs=7, modules=420),
     "a join, on the coordinator": Counts(calls=2_300, system_calls=200, syncs=2),
     "a heartbeat, on the coordinator": Counts(calls=3, system_calls=6),
-    "ps": Counts(calls=108_000, system_calls=2_900, modules=130),
+    "ps": Counts(calls=78_000, system_calls=2_500, modules=120),
 }
 _AGENT, _ADMIN = "swarmlet.start:swarmlet", "swarmlet.start:stratoswarm"
 _DEADLINE_S = 120.0
@@ -131,6 +133,35 @@ def test_a_task_keeps_its_budget(scene: Scene) -> None:
     needs_records = os.geteuid() == 0 and not has_mounts
     counted = {"a task, on its node": on_node, "a task, on the coordinator": on_coordinator}
     check(counted, _USER_RECORDS if needs_records else Counts())
+
+
+def task_of_release(commit: str, directory: Path) -> Counts:
+    """Return the counts of a task on the agent of a release."""
+    directory.mkdir()
+    world = founded(directory)
+    python = released.programs(commit, directory / "release").swarmlet[:-2]
+    counter = Counter(directory, "agent", "swarmlet.cli.node:main", python)
+    try:
+        world.of_devices = world.of_devices._replace(swarmlet=counter.words)
+        world.start_coordinator(**_ENV)
+        agent = Counted(world.device("worker", token=cluster.token(world), **_ENV), counter)
+        world.wait_state("worker", "ready", _DEADLINE_S)
+        scene, tries = Scene(world, cluster.admin(world), None, agent), []
+        for _ in range(8):
+            agent.take()
+            until_ended(scene, start_tasks(scene, 1, 1))
+            tries.append(agent.take())
+        return least(tries)
+    finally:
+        world.end()
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only the processes of root's agent have users of their own")
+def test_the_budget_of_a_task_tells_the_release_whose_tasks_were_slow(tmp_path: Path) -> None:
+    """Between these two, short tasks lost a third of their rate."""
+    fast, slow = (task_of_release(commit, tmp_path / commit) for commit in ("83b5fb21", "32b09f17"))
+    print(f"83b5fb21: {fast}\n32b09f17: {slow}")
+    assert fast.files <= BUDGETS["a task, on its node"].files < slow.files
 
 
 def test_a_task_costs_the_coordinator_no_more_when_many_others_wait(scene: Scene) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.workload import TERMINAL, AssignmentState
+from swarmlet.model.states import TERMINAL, AssignmentState
 
 
 class Conservation(NamedTuple):

@@ -22,7 +22,8 @@ from swarmlet.coordinator.store.commands import AdmitNode, AnyCommand, InitClust
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import ReportObserved
 from swarmlet.model.membership import NodeState
-from swarmlet.model.workload import AssignmentState, Observation
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Observation
 from tests.fakes.records import profile
 from tests.fakes.waiting import until
 

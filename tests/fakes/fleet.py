@@ -15,7 +15,7 @@ from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import Rollout, begun
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import AssignmentState as State
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import RestartPolicy
 from tests.fakes.records import CLUSTER, assignment, node, profile, workload
 

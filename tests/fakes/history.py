@@ -19,7 +19,8 @@ from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.people import Granted, PrincipalKind, Proof
 from swarmlet.model.profile import Profile
 from swarmlet.model.rollout import Rollout
-from swarmlet.model.workload import AssignmentState, ClosedEnv, Observation
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import ClosedEnv, Observation
 from tests.fakes.records import profile, spec
 
 T0 = 1_700_000_000_000

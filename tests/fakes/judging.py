@@ -22,7 +22,8 @@ from swarmlet.model import features
 from swarmlet.model.health import Health
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.workload import AssignmentState, WorkloadSpec
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import WorkloadSpec
 from tests.fakes.records import CLUSTER, assignment, node
 
 

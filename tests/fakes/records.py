@@ -10,7 +10,8 @@ from swarmlet.model.gpus import Gpu
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
 from swarmlet.model.records import AssignmentRecord, ClusterRecord, NodeRecord, WorkloadRecord
-from swarmlet.model.workload import Assignment, AssignmentState, Kind, WorkloadSpec
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Assignment, Kind, WorkloadSpec
 
 CLUSTER = ClusterRecord("00" * 16, "test", b"root", b"intermediate", {}, 0)
 

@@ -20,7 +20,7 @@ from swarmlet.client.transport import Transport
 from swarmlet.coordinator.store.schema import VERSION as FORM
 from swarmlet.errors import SwarmletError
 from swarmlet.model.requests import SecretRequest
-from swarmlet.model.views import View
+from swarmlet.model.responses import View
 from tests.fakes.releases import Signer
 from tests.fakes.waiting import eventually
 from tests.image import programs

@@ -205,7 +205,8 @@ def test_packed_code_fails_in_the_same_lines_as_its_source() -> None:
     assert len(packed) < len(marshal.dumps(plain))
 
 
-def test_without_annotations_of_functions_a_program_does_the_same() -> None:
+def test_without_annotations_of_functions_a_program_does_the_same(monkeypatch) -> None:
+    monkeypatch.setitem(sys.modules, "_named_tuple", load("standins/_named_tuple"))
     space: dict[str, Any] = {"__name__": "m"}
     exec(marshal.loads(pack.bytecode(LONG, "m.py", annotated=False)[16:]), space)  # noqa: S102, S302
     assert space["fail"].__annotations__ == {}

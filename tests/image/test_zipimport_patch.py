@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import importlib.util
 import io
+import marshal
 import zipfile
 import zipimport
 from pathlib import Path
@@ -52,12 +54,35 @@ def test_every_zip_has_the_same_entries_or_error(patched, tmp_path, *, members, 
     assert outcome(patched._read_directory, path) == outcome(zipimport._read_directory, path)
 
 
-def test_a_plain_zip_is_read_the_fast_way_and_names_the_same_files(patched, tmp_path) -> None:
-    members = {"one.py": b"", "package/__init__.py": b"", "stale.pyc": bytes(16), "stale.py": b""}
-    (path := tmp_path / "some.zip").write_bytes(packed(members))
-    assert patched._read_plain_directory(str(path)).keys() == members.keys()
-    ours, theirs = patched.zipimporter(str(path)), zipimport.zipimporter(str(path))
-    for module in ("one", "package", "stale"):
-        assert ours.get_filename(module) == theirs.get_filename(module)
-    with pytest.raises(ImportError, match="can't find module"):
-        ours.get_filename("none")
+def loaded(importer, name: str) -> object:
+    spec = importer.find_spec(name)
+    found = spec and (spec.origin, spec.has_location, spec.cached, spec.submodule_search_locations)
+    return found, outcome(importer.get_code, name)
+
+
+@pytest.mark.parametrize("method", [zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED])
+def test_a_plain_zip_is_read_the_fast_way_and_has_the_same_modules(patched, tmp_path, method) -> None:
+    unchecked = importlib.util.MAGIC_NUMBER + (1).to_bytes(12, "little")
+    code = unchecked + marshal.dumps(compile("a = 1", "a.py", "exec"))
+    members = {
+        "one.py": b"",
+        "package/__init__.py": b"",
+        "stale.pyc": bytes(16),
+        "stale.py": b"",
+        "bare/": b"",
+    }
+    members |= {"two.pyc": code, "compiled/__init__.pyc": code, "extra.pyc": code}
+    members |= {"number.pyc": unchecked + marshal.dumps(7), "short.pyc": code[:20], "old.pyc": bytes(16)}
+    with zipfile.ZipFile(path := str(tmp_path / "some.zip"), "w") as archive:
+        for name, content in members.items():
+            entry = zipfile.ZipInfo(name)
+            entry.extra = b"zz\0\0" if name == "extra.pyc" else b""
+            archive.writestr(entry, content, method)
+    entries = patched._read_plain_directory(path)
+    assert entries.keys() == members.keys()
+    assert patched._read_plain_member(path, entries["two.pyc"]) == code
+    ours, theirs = patched.zipimporter(path), zipimport.zipimporter(path)
+    for module in ("one", "package", "stale", "bare", "two", "compiled", "extra", "none"):
+        assert loaded(ours, module) == loaded(theirs, module)
+    for module in ("number", "short", "old"):
+        assert outcome(ours.get_code, module) == outcome(theirs.get_code, module)

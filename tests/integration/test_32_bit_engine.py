@@ -16,7 +16,7 @@ from swarmlet.model.engines import EngineReport
 from swarmlet.model.features import names
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.spec import Pushed
-from swarmlet.model.workload import AssignmentState as State
+from swarmlet.model.states import AssignmentState as State
 from tests.fakes.engines import fake_engine
 from tests.fakes.records import node, profile
 from tests.integration.workload_node import workload_node

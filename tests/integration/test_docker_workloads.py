@@ -19,8 +19,8 @@ import pytest
 
 from swarmlet.model.log_lines import Range
 from swarmlet.model.spec import ContainerOptions, Isolation, Mode, Network
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Assignment, Resources, RestartPolicy
-from swarmlet.model.workload import AssignmentState as State
 from swarmlet.workloads.containers import identity, request
 from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.limits import Limits

@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from swarmlet.model.spec import HealthCheck
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Assignment, Observation, RestartPolicy
-from swarmlet.model.workload import AssignmentState as State
 from tests.fakes.images import build_program
 from tests.integration.harness import World, eventually
 from tests.integration.workload_node import WorkloadNode, workload_node

@@ -28,7 +28,8 @@ from swarmlet.link import messages as m
 from swarmlet.link import stream_messages
 from swarmlet.link.engine import Connection, ConnectionClosedError, Link
 from swarmlet.model.profile import Profile
-from swarmlet.model.workload import AssignmentState, Observation
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Observation
 from swarmlet.tokens.claims import Claims
 from tests.fakes.pki import SERVER, Authority
 from tests.integration.harness import World, eventually

@@ -10,8 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from swarmlet.model.spec import Condition, HealthCheck, Together, Volume
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Assignment, Resources
-from swarmlet.model.workload import AssignmentState as State
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.storage.volumes import EngineVolumes
 from swarmlet.workloads.driver_protocol import Node

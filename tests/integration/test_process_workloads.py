@@ -16,8 +16,8 @@ from typing import Any
 import msgspec
 import pytest
 
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Assignment, Resources, RestartPolicy
-from swarmlet.model.workload import AssignmentState as State
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.processes.workdirs import FIRST_UID, UIDS
 from tests.fakes.images import build_program

@@ -11,8 +11,8 @@ import pytest
 from msgspec.structs import replace
 
 from swarmlet.model.spec import Isolation, Network, Volume
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Assignment, RestartPolicy
-from swarmlet.model.workload import AssignmentState as State
 from tests.fakes.images import built_image, shell_image
 from tests.integration import own_engines as own
 from tests.integration.workload_node import WorkloadNode, workload_node

@@ -12,8 +12,8 @@ import pytest
 
 from swarmlet.model.cron import last_run
 from swarmlet.model.spec import Schedule
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Assignment
-from swarmlet.model.workload import AssignmentState as State
 from swarmlet.workloads.containers import identity
 from tests.fakes.images import built_image, no_containers_left
 from tests.integration.workload_node import workload_node

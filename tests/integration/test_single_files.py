@@ -16,8 +16,8 @@ import pytest
 from swarmlet.client.folder_archive import listing
 from swarmlet.client.uploads import look
 from swarmlet.model.spec import Access, Listing, Volume
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.volume_paths import FILE_KEPT
-from swarmlet.model.workload import AssignmentState as State
 from tests.fakes.images import shell_image
 from tests.integration import own_engines as own
 from tests.integration.harness import World, eventually

@@ -11,7 +11,7 @@ import docker
 import pytest
 
 from swarmlet.model.spec import ContainerOptions, Step, Together, Volume
-from swarmlet.model.workload import AssignmentState as State
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.workloads.containers.storage.scratch import LABEL_SCRATCH
 from tests.fakes.images import shell_image
 from tests.fakes.waiting import MANY_CONTAINERS_S

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from swarmlet.model.spec import Volume
-from swarmlet.model.workload import AssignmentState as State
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Kind
 from tests.fakes.images import shell_image
 from tests.integration.harness import World, eventually

@@ -19,7 +19,8 @@ from swarmlet.clock import SystemClock
 from swarmlet.link.messages import Desired
 from swarmlet.model.gpus import Card
 from swarmlet.model.log_lines import Range
-from swarmlet.model.workload import Assignment, AssignmentState, Observation
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Assignment, Observation
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.supervisor import Settings, Supervisor

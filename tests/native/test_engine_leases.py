@@ -102,6 +102,15 @@ def test_the_first_reading_is_told_at_once_and_later_ones_with_the_next_heartbea
         assert beats(both) == 2
 
 
+def test_the_first_whole_reading_is_told_at_once_after_one_of_the_disk_alone(authority: Authority) -> None:
+    with pair(authority) as both:
+        both.client.engine.set_reading(Reading(disk_free=5))
+        _, _, leaf = both.member(heartbeat_ms=30_000, lease_ms=90_000)
+        eventually(lambda: beats(both) == 1)
+        both.client.engine.set_reading(Reading(disk_free=5, memory_total=99))
+        eventually(lambda: Reading(*both.server.engine.readings([leaf.uid])[0][1]).memory_total == 99)
+
+
 def test_a_reading_out_of_range_is_moved_into_it(authority: Authority) -> None:
     with pair(authority) as both:
         both.client.engine.set_reading([-1, 1 << 80, 5000, -(1 << 40), -5, 1, 2, 3, 4])

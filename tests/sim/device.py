@@ -5,7 +5,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from swarmlet.link import messages as m
-from swarmlet.model.workload import TERMINAL, Assignment, AssignmentState, Observation, OnPartition
+from swarmlet.model.states import TERMINAL, AssignmentState
+from swarmlet.model.workload import Assignment, Observation, OnPartition
 from tests.fakes.records import profile
 from tests.sim.brain import HEARTBEAT_S, Brain
 from tests.sim.clockwork import Clockwork, Wire

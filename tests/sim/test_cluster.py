@@ -13,8 +13,8 @@ from swarmlet.coordinator.store.work_commands import StopWorkload, SubmitWorkloa
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Desired
 from swarmlet.model.membership import Availability, NodeState
-from swarmlet.model.views import FINISHED, WorkloadState
-from swarmlet.model.workload import TERMINAL, AssignmentState, OnPartition, Resources
+from swarmlet.model.states import FINISHED, TERMINAL, AssignmentState, WorkloadState
+from swarmlet.model.workload import OnPartition, Resources
 from tests.fakes.records import spec
 from tests.sim.brain import Brain
 from tests.sim.clockwork import Clockwork

@@ -14,8 +14,9 @@ from swarmlet.coordinator.store.work_commands import Asked, Deploy
 from swarmlet.model.membership import Availability
 from swarmlet.model.rollout import Phase, numbers_of, sized
 from swarmlet.model.spec import Mode
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import OnFailure, Order, UpdatePolicy, Window
-from swarmlet.model.workload import AssignmentState, RestartPolicy
+from swarmlet.model.workload import RestartPolicy
 from tests.fakes.records import spec
 from tests.sim.test_updates import CRASHES, GOOD, Updates
 

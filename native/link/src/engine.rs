@@ -313,12 +313,13 @@ impl Engine {
             .collect()
     }
 
-    /// Sets the reading that the next heartbeats carry. The first call makes a heartbeat due at once.
+    /// Sets the reading that the next heartbeats carry. The first one, and the first with the size of the memory, make
+    /// a heartbeat due at once.
     ///
     /// Measuring a device takes longer than connecting it, so the first heartbeat of a session may have had no reading.
     pub fn set_reading(&self, reading: Reading) {
         let before = self.shared.reading().replace(reading);
-        if before.is_none() {
+        if before.is_none_or(|before| before.memory_total == 0 && reading.memory_total > 0) {
             // A stopped or overloaded engine has no heartbeat to send earlier.
             let _: Result<(), EngineError> = self.post_unless_stopped(Command::FirstReading);
         }

@@ -104,6 +104,8 @@ class Node:
         self._found: str | None = None
         #: Set whenever the cluster sends new settings.
         self.news = asyncio.Event()
+        #: Set by the first welcome.
+        self.was_welcomed = asyncio.Event()
 
     def serve(self, workloads: Supervisor, ready: Callable[[str], None]) -> None:
         """Report ``workloads`` from now on; call ``ready`` with this node's name at every welcome."""
@@ -225,6 +227,7 @@ class Node:
     def welcomed(self, name: str, settings: Settings) -> None:
         """Record the welcome and its settings; new settings are saved soon."""
         self._connection_status.welcomed(self._device.clock.boot())
+        self.was_welcomed.set()
         self.settled(name, settings)
         if self._ready is not None:
             self._ready(name)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import msgspec
 
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
-from swarmlet.model.workload import Assignment, AssignmentState, Observation
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Assignment, Observation
 
 
 class Pieces:

@@ -7,6 +7,7 @@ change.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from typing import NamedTuple
 
@@ -30,6 +31,8 @@ _log = logging.getLogger("swarmlet.agent.pulse")
 #: Limits of the interval, in seconds, whatever the cluster sets.
 LEAST_S = 0.5
 MOST_S = 60.0
+#: Seconds for which the first measurement lets the connection go first: it loads a library meanwhile.
+_CONNECTING_S = 0.1
 
 
 class PulseParts(NamedTuple):
@@ -67,6 +70,9 @@ class HealthLoop:
         # The first heartbeat may leave before the first full measurement, and must not ask for work on a full
         # disk.
         self._tell(parts.sensors.read_disk())
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_CONNECTING_S):
+                await parts.node.was_welcomed.wait()
         while True:
             await self.beat()
             interval_s = parts.node.credentials.memory.settings.heartbeat_ms / 1000

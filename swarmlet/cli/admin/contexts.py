@@ -6,7 +6,6 @@ import argparse
 import contextlib
 import os
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 from swarmlet.cli.numbers import age
@@ -58,6 +57,8 @@ def with_end(failure: SwarmletError, args: argparse.Namespace) -> SwarmletError 
     with contextlib.suppress(SwarmletError):
         directory, socket = load_cluster_settings(args).config.data_dir, failure.fields["path"]
         if socket_of(directory) == socket and os.path.exists(f"{directory}/{coordinator_paths.ENDED}"):  # noqa: PTH110 - raises nothing
+            from pathlib import Path  # noqa: PLC0415 - rarely needed
+
             from swarmlet.coordinator.host.exit_reason import read_end  # noqa: PLC0415 - rarely needed
 
             if end := read_end(Path(directory)):

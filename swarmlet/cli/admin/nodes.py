@@ -17,15 +17,15 @@ from swarmlet.model.interpreter import explained, library, words
 from swarmlet.model.membership import RETURNED, Availability, NodeState
 from swarmlet.model.requests import AvailabilityRequest, LabelsRequest, ReadmitRequest, RenameRequest
 from swarmlet.model.spec import Mode
-from swarmlet.model.views import AssignmentView, NodeList, NodeView
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.views import AssignmentView, NodeView
 
 #: Modes of workloads that a drained node still finishes.
 _TO_THEIR_END = frozenset({Mode.BATCH, Mode.CRON})
 
 _NODES = listing.ItemKind(
     lambda api: api.nodes.page,
-    NodeList,
+    "NodeList",
     Page[NodeRow],
     lambda items, wide: tables.nodes(items, wide=wide),
     lambda node: node.name,

@@ -12,7 +12,7 @@ from pathlib import Path
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.errors import Code, Exit, error, usage_error
-from swarmlet.model.views import View
+from swarmlet.model.responses import View
 from swarmlet.system.package_data import files_below
 
 _FILE = "deploy.yaml"

@@ -17,7 +17,7 @@ from swarmlet.client.api import Api
 from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.brief_views import Page, TokenRow
 from swarmlet.model.requests import MintRequest, RevokeRequest
-from swarmlet.model.views import MintedView, TokenList, TokenView
+from swarmlet.model.views import MintedView, TokenView
 from swarmlet.system import portable
 from swarmlet.system.pip_commands import missing_package
 from swarmlet.tokens.durations import length_of_time
@@ -28,7 +28,7 @@ _NO_AGENTS = (
 )
 _TOKENS = listing.ItemKind(
     lambda api: api.tokens.page,
-    TokenList,
+    "TokenList",
     Page[TokenRow],
     lambda items, _wide: tables.tokens(items),
     lambda token: token.jti,
@@ -36,7 +36,7 @@ _TOKENS = listing.ItemKind(
 #: With limits and joined nodes, which only whole items have.
 _WIDE = listing.ItemKind(
     lambda api: api.tokens.page,
-    TokenList,
+    "TokenList",
     Page[TokenView],
     lambda items, _wide: tables.wide_tokens(items),
     lambda token: token.jti,

@@ -18,7 +18,8 @@ from swarmlet.config import node_settings
 from swarmlet.config.load import NODE, as_variables
 from swarmlet.config.show import taken_flags
 from swarmlet.errors import Exit, SwarmletError, usage_error
-from swarmlet.model.views import API_VERSION
+from swarmlet.imports import uncollected
+from swarmlet.model.responses import API_VERSION
 from swarmlet.tokens.durations import length_of_time
 
 if TYPE_CHECKING:
@@ -159,9 +160,10 @@ def _run_agent(
     on_token: Callable[[Token], None] | None = None,
 ) -> int:
     loaded, timeout_s = _begin(args, render), _join_timeout(args)
-    from swarmlet.agent.options import Options  # noqa: PLC0415 - the agent is loaded by its own commands
-    from swarmlet.agent.process import Start, run_process  # noqa: PLC0415 - as above
-    from swarmlet.cli.device.token_input import take_token  # noqa: PLC0415 - as above
+    with uncollected():
+        from swarmlet.agent.options import Options  # noqa: PLC0415 - the agent is loaded by its own commands
+        from swarmlet.agent.process import Start, run_process  # noqa: PLC0415 - as above
+        from swarmlet.cli.device.token_input import take_token  # noqa: PLC0415 - as above
 
     path = args.token_file or loaded.config.auth_token_file
     in_file = path is not None and path != "-"

@@ -14,7 +14,7 @@ from swarmlet.config import node_settings
 from swarmlet.config.load import NODE, examine
 from swarmlet.config.show import rows, taken_flags
 from swarmlet.errors import Code, Exit, error
-from swarmlet.model.views import API_VERSION, View
+from swarmlet.model.responses import API_VERSION, View
 from swarmlet.system.dynamic_user import as_owner
 
 _PROFILE_SETTINGS = frozenset({"node_name", "data_dir"})

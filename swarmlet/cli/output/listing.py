@@ -37,7 +37,7 @@ class ItemKind(NamedTuple, Generic[Row]):
 
     Attributes:
         route: Returns the method that fetches a page.
-        whole: The type of the whole answer.
+        whole: The name of the whole answer's type in ``model/views.py``.
         page: The type of a page of it.
         table: Returns headers and rows for some items, given whether the table is a wide one.
         name: Returns the line of an item for ``-o name``.
@@ -46,7 +46,7 @@ class ItemKind(NamedTuple, Generic[Row]):
     """
 
     route: Callable[[Api], Callable[..., Any]]
-    whole: type[Any]
+    whole: str
     page: type[Page[Row]]
     table: Callable[[Sequence[Row], bool], Table]
     name: Callable[[Row], str]
@@ -58,8 +58,10 @@ def show(kind: ItemKind[Row], args: argparse.Namespace, api: Api, render: Render
     """List in the format ``args.output``, for ever with ``args.watch``; return whether there was an item."""
     output, is_watched = args.output, getattr(args, "watch", False)
     if output in {"json", "yaml"}:
+        from swarmlet.model import views  # noqa: PLC0415 - a sixth of the time of a command with a table
+
         listing = show_updates(
-            lambda: _narrowed(kind, kind.route(api)(kind.whole, **query)),
+            lambda: _narrowed(kind, kind.route(api)(getattr(views, kind.whole), **query)),
             lambda view: _put_whole(view, output, render),
             again=is_watched,
             render=render,

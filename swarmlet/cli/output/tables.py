@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
 
 from swarmlet.cli.numbers import age, gigabytes, instant, percent_of
 from swarmlet.model.brief_views import NodeRow, TokenRow, WorkloadRow
 from swarmlet.model.membership import NodeState
-from swarmlet.model.views import AssignmentView, AuditView, EventView, NodeView, TokenView, WorkloadView
-from swarmlet.model.workload import TERMINAL, AssignmentState
+from swarmlet.model.states import TERMINAL, AssignmentState
+
+if TYPE_CHECKING:
+    from swarmlet.model.views import AssignmentView, AuditView, EventView, NodeView, TokenView, WorkloadView
 
 #: Final states of replicas that leave nothing to inspect on their nodes.
 _HOMELESS = frozenset({AssignmentState.LOST, AssignmentState.STOPPED})

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, TypeVar
 
 from swarmlet.client.transport import Joined, Routes, part, query_of
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.model.views import Goal, WorkloadList, WorkloadView
 
 if TYPE_CHECKING:
     from swarmlet.model.requests import (
@@ -20,9 +19,16 @@ if TYPE_CHECKING:
         ScaleRequest,
         SteerRequest,
     )
+    from swarmlet.model.views import Goal, WorkloadList, WorkloadView
     from swarmlet.model.workload_requests import SubmitRequest
 
 T = TypeVar("T")
+
+
+def _view() -> type[WorkloadView]:
+    from swarmlet.model.views import WorkloadView  # noqa: PLC0415 - ``ps`` needs no whole specification
+
+    return WorkloadView
 
 
 class WorkloadsRoutes(Routes):
@@ -33,6 +39,8 @@ class WorkloadsRoutes(Routes):
 
     def list(self, *, ended: bool = False) -> WorkloadList:
         """Return the workloads, newest first; those that have ``ended`` only if asked for."""
+        from swarmlet.model.views import WorkloadList  # noqa: PLC0415 - as in _view
+
         return self._transport.get(WorkloadList, "/v1/workloads", **query_of(all=ended))
 
     def page(self, kind: type[T], **query: str) -> T:
@@ -44,48 +52,48 @@ class WorkloadsRoutes(Routes):
         path = f"/v1/workloads/{part(ref)}"
         if wait is not None and self._can_wait:
             try:
-                return self._transport.get(WorkloadView, path, wait=wait)
+                return self._transport.get(_view(), path, wait=wait)
             except SwarmletError as refusal:
                 if refusal.code != Code.REQUEST_REFUSED:
                     raise
                 self._can_wait = False
-        return self._transport.get(WorkloadView, path)
+        return self._transport.get(_view(), path)
 
     def submit(self, request: SubmitRequest) -> WorkloadView:
         """Start a workload."""
-        return self._transport.change(WorkloadView, "POST", "/v1/workloads", request)
+        return self._transport.change(_view(), "POST", "/v1/workloads", request)
 
     def scale(self, ref: str, request: ScaleRequest) -> WorkloadView:
         """Change the number of replicas."""
-        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/scale", request)
+        return self._transport.change(_view(), "POST", f"/v1/workloads/{part(ref)}/scale", request)
 
     def restart(self, ref: str) -> WorkloadView:
         """Replace every replica by a new one."""
-        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/restart")
+        return self._transport.change(_view(), "POST", f"/v1/workloads/{part(ref)}/restart")
 
     def steer_update(self, ref: str, request: SteerRequest) -> WorkloadView:
         """Pause, resume or revert an update."""
-        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/update", request)
+        return self._transport.change(_view(), "POST", f"/v1/workloads/{part(ref)}/update", request)
 
     def migrate(self, ref: str, request: MigrateRequest) -> WorkloadView:
         """Move a replica to another node, without its volumes."""
-        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/migrate", request)
+        return self._transport.change(_view(), "POST", f"/v1/workloads/{part(ref)}/migrate", request)
 
     def trigger(self, ref: str) -> WorkloadView:
         """Run a scheduled workload now, or an ended batch again."""
-        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/trigger")
+        return self._transport.change(_view(), "POST", f"/v1/workloads/{part(ref)}/trigger")
 
     def retry(self, ref: str) -> WorkloadView:
         """Run the failed tasks of a batch again, under their numbers."""
-        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/retry")
+        return self._transport.change(_view(), "POST", f"/v1/workloads/{part(ref)}/retry")
 
     def stop(self, ref: str) -> WorkloadView:
         """Stop a workload."""
-        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/stop")
+        return self._transport.change(_view(), "POST", f"/v1/workloads/{part(ref)}/stop")
 
     def rebalance(self, ref: str) -> WorkloadView:
         """Move replicas from crowded nodes to idle ones."""
-        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/rebalance")
+        return self._transport.change(_view(), "POST", f"/v1/workloads/{part(ref)}/rebalance")
 
     def logs(self, ref: str, **query: str) -> Iterator[bytes]:
         """Yield the output of one replica as it is, by ``follow``, ``tail``, ``replica`` and ``previous``."""
@@ -105,7 +113,7 @@ class WorkloadsRoutes(Routes):
 
     def renew(self, ref: str) -> WorkloadView:
         """Renew the lease of the caller's own workload."""
-        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/renew")
+        return self._transport.change(_view(), "POST", f"/v1/workloads/{part(ref)}/renew")
 
     def exec(self, ref: str, request: ExecRequest) -> Joined:
         """Start a command in a replica, and connect to it (``model/exec_frames.py``)."""
@@ -113,7 +121,7 @@ class WorkloadsRoutes(Routes):
 
     def one_off(self, ref: str, request: OneOffRequest) -> WorkloadView:
         """Create a task that runs one command like a service, once :meth:`attach` starts it."""
-        return self._transport.change(WorkloadView, "POST", f"/v1/workloads/{part(ref)}/one-off", request)
+        return self._transport.change(_view(), "POST", f"/v1/workloads/{part(ref)}/one-off", request)
 
     def attach(self, ref: str, request: AttachRequest) -> Joined:
         """Start a one-off task, and connect to it (``model/exec_frames.py``)."""

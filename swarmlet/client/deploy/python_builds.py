@@ -22,8 +22,8 @@ from swarmlet.client.folder_archive import refuse_special
 from swarmlet.client.uploads import Local, look
 from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model.digest import sha256
+from swarmlet.model.responses import View
 from swarmlet.model.tar_limits import BoundedTar
-from swarmlet.model.views import View
 from swarmlet.system import glibc, portable
 
 RELEASES = "https://github.com/astral-sh/python-build-standalone/releases/download"

@@ -15,7 +15,8 @@ from msgspec.structs import replace
 from swarmlet.client.api import Api
 from swarmlet.client.transport import AWAY
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.model.views import FINISHED, WorkloadState, WorkloadView
+from swarmlet.model.states import FINISHED, WorkloadState
+from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload_requests import SubmitRequest
 
 #: Seconds after which the coordinator stops the workload of a client that is gone.

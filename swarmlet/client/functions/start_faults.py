@@ -9,8 +9,8 @@ from swarmlet.client import wait
 from swarmlet.client.python_wording import in_python
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.membership import NodeState
-from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadState, WorkloadView
-from swarmlet.model.workload import TERMINAL, AssignmentState
+from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
+from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadView
 
 #: A replica that has started this often without a connection in between is broken.
 _STARTS: Final = 3

@@ -23,8 +23,9 @@ from swarmlet.model.exec_frames import Part
 from swarmlet.model.names import few
 from swarmlet.model.outputs import is_output, undeclared
 from swarmlet.model.requests import FilesRequest, OutputsRequest
+from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.views import AssignmentView, Goal, WorkloadView
-from swarmlet.model.workload import TERMINAL, AssignmentState, ends_by_itself
+from swarmlet.model.workload import ends_by_itself
 from swarmlet.system import portable
 from swarmlet.workloads.file_copy import as_text
 

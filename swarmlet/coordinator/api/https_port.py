@@ -35,7 +35,7 @@ from swarmlet.errors import Code, error
 from swarmlet.link.dialer import notice_silence
 from swarmlet.link.tls import COORDINATORS, NODES, TlsError, Tunnel, asks_for
 from swarmlet.model.address import Address
-from swarmlet.model.coordinators import OTHERS
+from swarmlet.model.responses import OTHERS
 from swarmlet.system.port_holders import Use, holder_of, mark
 
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.http.long_answers import MARK
 from swarmlet.coordinator.http.upgrades import PROTOCOL
 from swarmlet.manifests.body import limited
-from swarmlet.model.views import ErrorView
+from swarmlet.model.responses import ErrorView
 
 Object = dict[str, Any]
 

@@ -81,6 +81,7 @@ from swarmlet.model.requests import (
     SecretRequest,
     SteerRequest,
 )
+from swarmlet.model.responses import View
 from swarmlet.model.uploads import (
     ContentView,
     ImageList,
@@ -104,7 +105,6 @@ from swarmlet.model.views import (
     RoundTripView,
     TokenList,
     TokenView,
-    View,
     WorkloadList,
     WorkloadView,
 )

@@ -18,7 +18,7 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.control.paging import RequestedPage
 from swarmlet.coordinator.control.workloads import status
-from swarmlet.model.views import FINISHED, WorkloadState
+from swarmlet.model.states import FINISHED, WorkloadState
 
 _encode: Final = msgspec.json.Encoder().encode
 _ALL: Final = RequestedPage()

@@ -12,7 +12,7 @@ from typing import Final, Generic, TypeVar
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from swarmlet.model.views import API_VERSION, View
+from swarmlet.model.responses import API_VERSION, View
 
 #: Rows that are encoded without a pause: some milliseconds.
 SLICE: Final = 200

@@ -15,7 +15,7 @@ from swarmlet.errors import (
     WorkError,
     invalid_request,
 )
-from swarmlet.model.views import ErrorBody, ErrorView
+from swarmlet.model.responses import ErrorBody, ErrorView
 
 #: The status of each kind of error; the first kind that fits counts.
 _STATUS: tuple[tuple[type[SwarmletError], int], ...] = (

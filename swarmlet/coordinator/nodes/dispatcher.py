@@ -34,7 +34,8 @@ from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.assignment_size import PART_BYTES, fits, size_of
 from swarmlet.model.features import FORWARDS, ORDER, PARTS, QUEUES, in_first_words, lacking
 from swarmlet.model.records import AssignmentRecord
-from swarmlet.model.workload import TERMINAL, Assignment, AssignmentState, published_targets, with_digests
+from swarmlet.model.states import TERMINAL, AssignmentState
+from swarmlet.model.workload import Assignment, published_targets, with_digests
 
 #: Most messages of a change; a larger one is sent as a snapshot, as a node writes its journal after each.
 MOST_CHANGES = 32

@@ -18,7 +18,7 @@ from swarmlet.coordinator.peers.messages import HEADER, MEMBER
 from swarmlet.errors import CATALOGUE, Code, SwarmletError, error
 from swarmlet.link.tls import Context
 from swarmlet.model.coordinators import CoordinatorRecord
-from swarmlet.model.views import ErrorView
+from swarmlet.model.responses import ErrorView
 
 T = TypeVar("T")
 

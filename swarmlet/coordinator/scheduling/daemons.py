@@ -24,8 +24,8 @@ from swarmlet.model.membership import PAST, Availability
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, Rollout, format_numbers
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import LOST
-from swarmlet.model.workload import AssignmentState
 
 #: The reason of a workload that no node fits.
 NO_NODE: Final = "no node fits; it starts on the first node that does"

@@ -13,7 +13,7 @@ from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.membership import NodeState
 from swarmlet.model.node_conditions import MEANINGS, STRAINS
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 
 
 class OverloadRelief:

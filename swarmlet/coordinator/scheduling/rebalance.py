@@ -24,7 +24,8 @@ from swarmlet.model.membership import NodeState
 from swarmlet.model.node_conditions import NODE_FAULTS, is_ill
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import AssignmentState, RestartPolicy
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import RestartPolicy
 
 #: How long a node must be back, and the replicas must run elsewhere, before one returns: replicas do not
 #: return to a node that comes and goes.

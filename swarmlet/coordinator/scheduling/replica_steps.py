@@ -11,7 +11,7 @@ from typing import NamedTuple
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 
 #: Seconds between a lapsed lease and a reassignment (N4): a node stops its singletons well before.
 GRACE_S = 3.0

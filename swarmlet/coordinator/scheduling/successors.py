@@ -30,7 +30,8 @@ from swarmlet.model.features import FETCHES
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import AssignmentState, WorkloadSpec, own_ports
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import WorkloadSpec, own_ports
 
 
 class Successors:

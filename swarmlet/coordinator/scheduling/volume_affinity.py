@@ -17,8 +17,8 @@ from swarmlet.coordinator.state.lost_volumes import loss_on
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
+from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.volumes import owners
-from swarmlet.model.workload import TERMINAL, AssignmentState
 
 _REPORTED_ENDS: Final = TERMINAL - {AssignmentState.LOST}
 

@@ -45,9 +45,9 @@ from swarmlet.model.records import (
 )
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Mode
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import (
     NO_PORTS,
-    AssignmentState,
     OnPartition,
     Resources,
     WorkloadSpec,

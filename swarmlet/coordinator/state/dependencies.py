@@ -16,7 +16,8 @@ from swarmlet.coordinator.state.replicas import ENDED_ITSELF
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Condition, StartOrder, Together
-from swarmlet.model.workload import AssignmentState, ends_by_itself
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import ends_by_itself
 
 
 class Dependency(NamedTuple):

@@ -16,7 +16,7 @@ from swarmlet.coordinator.state.workload_status import state_of
 from swarmlet.model.names import to_node_name, with_number
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Mode
-from swarmlet.model.views import FINISHED, WorkloadState
+from swarmlet.model.states import FINISHED, WorkloadState
 from swarmlet.model.workload import WorkloadSpec
 
 if TYPE_CHECKING:

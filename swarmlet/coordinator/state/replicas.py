@@ -10,8 +10,9 @@ from swarmlet.errors import Code
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
+from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.volumes import LOST
-from swarmlet.model.workload import TERMINAL, AssignmentState, Kind, RestartPolicy, WorkloadSpec
+from swarmlet.model.workload import Kind, RestartPolicy, WorkloadSpec
 
 #: States of a replica that ended by itself; its node decides whether it restarts.
 ENDED_ITSELF = frozenset({AssignmentState.SUCCEEDED, AssignmentState.FAILED})

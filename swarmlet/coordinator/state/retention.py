@@ -18,7 +18,7 @@ from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.workload_status import workload_status
 from swarmlet.model.records import AssignmentRecord
-from swarmlet.model.views import FINISHED
+from swarmlet.model.states import FINISHED
 
 #: Milliseconds for which a finished workload is kept; longer than the life of any idempotency key.
 KEPT_MS: Final = 7 * 86_400_000

@@ -12,9 +12,9 @@ from swarmlet.coordinator.state.replicas import ENDED_ITSELF, Replicas, is_well
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
-from swarmlet.model.views import WorkloadState
+from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
 from swarmlet.model.volumes import LOST
-from swarmlet.model.workload import TERMINAL, AssignmentState, OnPartition
+from swarmlet.model.workload import OnPartition
 
 _WITHOUT_NODE = frozenset({AssignmentState.LOST, AssignmentState.STOPPED})
 _STARTING = frozenset({AssignmentState.ASSIGNED, AssignmentState.PREPARING})

@@ -25,7 +25,8 @@ from swarmlet.model.records import (
 )
 from swarmlet.model.rollout import Rollout
 from swarmlet.model.runs import Ran
-from swarmlet.model.workload import AssignmentState, ClosedEnv, WorkloadSpec
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import ClosedEnv, WorkloadSpec
 
 _UNTOUCHED: Final = Rollout()
 

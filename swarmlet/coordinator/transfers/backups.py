@@ -25,8 +25,8 @@ from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.sizes import amount
 from swarmlet.model.spec import BackupPolicy
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import key_of
-from swarmlet.model.workload import AssignmentState
 
 #: Seconds for which a backup waits for a node whose connection ended.
 _PATIENCE_S: Final = 300.0

@@ -34,8 +34,9 @@ from swarmlet.model.digest import sha256_hex
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord
 from swarmlet.model.sizes import amount
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Kept
-from swarmlet.model.workload import AssignmentState, ends_by_itself
+from swarmlet.model.workload import ends_by_itself
 
 #: Seconds to wait for a node whose connection ended: while the replicas run, and while they are stopped.
 _RUNNING_S, _STOPPED_S = 300.0, 30.0

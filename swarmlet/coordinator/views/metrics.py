@@ -10,8 +10,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from swarmlet.model.membership import PAST, NodeState
+from swarmlet.model.states import WorkloadState
 from swarmlet.model.text import printable
-from swarmlet.model.views import ClusterView, WorkloadState
+from swarmlet.model.views import ClusterView
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -25,7 +26,7 @@ from swarmlet.model.mesh import MeshView
 from swarmlet.model.node_conditions import Ailment
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 
 
 class Disk(NamedTuple):

@@ -9,21 +9,15 @@ from swarmlet import _native
 from swarmlet.coordinator.feasibility.filters import OVERDUE
 from swarmlet.coordinator.joining.admission_rules import GRACE_MS, counts_from_ms
 from swarmlet.coordinator.joining.pairings import Pairing
-from swarmlet.model.brief_views import NodeRow, TokenRow
+from swarmlet.model.brief_views import MeshNodeView, NodeRow, TokenRow
 from swarmlet.model.health import Reading
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.mesh import MeshView, peers_remark
 from swarmlet.model.node_conditions import advice, current, explain, is_ill
 from swarmlet.model.records import AssignmentRecord, NodeRecord, TokenRecord
 from swarmlet.model.releases import is_higher
-from swarmlet.model.views import (
-    MeshNodeView,
-    NodeName,
-    NodeView,
-    PairingView,
-    TokenState,
-    TokenView,
-)
+from swarmlet.model.states import TokenState
+from swarmlet.model.views import NodeName, NodeView, PairingView, TokenView
 from swarmlet.tokens.claims import Claims
 
 #: Bytes of a token's signature.

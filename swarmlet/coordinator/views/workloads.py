@@ -26,7 +26,8 @@ from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, UpdateView
 from swarmlet.model.spec import Mode
-from swarmlet.model.views import AssignmentView, PlacementView, WorkloadState, WorkloadView
+from swarmlet.model.states import WorkloadState
+from swarmlet.model.views import AssignmentView, PlacementView, WorkloadView
 from swarmlet.model.workload import OnPartition, WorkloadSpec
 
 #: The scores of decisions are only in memory: decisions can be repeated, and nothing depends on the scores.

@@ -23,7 +23,8 @@ from swarmlet.model.membership import PAST
 from swarmlet.model.names import is_node_name
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.views import WorkloadState, WorkloadView
+from swarmlet.model.states import WorkloadState
+from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload_requests import MOST_WORKLOADS
 
 

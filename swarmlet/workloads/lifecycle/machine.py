@@ -26,8 +26,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from swarmlet.model.node_conditions import NODE_FAULTS
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.steps import steps_of, title_of
-from swarmlet.model.workload import Assignment, AssignmentState, RestartPolicy, stays_failed
+from swarmlet.model.workload import Assignment, RestartPolicy, stays_failed
 from swarmlet.workloads.exit_reasons import describe, shell_code, span
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import schedule_runs, transitions

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 
 from swarmlet.model.spec import CHECK_FAILED, CHECK_PENDING, Condition, StartOrder
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 from swarmlet.workloads.lifecycle.replica import Key, Phase, Replica
 
 #: Quick ends in a row after which a replica counts as started in its pauses too.

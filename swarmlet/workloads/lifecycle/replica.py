@@ -8,7 +8,8 @@ from typing import NamedTuple
 import msgspec
 
 from swarmlet.model.runs import Ran
-from swarmlet.model.workload import Assignment, AssignmentState, Observation
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Assignment, Observation
 
 #: Observation numbers reserved by one journal write. A crash skips at most this many.
 RESERVE = 64

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from swarmlet.model.cron import last_run, next_run, run_name
 from swarmlet.model.runs import Ran, last_runs
 from swarmlet.model.spec import Overlap, Schedule
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.replica import Now, Phase, Replica, Rota
 from swarmlet.workloads.lifecycle.transitions import Step, counted, journal_first, observed

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from swarmlet.model.workload import AssignmentState, OnPartition
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import OnPartition
 from swarmlet.workloads.exit_reasons import Exit, shell_code
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.replica import RESERVE, Ending, Now, Phase, Replica

@@ -12,7 +12,6 @@ import contextlib
 import errno
 import logging
 import os
-import shutil
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Collection, Coroutine, Mapping
@@ -214,6 +213,8 @@ class KeptOutput:
 
     def _remove(self) -> None:
         self._costs = self._silent = None
+        import shutil  # noqa: PLC0415 - an idle agent does without
+
         shutil.rmtree(self._directory, ignore_errors=True)
 
     def _find(self) -> OrderedDict[str, int]:

@@ -7,15 +7,18 @@ import math
 import os
 from collections.abc import Awaitable, Callable
 from functools import partial
+from typing import TYPE_CHECKING
 
 from swarmlet import _native
-from swarmlet.model.exec_frames import Size
 from swarmlet.model.spec import HealthCheck
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.hints import what_lacks
 from swarmlet.workloads.logs.output import STDERR, STDOUT, LogBuffer
 from swarmlet.workloads.logs.output_rate import Pace
+
+if TYPE_CHECKING:
+    from swarmlet.model.exec_frames import Size
 
 SIGTERM = 15
 SIGKILL = 9

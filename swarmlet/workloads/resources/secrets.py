@@ -17,9 +17,7 @@ import contextlib
 import logging
 import os
 import pwd
-import shutil
 import stat
-import tempfile
 import threading
 from collections.abc import Mapping
 from pathlib import Path
@@ -165,6 +163,8 @@ class Secrets:
 
     def _make(self, job: Job) -> Path:
         """Create a directory in memory that only the agent may open."""
+        import tempfile  # noqa: PLC0415 - only for replicas with secrets
+
         with self._directory_lock:
             return Path(tempfile.mkdtemp(prefix=f"{job.assignment.assignment_id}.", dir=self._home(job)))
 
@@ -175,7 +175,7 @@ class Secrets:
             self._unseal_into(secret, value, directory / "value")
             return (directory / "value").read_bytes()
         finally:
-            shutil.rmtree(directory, ignore_errors=True)
+            _remove_tree(directory)
 
     def _variables(self, job: Job, sealed: Mapping[Secret, bytes]) -> dict[str, str]:
         variables, size = {}, 0
@@ -259,7 +259,7 @@ class Secrets:
             self._written.pop(name, None)
         for name, path in self._directories():
             if name in assignment_ids:
-                shutil.rmtree(path, ignore_errors=True)
+                _remove_tree(path)
         for place in (_LASTING, *_places()):
             with self._directory_lock, contextlib.suppress(OSError):  # it is not empty, or does not exist
                 Path(place, self._name).rmdir()
@@ -311,3 +311,9 @@ def _logout_risk() -> str | None:
         name = pwd.getpwuid(os.geteuid()).pw_name
         return None if lingers(name) else name
     return None
+
+
+def _remove_tree(directory: Path) -> None:
+    import shutil  # noqa: PLC0415 - only for replicas with secrets
+
+    shutil.rmtree(directory, ignore_errors=True)

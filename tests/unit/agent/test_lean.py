@@ -20,11 +20,14 @@ HEAVY = (
     "yaml",
     "zeroconf",
     "dns",
+    "inspect",
+    "shutil",
+    "swarmlet.model.views",
 )
 
 
 def loaded(code: str) -> set[str]:
-    probe = f"{code}\nimport sys\nprint(' '.join(sys.modules))"
+    probe = f"import swarmlet.cli\n{code}\nimport sys\nprint(' '.join(sys.modules))"
     done = subprocess.run(
         [sys.executable, "-c", probe], capture_output=True, text=True, check=True, timeout=60
     )
@@ -63,6 +66,14 @@ def test_finding_a_name_that_the_system_knows_does_not_load_mdns():
 
 def test_whoever_needs_openssl_later_gets_it():
     assert "ssl" in loaded("import swarmlet.agent.app, ssl; ssl.create_default_context()")
+
+
+def test_a_deferred_module_loads_when_its_library_uses_it():
+    code = "import swarmlet.agent, asyncio, msgspec"
+    assert not loaded(code) & {"inspect", "msgspec.inspect"}
+    code += "\nassert msgspec.json.schema(int) == {'type': 'integer'}"
+    code += "\nasync def named(): return repr(asyncio.current_task())\nassert 'named' in asyncio.run(named())"
+    assert loaded(code) >= {"inspect", "msgspec.inspect"}
 
 
 def test_the_event_loop_works_without_it():

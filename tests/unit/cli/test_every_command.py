@@ -39,9 +39,10 @@ from swarmlet.model.pairing import commitment
 from swarmlet.model.profile import Profile
 from swarmlet.model.requests import MintRequest
 from swarmlet.model.spec import Mode
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import MintedView
 from swarmlet.model.volumes import Kept
-from swarmlet.model.workload import AssignmentState, RestartPolicy
+from swarmlet.model.workload import RestartPolicy
 from swarmlet.report.health import HealthView
 from swarmlet.report.status import StatusView
 from tests.fakes.coordinator import CLUSTER_ID, inside

@@ -57,12 +57,17 @@ def test_a_command_that_asks_loads_little(tmp_path, words, most):
     assert [one for one in found if one.startswith("pattern:")] == []
 
 
+def test_ps_loads_no_specification_of_workloads(tmp_path):
+    found = command("stratoswarm", "ps", "--data-dir", str(tmp_path))
+    assert not found & {"swarmlet.model.spec", "swarmlet.model.views", "msgspec.inspect"}
+
+
 def test_a_coordinator_that_is_alone_loads_nothing_for_several():
     found = loaded("import swarmlet.coordinator.process")
     several = ("swarmlet.coordinator.peers", "swarmlet.coordinator.store.replicated_writer")
     assert "swarmlet.transfer" not in found
     assert not {name for name in found if name.startswith(several)}
-    assert len([one for one in found if not one.startswith("pattern:")]) <= 867
+    assert len([one for one in found if not one.startswith("pattern:")]) <= 869
 
 
 def test_a_coordinator_that_nobody_asks_by_kubectl_loads_nothing_for_it():

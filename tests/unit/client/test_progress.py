@@ -12,8 +12,9 @@ from swarmlet.client.wait import late
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Mode, Together
-from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadState, WorkloadView
-from swarmlet.model.workload import AssignmentState, Kind, WorkloadSpec
+from swarmlet.model.states import AssignmentState, WorkloadState
+from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadView
+from swarmlet.model.workload import Kind, WorkloadSpec
 
 SPEC = WorkloadSpec(name="web", kind=Kind.PROCESS, command=("x",), mode=Mode.SERVICE)
 HERE = AssignmentView("ab.0.1", 0, 1, "pi", "n1", AssignmentState.RUNNING, 0, "", None, 0, stop=False)

@@ -9,8 +9,8 @@ import pytest
 from swarmlet.client.docker import local_engine
 from swarmlet.client.wait import push_adviser
 from swarmlet.errors import Code, error, invalid_request
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import Goal
-from swarmlet.model.workload import AssignmentState
 from tests.fakes.api import FakeApi
 
 

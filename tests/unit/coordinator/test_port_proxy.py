@@ -19,8 +19,9 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model.features import names
 from swarmlet.model.membership import NodeState
 from swarmlet.model.spec import Mode, Port, PortProtocol
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.unserved_ports import reached_at
-from swarmlet.model.workload import AssignmentState, Kind, RestartPolicy
+from swarmlet.model.workload import Kind, RestartPolicy
 from tests.fakes.records import CLUSTER, assignment, node, spec, workload
 
 SAME = {"port": 8000, "ports": (Port(port=8000, publish=8000),)}

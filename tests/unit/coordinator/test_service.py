@@ -29,7 +29,8 @@ from swarmlet.link import stream_messages
 from swarmlet.link.engine import ConnectionClosedError, Link
 from swarmlet.model import coordinator_paths
 from swarmlet.model.features import SETTLES
-from swarmlet.model.workload import AssignmentState, Observation
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Observation
 from tests.fakes.joiner import WAIT_S, Admin, Joiner, expect
 from tests.fakes.records import profile
 

@@ -20,7 +20,8 @@ from swarmlet.link.messages import Desired, encode
 from swarmlet.model import features
 from swarmlet.model.features import in_first_words, lacking, names, needs, supported
 from swarmlet.model.spec import ContainerOptions, HealthCheck, as_hashed
-from swarmlet.model.workload import Assignment, AssignmentState, Kind, OnPartition, WorkloadSpec
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Assignment, Kind, OnPartition, WorkloadSpec
 from tests.fakes.records import CLUSTER, assignment, desired, node, spec, workload
 
 

@@ -9,14 +9,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from swarmlet.model.spec import Overlap, Schedule, Step
-from swarmlet.model.workload import (
-    TERMINAL,
-    AssignmentState,
-    Observation,
-    OnPartition,
-    RestartPolicy,
-    may_advance,
-)
+from swarmlet.model.states import TERMINAL, AssignmentState
+from swarmlet.model.workload import Observation, OnPartition, RestartPolicy, may_advance
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.machine import recover, step

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from swarmlet.model.spec import ContainerOptions, HealthCheck, Secret, Step, Together, Volume
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.steps import all_env, login_of, spec_of_step, with_env
-from swarmlet.model.workload import AssignmentState as State
 from swarmlet.model.workload import Kind, RestartPolicy, secret_files_of
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.lifecycle import events as ev

@@ -17,7 +17,7 @@ from swarmlet.link.messages import Desired
 from swarmlet.model.cron import run_name
 from swarmlet.model.log_lines import LineKind, Range, Reader
 from swarmlet.model.spec import Schedule
-from swarmlet.model.workload import AssignmentState as State
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Kind, Observation, OnPartition, Resources, RestartPolicy
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.lifecycle import reconcile as rc

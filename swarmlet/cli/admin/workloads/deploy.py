@@ -16,7 +16,7 @@ from swarmlet.client.deploy.plan import apply, plan
 from swarmlet.client.rollout import follow
 from swarmlet.errors import Code, Exit, SwarmletError
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
-from swarmlet.model.views import FINISHED
+from swarmlet.model.states import FINISHED
 from swarmlet.model.workload import ends_by_itself
 from swarmlet.tokens.durations import length_of_time
 

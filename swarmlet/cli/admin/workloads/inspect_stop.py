@@ -17,7 +17,8 @@ from swarmlet.client.polling import wait_until
 from swarmlet.client.progress import in_window
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, usage_error
-from swarmlet.model.views import PlacementView, WorkloadState, WorkloadView
+from swarmlet.model.states import WorkloadState
+from swarmlet.model.views import PlacementView, WorkloadView
 
 
 def add_inspect(parser: Parser) -> None:

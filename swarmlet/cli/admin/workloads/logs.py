@@ -20,9 +20,9 @@ from swarmlet.client.streams.log_stream import Open, follow, follow_lines, in_pa
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, NotFoundError, SwarmletError, usage_error
 from swarmlet.model.log_lines import PARTS, Line, LineKind, Reader
+from swarmlet.model.states import FINISHED, TERMINAL, WorkloadState
 from swarmlet.model.text import one_line
-from swarmlet.model.views import FINISHED, WorkloadState, WorkloadView
-from swarmlet.model.workload import TERMINAL
+from swarmlet.model.views import WorkloadView
 from swarmlet.system import portable
 
 #: Seconds between two checks for the replica that replaces another.

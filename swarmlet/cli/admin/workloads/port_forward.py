@@ -20,8 +20,8 @@ from swarmlet.client.api import Api
 from swarmlet.client.transport import Joined
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model.address import Address
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import WorkloadView
-from swarmlet.model.workload import AssignmentState
 from swarmlet.system import portable
 from swarmlet.system.port_holders import holder_of
 

@@ -12,11 +12,10 @@ from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit
 from swarmlet.model.brief_views import Page, WorkloadRow
-from swarmlet.model.views import WorkloadList
 
 _WORKLOADS = listing.ItemKind(
     lambda api: api.workloads.page,
-    WorkloadList,
+    "WorkloadList",
     Page[WorkloadRow],
     lambda items, wide: tables.workloads(items, SystemClock().wall_ms(), wide=wide),
     lambda item: item.name,

@@ -11,8 +11,9 @@ from swarmlet.client import wait
 from swarmlet.client.api import Api
 from swarmlet.client.polling import wait_until
 from swarmlet.errors import Code, Exit, error
+from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.views import AssignmentView, WorkloadView
-from swarmlet.model.workload import TERMINAL, AssignmentState, RestartPolicy
+from swarmlet.model.workload import RestartPolicy
 
 
 def add_rebalance(parser: Parser) -> None:

@@ -20,7 +20,8 @@ from swarmlet.client.deploy import programs
 from swarmlet.client.shells import unreplaced
 from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.model.spec import LogsPolicy
-from swarmlet.model.views import WorkloadState, WorkloadView
+from swarmlet.model.states import WorkloadState
+from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload_requests import SubmitRequest
 from swarmlet.tokens.durations import length_of_time
 

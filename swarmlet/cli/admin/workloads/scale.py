@@ -19,8 +19,9 @@ from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.membership import NodeState
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
 from swarmlet.model.rollout import Phase
+from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.views import WorkloadView
-from swarmlet.model.workload import TERMINAL, AssignmentState, ends_by_itself
+from swarmlet.model.workload import ends_by_itself
 from swarmlet.tokens.durations import length_of_time
 
 _WORKLOAD = "name, id or an unambiguous prefix"

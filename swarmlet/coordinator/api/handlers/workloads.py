@@ -33,9 +33,10 @@ from swarmlet.model.requests import (
     ScaleRequest,
     SteerRequest,
 )
+from swarmlet.model.states import FINISHED
 from swarmlet.model.uploads import InterpreterList
 from swarmlet.model.usage import UsageList
-from swarmlet.model.views import FINISHED, WorkloadView
+from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload_requests import SubmitRequest
 
 

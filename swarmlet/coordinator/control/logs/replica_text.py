@@ -11,7 +11,7 @@ from swarmlet.coordinator.state.names import shown_name
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.log_lines import Range
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.workload import TERMINAL, AssignmentState
+from swarmlet.model.states import TERMINAL, AssignmentState
 
 MOST_LINES = 1_000_000
 #: The latest time that a request may name, in Unix milliseconds.

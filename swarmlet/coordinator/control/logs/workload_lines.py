@@ -34,8 +34,7 @@ from swarmlet.model.log_lines import (
     split,
 )
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.views import FINISHED
-from swarmlet.model.workload import TERMINAL
+from swarmlet.model.states import FINISHED, TERMINAL
 
 #: Seconds between two checks of the nodes that replicas run on.
 _LOOK_S = 0.5

@@ -18,7 +18,7 @@ from swarmlet.model.outputs import is_output, keep_s, undeclared
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.requests import OutputsRequest
 from swarmlet.model.rollout import format_numbers
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 from swarmlet.tokens.durations import instant
 
 

@@ -12,8 +12,9 @@ from swarmlet.coordinator.state.workload_status import WorkloadStatus
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Port
+from swarmlet.model.states import WorkloadState
 from swarmlet.model.unserved_ports import reached_at, unserved_ports
-from swarmlet.model.views import WorkloadState, WorkloadView
+from swarmlet.model.views import WorkloadView
 
 
 def status_of(services: Services, row: WorkloadRecord) -> WorkloadStatus:

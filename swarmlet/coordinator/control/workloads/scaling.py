@@ -36,8 +36,9 @@ from swarmlet.model.requests import (
 )
 from swarmlet.model.rollout import Phase, Rollout, sized
 from swarmlet.model.spec import Mode, Overlap
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import WorkloadView
-from swarmlet.model.workload import AssignmentState, ends_by_itself
+from swarmlet.model.workload import ends_by_itself
 
 
 async def _apply_decision(

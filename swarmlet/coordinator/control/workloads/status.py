@@ -25,14 +25,8 @@ from swarmlet.model.brief_views import WorkloadRow
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Obstacle
 from swarmlet.model.spec import Mode
-from swarmlet.model.views import (
-    FINISHED,
-    Goal,
-    PlacementView,
-    WorkloadList,
-    WorkloadState,
-    WorkloadView,
-)
+from swarmlet.model.states import FINISHED, WorkloadState
+from swarmlet.model.views import Goal, PlacementView, WorkloadList, WorkloadView
 from swarmlet.model.workload import stays_failed
 
 #: Workloads that are encoded without a pause: one may have a thousand replicas, or its own reason to wait.

@@ -16,7 +16,7 @@ from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import CommandTarget, FilesTarget, PortTarget, ReplicaTarget
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.requests import AttachRequest, ExecRequest, FilesRequest
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 
 
 class Upgrade(NamedTuple):

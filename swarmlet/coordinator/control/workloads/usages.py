@@ -14,8 +14,8 @@ from swarmlet.coordinator.nodes.node_stream import read_answer
 from swarmlet.errors import SwarmletError
 from swarmlet.link.stream_targets import UsageTarget
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.usage import NodeUsage, ReplicaUsage, UsageList
-from swarmlet.model.workload import AssignmentState
 
 #: Seconds for a node to answer.
 _ANSWER_S = 10.0

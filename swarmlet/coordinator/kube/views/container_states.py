@@ -10,8 +10,9 @@ from swarmlet.coordinator.kube.views.pod_problems import NO_IMAGE, lacks_image
 from swarmlet.coordinator.kube.views.values import stamp, uid_of
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.spec import Mode
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.steps import steps_of, title_of
-from swarmlet.model.workload import AssignmentState, WorkloadSpec
+from swarmlet.model.workload import WorkloadSpec
 
 RUNNING: Final = frozenset({AssignmentState.RUNNING, AssignmentState.STOPPING})
 ENDED: Final = {AssignmentState.SUCCEEDED: "Succeeded", AssignmentState.FAILED: "Failed"}

@@ -19,8 +19,7 @@ from swarmlet.coordinator.kube.views.values import condition, mapping, new_objec
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Phase
-from swarmlet.model.views import WorkloadState
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState, WorkloadState
 
 #: The annotation of Deployments and ReplicaSets that has their version.
 REVISION: Final = "deployment.kubernetes.io/revision"

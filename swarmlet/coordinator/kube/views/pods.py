@@ -26,7 +26,7 @@ from swarmlet.coordinator.state.replicas import is_live, is_well
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 
 #: The label by which pods name their version, for the kinds that have a history.
 VERSION_LABELS: Final = {

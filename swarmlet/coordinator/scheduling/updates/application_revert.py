@@ -26,8 +26,9 @@ from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Condition
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import OnFailure
-from swarmlet.model.workload import AssignmentState, WorkloadSpec, ends_by_itself, pinned_image
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself, pinned_image
 
 #: Milliseconds after a deployment in which a version that is through can still fail.
 PROBATION_MS: Final = 15 * 60_000

@@ -15,7 +15,7 @@ from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.errors import Code
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.spec import CHECK_FAILED, Mode
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 
 #: Restarts after which a replica of a new version counts as failed.
 MOST_RESTARTS: Final = 3

@@ -10,7 +10,8 @@ from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle
 from swarmlet.model.spec import CHECK_PENDING, Mode
-from swarmlet.model.workload import AssignmentState, WorkloadSpec
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import WorkloadSpec
 
 #: Key in ``Now.seen`` of the version and phase that its entries are for; no replica has this number.
 _CONTEXT: Final = -1

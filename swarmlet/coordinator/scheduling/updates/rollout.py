@@ -36,8 +36,9 @@ from swarmlet.coordinator.scheduling.updates.replica_evaluation import (
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, is_live
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle, Phase, Rollout, format_numbers, free, untried
+from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.update_policy import OnFailure, Order
-from swarmlet.model.workload import TERMINAL, AssignmentState, WorkloadSpec, is_service, own_ports
+from swarmlet.model.workload import WorkloadSpec, is_service, own_ports
 
 #: Phases in which the wanted version may still fail.
 _ON_TRIAL: Final = frozenset({Phase.CANARY, Phase.ROLLING})

@@ -14,7 +14,7 @@ from swarmlet.coordinator.store.apply import images, secrets
 from swarmlet.coordinator.store.apply.removal import forgive
 from swarmlet.coordinator.store.commands import Prune
 from swarmlet.coordinator.store.effects import Effects
-from swarmlet.model.workload import TERMINAL
+from swarmlet.model.states import TERMINAL
 
 #: Deletes versions without assignments to which no update may return.
 _UNUSED_VERSIONS: Final = """

@@ -12,7 +12,7 @@ from swarmlet.coordinator.store.apply import node_names
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.time_limits import REMOVED_GRACE_MS
 from swarmlet.model.membership import NodeState
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 
 
 def remove(  # noqa: PLR0913 - one parameter for each recorded value

@@ -14,7 +14,7 @@ from swarmlet.coordinator.store.work_commands import Steer
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.records import AssignmentRecord, VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Rollout, numbers_of
-from swarmlet.model.workload import TERMINAL
+from swarmlet.model.states import TERMINAL
 
 
 def steer(db: sqlite3.Connection, command: Steer, effects: Effects) -> None:

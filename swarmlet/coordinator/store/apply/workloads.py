@@ -31,14 +31,8 @@ from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.rollout import Rollout
 from swarmlet.model.runs import last_runs
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import (
-    TERMINAL,
-    AssignmentState,
-    Observation,
-    WorkloadSpec,
-    may_advance,
-    pushed_images,
-)
+from swarmlet.model.states import TERMINAL, AssignmentState
+from swarmlet.model.workload import Observation, WorkloadSpec, may_advance, pushed_images
 
 #: States in which a node may run its replicas.
 _LEASED = frozenset({NodeState.READY, NodeState.SUSPECT})

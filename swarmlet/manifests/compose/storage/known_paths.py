@@ -8,7 +8,7 @@ from swarmlet.manifests.compose.storage.mounts import LentPath
 from swarmlet.manifests.facts import Facts
 from swarmlet.manifests.files import LocalPaths
 from swarmlet.model.paths import is_in
-from swarmlet.model.views import FINISHED
+from swarmlet.model.states import FINISHED
 from swarmlet.model.workload import WorkloadSpec
 
 

@@ -23,7 +23,8 @@ from swarmlet.link.engine import Link
 from swarmlet.link.events import Lease
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
-from swarmlet.model.workload import Assignment, AssignmentState, Kind, Observation, WorkloadSpec
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Assignment, Kind, Observation, WorkloadSpec
 from tests.fakes.scripted import Scripted
 from tests.fakes.workloads import Idle
 

@@ -73,7 +73,8 @@ from swarmlet.link.stream_messages import LogsOpen, StreamClose
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
-from swarmlet.model.workload import Assignment, AssignmentState, Kind, Observation, WorkloadSpec
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Assignment, Kind, Observation, WorkloadSpec
 
 CLUSTER = "ab" * 16
 NOW_MS = 1_800_000_000_000

@@ -11,7 +11,7 @@ import pytest
 from swarmlet.errors import SwarmletError
 from swarmlet.model.folder_list import FolderView
 from swarmlet.model.spec import Volume
-from swarmlet.model.views import WorkloadState
+from swarmlet.model.states import WorkloadState
 from swarmlet.model.volume_paths import name_of
 from swarmlet.model.workload_requests import SubmitRequest
 from tests.fakes.api import FakeApi

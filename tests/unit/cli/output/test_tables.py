@@ -14,8 +14,8 @@ from swarmlet.model.health import Reading
 from swarmlet.model.membership import NodeState
 from swarmlet.model.rollout import Rollout
 from swarmlet.model.spec import Together
+from swarmlet.model.states import AssignmentState as S
 from swarmlet.model.views import AuditView
-from swarmlet.model.workload import AssignmentState as S
 from tests.fakes.records import CLUSTER, assignment, node, workload
 
 

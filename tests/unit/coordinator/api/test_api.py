@@ -38,8 +38,9 @@ from swarmlet.model.health import Reading
 from swarmlet.model.log_lines import Range
 from swarmlet.model.membership import NodeState
 from swarmlet.model.mesh import MeshView
-from swarmlet.model.views import API_VERSION, ClusterView, MintedView
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.responses import API_VERSION
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.views import ClusterView, MintedView
 from swarmlet.system.caller import Caller
 from tests.fakes.coordinator import CLUSTER_ID, inside
 from tests.fakes.history import twin

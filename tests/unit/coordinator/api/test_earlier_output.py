@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control.logs.replica_text import earlier_one
 from swarmlet.model.rollout import Rollout
-from swarmlet.model.workload import AssignmentState as State
+from swarmlet.model.states import AssignmentState as State
 from tests.fakes.records import assignment, workload
 
 RUNS = assignment(replica=0, epoch=2, state_since_ms=50)

@@ -12,8 +12,8 @@ from swarmlet.model.health import Reading
 from swarmlet.model.membership import NodeState
 from swarmlet.model.mesh import MeshView
 from swarmlet.model.spec import Mode
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import ClusterView
-from swarmlet.model.workload import AssignmentState
 from tests.fakes.records import assignment, node, workload
 
 

@@ -24,7 +24,8 @@ from swarmlet.manifests.document import read
 from swarmlet.model import features
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.workload import AssignmentState, Kind, WorkloadSpec, pinned_image
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Kind, WorkloadSpec, pinned_image
 from tests.fakes.records import profile
 from tests.unit.coordinator.api.test_api import Client, QuietMesh, api, services_of
 from tests.unit.coordinator.control.deployments.test_deploy import deploy

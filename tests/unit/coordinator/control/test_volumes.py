@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from swarmlet.model import features
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 from tests.unit.coordinator.api.test_api import api
 from tests.unit.coordinator.control.deployments.test_deploy import deploy, placed, run_all, shown
 

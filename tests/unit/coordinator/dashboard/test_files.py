@@ -11,8 +11,7 @@ import pytest
 
 from swarmlet.coordinator.dashboard import files
 from swarmlet.model.membership import Availability, NodeState
-from swarmlet.model.views import WorkloadState
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState, WorkloadState
 
 PLACE = Path(files.__file__).parent / "static"
 #: As published: htm 3.1.1 with Preact 10.5.14 and its hooks, uPlot 1.6.31.

@@ -19,7 +19,7 @@ from swarmlet.manifests.kubernetes.names import LAST_APPLIED
 from swarmlet.manifests.kubernetes.tables import KINDS
 from swarmlet.model import features
 from swarmlet.model.people import Granted
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 from tests.unit.coordinator.api.test_https_port import Outside, outside
 from tests.unit.coordinator.control.access.test_scopes import lab
 

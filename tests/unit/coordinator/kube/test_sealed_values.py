@@ -22,7 +22,8 @@ from swarmlet.coordinator.store.work_commands import PushImage, ReportObserved
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, LAST_APPLIED
 from swarmlet.model import features
 from swarmlet.model.people import Granted
-from swarmlet.model.workload import AssignmentState, Observation
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Observation
 from tests.unit.coordinator.kube.writes.test_handlers import Kube, kube_api, of_container, thing, workload
 
 MARK = "m4rker"

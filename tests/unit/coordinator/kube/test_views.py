@@ -14,9 +14,9 @@ from swarmlet.errors import error
 from swarmlet.model import features
 from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.runs import Ran
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.steps import title_of
 from swarmlet.model.volumes import Kept
-from swarmlet.model.workload import AssignmentState
 from swarmlet.workloads.exit_reasons import Exit, describe
 from tests.fakes.records import profile
 from tests.unit.coordinator.kube.test_reads import APPS, PODS, Api, served

@@ -7,7 +7,7 @@ from swarmlet.coordinator.nodes.dispatcher import KEPT_MOST, KEPT_MS, MOST_CHANG
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.link.messages import Desired, encode
 from swarmlet.model.assignment_size import PART_BYTES, fits
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 from tests.fakes.records import CLUSTER, assignment, desired, node, spec, workload
 
 FRAME = 65_536

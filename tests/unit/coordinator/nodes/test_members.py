@@ -35,7 +35,8 @@ from swarmlet.link import messages as m
 from swarmlet.link import stream_messages
 from swarmlet.model.log_lines import Range
 from swarmlet.model.membership import NodeState
-from swarmlet.model.workload import AssignmentState, Observation
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Observation
 from swarmlet.tokens.check import portless
 from tests.fakes.coordinator import CLUSTER_ID, inside
 from tests.fakes.records import profile, spec

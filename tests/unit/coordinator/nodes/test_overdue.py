@@ -23,7 +23,8 @@ from swarmlet.coordinator.store.work_commands import StopWorkload, SubmitWorkloa
 from swarmlet.link import messages as m
 from swarmlet.model.log_lines import Range
 from swarmlet.model.membership import NodeState
-from swarmlet.model.workload import AssignmentState, Observation
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Observation
 from tests.fakes.coordinator import inside
 from tests.fakes.records import spec
 from tests.unit.coordinator.nodes.test_members import Cluster, greeting

@@ -10,7 +10,8 @@ from swarmlet.coordinator.store.work_commands import ReportObserved, SubmitWorkl
 from swarmlet.errors import error
 from swarmlet.link import messages as m
 from swarmlet.model.membership import NodeState
-from swarmlet.model.workload import AssignmentState, Observation
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Observation
 from tests.fakes.records import spec
 from tests.unit.coordinator.nodes.test_members import cluster
 

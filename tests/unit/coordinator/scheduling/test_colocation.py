@@ -23,9 +23,10 @@ from swarmlet.model import features
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Together, Volume
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import Order, UpdatePolicy
 from swarmlet.model.volumes import Kept
-from swarmlet.model.workload import AssignmentState, Kind, Resources, RestartPolicy
+from swarmlet.model.workload import Kind, Resources, RestartPolicy
 from tests.fakes.judging import apply
 from tests.fakes.records import CLUSTER, assignment, node, profile, workload
 

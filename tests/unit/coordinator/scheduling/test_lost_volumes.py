@@ -12,8 +12,9 @@ from swarmlet.link.messages import Hello
 from swarmlet.model import features
 from swarmlet.model.membership import NodeState
 from swarmlet.model.spec import Mode, Together, Volume
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import MOST, Kept
-from swarmlet.model.workload import AssignmentState, Kind
+from swarmlet.model.workload import Kind
 from tests.fakes.fleet import Fleet
 from tests.fakes.records import node, profile
 

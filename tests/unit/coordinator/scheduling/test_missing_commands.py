@@ -12,8 +12,8 @@ from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.views.workloads import current_status
-from swarmlet.model.views import WorkloadState
-from swarmlet.model.workload import AssignmentState, RestartPolicy
+from swarmlet.model.states import AssignmentState, WorkloadState
+from swarmlet.model.workload import RestartPolicy
 from tests.fakes.judging import apply
 from tests.fakes.records import CLUSTER, node, workload
 

@@ -11,7 +11,8 @@ from swarmlet.coordinator.scheduling.rebalance import STRANDED_MS, crowded_out, 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.health import Health
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import AssignmentState, Resources, RestartPolicy
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Resources, RestartPolicy
 from tests.fakes.records import CLUSTER, assignment, node, workload
 from tests.unit.coordinator.scheduling.test_schedules import GONE
 

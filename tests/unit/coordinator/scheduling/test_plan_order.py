@@ -13,7 +13,8 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.health import Health
 from swarmlet.model.membership import NEXT_STATES, Availability, NodeState
-from swarmlet.model.workload import AssignmentState, OnPartition, Resources
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import OnPartition, Resources
 from tests.fakes.judging import apply
 from tests.fakes.records import CLUSTER, node, profile, workload
 

@@ -10,8 +10,9 @@ from swarmlet.coordinator.store.commands import NodeTransition, RemoveNode, SetA
 from swarmlet.coordinator.store.work_commands import StopWorkload, SubmitWorkload
 from swarmlet.errors import error
 from swarmlet.model.membership import Availability, NodeState
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import UpdatePolicy
-from swarmlet.model.workload import AssignmentState, OnPartition, Resources, RestartPolicy
+from swarmlet.model.workload import OnPartition, Resources, RestartPolicy
 from tests.fakes.coordinator import inside
 from tests.fakes.records import spec
 

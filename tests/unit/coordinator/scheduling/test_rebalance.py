@@ -10,8 +10,9 @@ from swarmlet.coordinator.scheduling.rebalance import STEADY_MS, Move, crowded_o
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.membership import Availability, NodeState
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import Order, UpdatePolicy
-from swarmlet.model.workload import AssignmentState, Resources, RestartPolicy
+from swarmlet.model.workload import Resources, RestartPolicy
 from tests.fakes.judging import apply
 from tests.fakes.records import CLUSTER, assignment, node, workload
 

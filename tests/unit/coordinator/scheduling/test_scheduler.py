@@ -15,7 +15,8 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live, is_settled
 from swarmlet.model.health import Health
 from swarmlet.model.membership import Availability, NodeState
-from swarmlet.model.workload import AssignmentState, Kind, Resources
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Kind, Resources
 from tests.fakes.judging import apply
 from tests.fakes.records import CLUSTER, assignment, node, profile, workload
 

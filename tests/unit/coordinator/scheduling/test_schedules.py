@@ -19,9 +19,9 @@ from swarmlet.manifests.validation import workload_spec
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.rollout import Phase, Rollout
 from swarmlet.model.spec import Mode, Overlap, Schedule
+from swarmlet.model.states import AssignmentState as State
+from swarmlet.model.states import WorkloadState
 from swarmlet.model.update_policy import Order, UpdatePolicy
-from swarmlet.model.views import WorkloadState
-from swarmlet.model.workload import AssignmentState as State
 from swarmlet.model.workload import Kind, OnPartition, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest, UpdateRequest
 from tests.fakes.judging import planner_view

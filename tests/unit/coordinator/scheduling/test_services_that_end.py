@@ -11,9 +11,9 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.workload_status import workload_status
 from swarmlet.model.rollout import Phase, begun
 from swarmlet.model.spec import Mode, Volume
+from swarmlet.model.states import AssignmentState, WorkloadState
 from swarmlet.model.update_policy import UpdatePolicy
-from swarmlet.model.views import WorkloadState
-from swarmlet.model.workload import AssignmentState, RestartPolicy
+from swarmlet.model.workload import RestartPolicy
 from tests.fakes.judging import apply
 from tests.fakes.records import CLUSTER, assignment, node, workload
 

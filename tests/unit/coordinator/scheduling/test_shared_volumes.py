@@ -15,7 +15,7 @@ from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.transfers.move_plans import target_for, unit_of
 from swarmlet.errors import SwarmletError
 from swarmlet.model.spec import Together, Volume
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 from tests.fakes.judging import apply
 from tests.fakes.records import assignment, node, workload
 from tests.unit.coordinator.scheduling.test_volume_affinity import DATA, cluster, decide

@@ -14,8 +14,8 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model import features
 from swarmlet.model.rollout import Phase, Rollout
 from swarmlet.model.spec import Condition, Together, Volume
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import key_of
-from swarmlet.model.workload import AssignmentState
 from tests.fakes.judging import apply
 from tests.fakes.records import assignment
 from tests.unit.coordinator.scheduling.test_colocation import cluster, host, service

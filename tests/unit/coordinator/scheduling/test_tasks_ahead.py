@@ -15,7 +15,8 @@ from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model import features
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import AssignmentState, Resources
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Resources
 from tests.fakes.judging import apply
 from tests.fakes.records import CLUSTER, assignment, node, workload
 

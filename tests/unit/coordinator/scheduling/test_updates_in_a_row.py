@@ -12,8 +12,9 @@ from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.rollout import begun
 from swarmlet.model.spec import Mode
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import UpdatePolicy
-from swarmlet.model.workload import AssignmentState, RestartPolicy
+from swarmlet.model.workload import RestartPolicy
 from tests.fakes.judging import apply
 from tests.fakes.records import CLUSTER, assignment, node, workload
 

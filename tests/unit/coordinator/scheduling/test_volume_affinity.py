@@ -18,9 +18,10 @@ from swarmlet.model import features
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.rollout import Rollout
 from swarmlet.model.spec import Mode, Volume
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import WaitsFor
 from swarmlet.model.volumes import Kept
-from swarmlet.model.workload import AssignmentState, RestartPolicy
+from swarmlet.model.workload import RestartPolicy
 from tests.fakes.judging import apply
 from tests.fakes.records import CLUSTER, assignment, node, profile, workload
 

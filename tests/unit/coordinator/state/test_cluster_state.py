@@ -9,7 +9,8 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.health import Health
 from swarmlet.model.membership import NodeState
-from swarmlet.model.workload import AssignmentState, Resources
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Resources
 from tests.fakes.records import CLUSTER, assignment, node, workload
 
 

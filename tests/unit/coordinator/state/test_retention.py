@@ -17,8 +17,8 @@ from swarmlet.coordinator.store.commands import Prune, RemoveNode
 from swarmlet.coordinator.store.work_commands import SubmitWorkload
 from swarmlet.model.records import ClusterRecord
 from swarmlet.model.spec import Volume
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Kept
-from swarmlet.model.workload import AssignmentState
 from tests.fakes.coordinator import inside
 from tests.fakes.records import assignment, node, profile, spec, workload
 

@@ -10,7 +10,7 @@ from swarmlet.coordinator.store.results import Result
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import VersionRecord
 from swarmlet.model.rollout import Rollout
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 from tests.fakes.records import CLUSTER, assignment, node, spec, workload
 
 LAB = "room=lab"

@@ -9,8 +9,8 @@ from swarmlet.coordinator.views.workloads import workload_view
 from swarmlet.model.health import Reading
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.records import TokenRecord
-from swarmlet.model.views import TokenState, WorkloadState
-from swarmlet.model.workload import AssignmentState as S
+from swarmlet.model.states import AssignmentState as S
+from swarmlet.model.states import TokenState, WorkloadState
 from swarmlet.model.workload import OnPartition
 from tests.fakes.conservation import audit_counts
 from tests.fakes.records import CLUSTER, assignment, node, workload

@@ -13,7 +13,8 @@ from swarmlet.coordinator.store import commands as c
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store import work_commands as cw
 from swarmlet.model.membership import NodeState
-from swarmlet.model.workload import TERMINAL, AssignmentState, may_advance
+from swarmlet.model.states import TERMINAL, AssignmentState
+from swarmlet.model.workload import may_advance
 from tests.fakes.history import T0, Bench, admit, desired, mint, place, plan, report, seen, submit, uid
 
 

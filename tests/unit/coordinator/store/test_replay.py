@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.apply.dispatch import decode
 from swarmlet.errors import SwarmletError
-from swarmlet.model.workload import TERMINAL
+from swarmlet.model.states import TERMINAL
 from tests.fakes.history import Bench, desired, dump, history
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.views.kept_lines import not_here_yet
 from swarmlet.model.membership import NodeState
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 from tests.fakes.records import CLUSTER, assignment, node, workload
 
 

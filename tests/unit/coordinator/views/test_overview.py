@@ -10,8 +10,8 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.workload_status import state_of, workload_status
 from swarmlet.coordinator.views.overview import FixedValues, overview
 from swarmlet.model.membership import NodeState
-from swarmlet.model.views import ClusterView, WorkloadState
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState, WorkloadState
+from swarmlet.model.views import ClusterView
 from tests.fakes.records import CLUSTER, assignment, node, workload
 
 PLANNING: Any = SimpleNamespace(suspended=None)

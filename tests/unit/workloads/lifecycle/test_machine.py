@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from swarmlet.model.spec import Mode
-from swarmlet.model.workload import AssignmentState as State
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import OnPartition, RestartPolicy
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.lifecycle import events as ev

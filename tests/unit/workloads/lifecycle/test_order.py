@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from swarmlet.model.spec import Condition, HealthCheck, StartOrder, Together
-from swarmlet.model.workload import Assignment, AssignmentState, Kind, WorkloadSpec
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import Assignment, Kind, WorkloadSpec
 from swarmlet.workloads.lifecycle.order import Order
 from swarmlet.workloads.lifecycle.replica import Ending, Phase, Replica
 

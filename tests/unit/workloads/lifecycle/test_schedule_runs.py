@@ -11,8 +11,8 @@ from swarmlet.coordinator.host import time_zones
 from swarmlet.model.cron import next_run
 from swarmlet.model.runs import MOST_RUNS, Ran, last_runs
 from swarmlet.model.spec import Overlap, Schedule
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Assignment, OnPartition
-from swarmlet.model.workload import AssignmentState as State
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import reconcile as rc

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from swarmlet import _native
 from swarmlet.errors import SwarmletError
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 from swarmlet.workloads.lifecycle.replica import Ending, Phase
 from swarmlet.workloads.persistence.journal import MAGIC, Journal, JournalState
 from swarmlet.workloads.persistence.reserve import Reserve

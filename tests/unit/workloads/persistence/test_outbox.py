@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from swarmlet.model.workload import AssignmentState as State
+from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Observation
 from swarmlet.workloads.persistence.outbox import Outbox
 

@@ -11,8 +11,9 @@ from swarmlet.cli.cluster import build
 from swarmlet.cli.parser import parse
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import AssignmentView, WorkloadList, WorkloadView
-from swarmlet.model.workload import AssignmentState, RestartPolicy
+from swarmlet.model.workload import RestartPolicy
 from tests.unit.cli.admin.workloads.test_run import HERE, RUNNING
 
 

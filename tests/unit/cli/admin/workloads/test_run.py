@@ -16,8 +16,8 @@ from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.client.wait import not_started, places
 from swarmlet.errors import Exit, SwarmletError, error
-from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadState, WorkloadView
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState, WorkloadState
+from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadView
 
 RUNNING = msgspec.convert(
     {

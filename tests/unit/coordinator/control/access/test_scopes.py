@@ -18,8 +18,8 @@ from swarmlet.coordinator.api.topics import TOPICS
 from swarmlet.coordinator.store.commands import Grant, LabelNode
 from swarmlet.coordinator.store.work_commands import PushImage, SetSecret
 from swarmlet.model.people import Granted
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Kept
-from swarmlet.model.workload import AssignmentState
 from tests.unit.coordinator.api.test_api import WORK
 from tests.unit.coordinator.api.test_https_port import Outside, outside
 

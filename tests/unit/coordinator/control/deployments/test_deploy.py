@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from swarmlet.coordinator.control.deployments.differences import differences
-from swarmlet.model.workload import AssignmentState
+from swarmlet.model.states import AssignmentState
 from tests.unit.coordinator.api.test_api import api
 from tests.unit.coordinator.scheduling.test_colocation import cluster, service
 

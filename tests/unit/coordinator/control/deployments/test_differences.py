@@ -10,8 +10,9 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.rollout import Phase, Rollout
 from swarmlet.model.spec import LogsPolicy, Mode, Port, Volume
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import UpdatePolicy
-from swarmlet.model.workload import AssignmentState, RestartPolicy
+from swarmlet.model.workload import RestartPolicy
 from tests.fakes.records import CLUSTER, assignment, node, spec, workload
 
 SERVICE = {"mode": Mode.SERVICE, "restart": RestartPolicy.ALWAYS}

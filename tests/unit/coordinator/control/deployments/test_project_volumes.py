@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from swarmlet.coordinator.nodes.volume_records import volumes_command
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Kept
-from swarmlet.model.workload import AssignmentState
 from tests.unit.coordinator.api.test_api import api
 from tests.unit.coordinator.control.deployments.test_deploy import deploy, placed, shown
 from tests.unit.coordinator.control.test_volumes import DB, ready

@@ -23,7 +23,8 @@ from swarmlet.model import features
 from swarmlet.model.membership import Availability
 from swarmlet.model.people import Granted
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.workload import AssignmentState, WorkloadSpec
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import WorkloadSpec
 from tests.fakes.records import profile
 from tests.integration.harness import free_port
 from tests.unit.coordinator.api.test_https_port import Outside, outside

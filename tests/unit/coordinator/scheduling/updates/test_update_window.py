@@ -21,8 +21,9 @@ from swarmlet.model.features import VOLUMES
 from swarmlet.model.records import VersionRecord
 from swarmlet.model.rollout import Phase, Rollout, waiting_rollout
 from swarmlet.model.spec import Mode, Volume
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import UpdatePolicy, Window
-from swarmlet.model.workload import AssignmentState, Kind, RestartPolicy
+from swarmlet.model.workload import Kind, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest, UpdateRequest
 from tests.fakes.judging import planner_view
 from tests.fakes.records import CLUSTER, assignment, node, spec, workload

@@ -1,0 +1,49 @@
+"""Runs ``true`` in the agent's sandbox without a cluster or any record: the floor of ``tasks.py``.
+
+Its argument is a data directory. For each number on its input it runs so many tasks, and prints a line.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import time
+import uuid
+from collections.abc import Iterator
+from pathlib import Path
+
+from swarmlet import _native
+from swarmlet.model.workload import Resources
+from swarmlet.workloads.driver_protocol import Job, Node
+from swarmlet.workloads.guard import group_of
+from swarmlet.workloads.limits import Limits
+from swarmlet.workloads.logs.output import LogBuffer
+from swarmlet.workloads.persistence.contents import Contents
+from swarmlet.workloads.processes.driver import AT_ONCE, ProcessDriver
+from swarmlet.workloads.processes.readable_paths import Readable
+from swarmlet.workloads.processes.workdirs import WorkDirs
+from tests.unit.workloads.samples import assignment
+
+
+async def _work(driver: ProcessDriver, numbers: Iterator[int]) -> None:
+    for number in numbers:
+        job = Job(assignment(f"task.{number}.1"), Resources())
+        run = await driver.start(job, LogBuffer())
+        assert (await run.wait()).success
+        await driver.remove(job.assignment)
+
+
+async def _serve(directory: str) -> None:
+    node = Node("cluster", str(uuid.uuid4()), "node")
+    readable, contents = Readable(directory, (), (), time.monotonic), Contents(Path(directory), lambda: None)
+    driver = ProcessDriver(WorkDirs(f"{directory}/work"), readable, node, Limits(), contents)
+    for line in sys.stdin:
+        numbers = iter(range(int(line)))
+        await asyncio.gather(*(_work(driver, numbers) for _ in range(AT_ONCE)))
+        print("done", flush=True)
+    await driver.close()
+    _native.sweep(group_of(node))
+
+
+if __name__ == "__main__":
+    asyncio.run(_serve(sys.argv[1]))
