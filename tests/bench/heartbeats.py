@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import subprocess
 import time
 from collections.abc import Iterator
+from pathlib import Path
 from typing import NamedTuple
 
 from tests.bench import cluster
 from tests.bench.crowd import Crowd
 from tests.bench.measure import FLOOR, Figure, Plan, quantile
-from tests.bench.processes import Meter, kernel_seconds
+from tests.bench.processes import Meter
 from tests.integration.harness import World
 
 _BAR = 100_000.0
@@ -29,7 +31,6 @@ class _Step(NamedTuple):
     by_core: float
     cores: float
     late: int
-    by_kernel: float | None
 
     def __str__(self) -> str:
         late = f", {self.late} changes of standing" if self.late else ""
@@ -61,8 +62,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
         note="acknowledged a second of the coordinator's processor time, at the shortest interval that "
         f"called no node late: {best}. All steps: {'; '.join(map(str, steps))}. The load shares the cores",
     )
-    note = "the same run by the coordinator's time in the kernel: one read and one write of TCP each"
-    yield Figure(f"{FLOOR}heartbeats through one core, the kernel alone", best.by_kernel, "1/s", note=note)
+    yield _echo(plan, nodes, intervals[steps.index(best)])
     yield Figure(
         f"{nodes} nodes back after the coordinator was killed",
         max(back),
@@ -73,13 +73,20 @@ def figures(plan: Plan) -> Iterator[Figure]:
     )
 
 
+def _echo(plan: Plan, connections: int, interval_ms: int) -> Figure:
+    program = plan.directory / "echo"
+    subprocess.run(["cc", "-O2", "-o", program, Path(__file__).with_name("echo.c")], check=True)
+    words = [program, *map(str, (connections, interval_ms, plan.pick(5, 3, 1)))]
+    rate = float(subprocess.check_output(words, timeout=60))
+    note = "a loop in C that reads and answers as many messages on as many connections, without TLS or leases"
+    return Figure(f"{FLOOR}heartbeats through one core, TCP alone", rate, "1/s", note=note)
+
+
 def _measure(plan: Plan, world: World, crowd: Crowd, interval_ms: int) -> _Step:
     crowd.hold(1)
-    counted, meter = _counts(world, crowd), Meter(cluster.pid(world))
-    kernel_before = kernel_seconds(cluster.pid(world))
+    counted, meter = _counts(world), Meter(cluster.pid(world))
     crowd.hold(plan.pick(5, 3, 1))
-    kernel_s = kernel_seconds(cluster.pid(world)) - kernel_before
-    after, (seconds, cpu) = _counts(world, crowd), meter.read()
+    after, (seconds, cpu) = _counts(world), meter.read()
     acknowledged = after[0] - counted[0]
     return _Step(
         asked=len(crowd.devices) * 1000 / interval_ms,
@@ -87,16 +94,16 @@ def _measure(plan: Plan, world: World, crowd: Crowd, interval_ms: int) -> _Step:
         by_core=acknowledged / cpu,
         cores=cpu / seconds,
         late=after[1] - counted[1],
-        by_kernel=acknowledged / kernel_s if kernel_s else None,
     )
 
 
-def _counts(world: World, crowd: Crowd) -> tuple[int, int]:
+def _counts(world: World) -> tuple[int, int]:
     """Return what was acknowledged and what was recorded so far.
 
-    Nothing but acknowledgements comes to the nodes now, and nothing but a change of standing is recorded.
+    Nothing but a change of standing is recorded now.
     """
-    return crowd.engine.stats()["frames_in"], cluster.view(world).stats["store_commands"]
+    stats = cluster.view(world).stats
+    return stats["heartbeats_in"], stats["store_commands"]
 
 
 def _restart(world: World, crowd: Crowd, interval_ms: int, *, hurry: bool = False) -> list[float]:

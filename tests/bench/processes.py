@@ -36,9 +36,12 @@ def cpu_seconds(pid: int) -> float:
     return time.clock_gettime((~pid << 3) | _CPUCLOCK_SCHED)
 
 
-def kernel_seconds(pid: int) -> float:
-    """Return the part of a process' processor time that the kernel used, in ticks of 10 ms."""
-    return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[12]) / _TICKS
+def thread_seconds(pid: int, name: str) -> float:
+    """Return the processor time of a process' threads of one name."""
+    threads = (
+        comm.parent for comm in Path(f"/proc/{pid}/task").glob("*/comm") if comm.read_text() == f"{name}\n"
+    )
+    return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads) / 1e9
 
 
 def wanted_seconds(pid: int) -> float:

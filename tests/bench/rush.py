@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import os
 import statistics
+import time
 from collections.abc import Iterator
 from typing import NamedTuple
 
 from tests.bench import cluster, processes
 from tests.bench.crowd import Device
-from tests.bench.measure import Figure, Plan, quantile, spread
+from tests.bench.measure import FLOOR, Figure, Plan, quantile, spread
 
 _BAR = 600.0
 _DEADLINE_S = 90.0
@@ -22,6 +24,7 @@ class _Rush(NamedTuple):
     p99_s: float
     ready_p99_s: float
     cpu_ms: float
+    floor: float
     failures: list[str]
 
 
@@ -52,6 +55,13 @@ def figures(plan: Plan) -> Iterator[Figure]:
         f"p99 {statistics.median(one.ready_p99_s for one in rounds):.2f} s; "
         f"{cpu:.1f} ms of the coordinator's processor time each",
     )
+    yield Figure(
+        f"{FLOOR}{count} joins at once, the devices and TLS alone",
+        statistics.median(one.floor for one in rounds),
+        "1/s",
+        note="all cores by the processor time of the devices, which share them, and of the coordinator's "
+        "native thread: without any check of a token, certificate or record",
+    )
 
 
 def _rate(what: str, rates: list[float], note: str) -> Figure:
@@ -64,7 +74,12 @@ def _round(plan: Plan, number: int, count: int) -> _Rush:
     with cluster.gathered(plan, f"rush{number}") as (world, crowd):
         devices = crowd.make(count)
         meter = processes.Meter(cluster.pid(world))
+        load_before = time.process_time()
         crowd.join(devices, at_once=count, deadline_s=_DEADLINE_S)
+        load_s, tls_s = (
+            time.process_time() - load_before,
+            processes.thread_seconds(cluster.pid(world), "swarmlet-io"),
+        )
         _, cpu = meter.read()
         began = min(one.began for one in devices)
         return _Rush(
@@ -73,6 +88,7 @@ def _round(plan: Plan, number: int, count: int) -> _Rush:
             p99_s=quantile([one.admitted_at - one.began for one in devices if one.admitted_at], 0.99),
             ready_p99_s=quantile([one.ready_at - one.began for one in devices if one.ready_at], 0.99),
             cpu_ms=cpu / count * 1000,
+            floor=count * len(os.sched_getaffinity(0)) / (load_s + tls_s),
             failures=[_why(one) for one in devices if not one.ready_at],
         )
 
