@@ -465,8 +465,10 @@ class Engine:
         *,
         credit: int = 0,
         window: int = 262_144,
+        most_window: int = 0,
         told: bool = False,
         ends_with_source: bool = False,
+        ends_with_error: bool = False,
     ) -> bool:
         """Carry bytes between a stream and descriptors on a thread of its own; CARRIED follows at the end.
 
@@ -480,8 +482,10 @@ class Engine:
             sink: Written with what comes; ended when the peer says that no more comes.
             credit: Bytes that the peer has granted with the word that opened the stream.
             window: Bytes that the peer may have under way.
+            most_window: Bytes to which the window grows while the stream is fast, and the engine has some to spare.
             told: Whether the peer knows of ``window``; else it is granted now.
             ends_with_source: Whether the end of the source is the end of all, such as a terminal's.
+            ends_with_error: Whether a failed socket ends the stream within seconds, even while nothing is read or written.
 
         Raises:
             NativeError: ``carry-failed``.

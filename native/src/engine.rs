@@ -196,7 +196,7 @@ impl Engine {
             .map_err(engine_error)
     }
 
-    #[pyo3(signature = (conn, stream, source, sink, *, credit=0, window=262_144, told=false, ends_with_source=false))]
+    #[pyo3(signature = (conn, stream, source, sink, *, credit=0, window=262_144, most_window=0, told=false, ends_with_source=false, ends_with_error=false))]
     #[allow(clippy::too_many_arguments)] // keyword arguments of Python
     fn carry(
         &self,
@@ -207,22 +207,33 @@ impl Engine {
         sink: Option<i32>,
         credit: u32,
         window: u32,
+        most_window: u32,
         told: bool,
         ends_with_source: bool,
+        ends_with_error: bool,
     ) -> PyResult<bool> {
         let copy = |descriptor: Option<i32>| {
             descriptor
-                .map(swarmlet_host::sys::copy)
+                .map(|number| {
+                    swarmlet_host::sys::copy(number).map(|copy| std::sync::Arc::new(copy.into()))
+                })
                 .transpose()
                 .map_err(|cause| native("carry-failed", cause.to_string()))
         };
+        let read = copy(source)?;
         let carriage = Carriage {
-            source: copy(source)?,
-            sink: copy(sink)?,
+            sink: if sink == source {
+                read.clone()
+            } else {
+                copy(sink)?
+            },
+            source: read,
             credit,
             window,
+            most_window,
             is_told: told,
             ends_with_source,
+            ends_with_error,
         };
         py.detach(|| self.inner.carry(conn, stream, carriage))
             .map_err(engine_error)

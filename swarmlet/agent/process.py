@@ -20,6 +20,7 @@ from swarmlet.config.node_settings import Config
 from swarmlet.errors import SwarmletError
 from swarmlet.identity.store import Vault
 from swarmlet.join.steps import Steps
+from swarmlet.system import open_files
 from swarmlet.updates.parent import RESTART, Parent
 
 #: Seconds that threads which still write to the disk get at the end of the agent.
@@ -93,6 +94,7 @@ def _start_newest(config: Config) -> None:
 
 async def _to_its_end(agent: Coroutine[Any, Any, int], parent: Parent) -> int:
     gc.freeze()  # loaded modules stay in memory, and the collector need not check them again
+    open_files.raise_limit()
     code = await agent
     if code == RESTART:
         from swarmlet.updates.handover import restart  # noqa: PLC0415 - once for each update

@@ -11,26 +11,21 @@ import errno
 import logging
 import os
 import socket
-from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import AbstractAsyncContextManager
+from collections.abc import Iterable, Iterator
 from functools import partial
-from itertools import chain
-from typing import Any, NamedTuple, cast
+from itertools import islice
+from typing import Any, NamedTuple
 
 from swarmlet import _native
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import barred
-from swarmlet.coordinator.host.happy_eyeballs import stagger
 from swarmlet.coordinator.host.local_agent import LocalAgent
+from swarmlet.coordinator.host.port_shares import PortShares
 from swarmlet.coordinator.host.published_sockets import (
-    MOST_CONNECTIONS,
-    bind_udp,
-    listen_tcp,
-    prepare,
-    watched,
+    Acceptor,
+    open_port,
 )
-from swarmlet.coordinator.nodes.node_stream import NodeStream
+from swarmlet.coordinator.nodes.port_connections import PAUSE_S, TRIES, Backend, OpenStream, PortConnections
 from swarmlet.coordinator.nodes.relay import MOST_TO_PORTS
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
@@ -38,29 +33,22 @@ from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.link.stream_targets import AnyTarget, DatagramsTarget, PortTarget
+from swarmlet.link.engine import MOST_CONNECTIONS
+from swarmlet.link.stream_targets import DatagramsTarget, PortTarget
+from swarmlet.model.address import ANY_IPV4
 from swarmlet.model.health import Health
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.spec import Port
 from swarmlet.model.workload import NO_PORTS, WorkloadSpec, own_ports
-from swarmlet.system.port_holders import Use, holder_of, mark
+from swarmlet.system.open_files import most_connections
+from swarmlet.system.port_holders import holder_of
 
 logger = logging.getLogger("swarmlet.coordinator.publishing")
 
-#: Open connections that cause a warning, which is repeated only after half of them have closed.
-_WARN_AT = 900
-#: Connections through one node from which people are warned.
-_WARN_OF_NODE_AT = 200
-#: Most replicas that are tried for one connection in one round.
-_TRIES = 5
-#: Seconds of silence after which the next replica is tried too: a node may have lost power, or be far away.
-_NEXT_REPLICA_S = 1.0
-#: Seconds for which a connection waits for a replica that accepts it, and between two rounds.
-_REPLICA_TIMEOUT_S = 5.0
-_PAUSE_S = 0.2
 #: Seconds until a port that could not be opened is tried again.
 _RETRY_S = 5.0
+_MORE_ROOM = "give it more memory or a higher hard limit of open files"
 
 #: The best state that a node may reach again.
 _AT_BEST: dict[str, Any] = {
@@ -79,9 +67,6 @@ class PublishedPort(NamedTuple):
 
     number: int
     is_udp: bool = False
-
-
-OpenStream = Callable[[str, AnyTarget], AbstractAsyncContextManager[NodeStream]]
 
 
 class Wanted(NamedTuple):
@@ -125,10 +110,9 @@ class PortProxy:
         self._wanted: dict[PublishedPort, Wanted] = {}
         self._servers: dict[PublishedPort, asyncio.Task[None]] = {}
         self._next_replica: dict[PublishedPort, int] = {}
-        #: The tasks of open connections, by port.
-        self._connections: defaultdict[PublishedPort, set[asyncio.Task[None]]] = defaultdict(set)
-        #: The number of connections that each node carries.
-        self._carried: Counter[str] = Counter()
+        self._acceptor = Acceptor(most_connections())
+        self.connections = PortConnections(open_stream, cluster.called)
+        self._forwarding: set[asyncio.Task[None]] = set()
         #: The reasons why ports are not served now.
         self.troubles: dict[PublishedPort, str] = {}
         #: For a port that the agent gave up: the workload and its version then, and the agent's new port.
@@ -164,13 +148,25 @@ class PortProxy:
         }
 
     def notes(self) -> list[str]:
-        """Return a warning for each node that can hardly take further connections."""
+        """Return a warning for the coordinator and each node that can hardly take further connections."""
+        holders = [("the coordinator", self._acceptor.shares, self._acceptor.limit, _MORE_ROOM)]
+        for node_uid, shares in self.connections.shares.items():
+            limit = self.connections.limit_of(node_uid)
+            way = "run replicas on more nodes" if limit == MOST_CONNECTIONS else _MORE_ROOM
+            name = self._cluster.called(node_uid)
+            holders.append((name, shares, limit or MOST_TO_PORTS, way if limit else "update its agent"))
         return [
-            f"{self._cluster.called(node_uid)} carries {count} connections to published ports, and takes"
-            f" at most {MOST_TO_PORTS}; restart a workload that hangs, or run replicas on more nodes"
-            for node_uid, count in self._carried.items()
-            if count >= _WARN_OF_NODE_AT
+            f"{name} carries {shares.total} connections to published ports, and takes at most {limit};"
+            f" restart a workload that hangs, or {way}; {self._busiest(shares)}"
+            for name, shares, limit, way in holders
+            if shares.is_nearly_full(limit)
         ]
+
+    def _busiest(self, shares: PortShares) -> str:
+        ((number, count),) = shares.open.most_common(1)
+        holder = self._holder(PublishedPort(number))
+        workload = f" of {shown_name(self._cluster, holder.spec)}" if holder else ""
+        return f"port {number}{workload} has {count}"
 
     def refuse_taken(self, specs: Iterable[WorkloadSpec]) -> None:
         """Refuse workloads that need a port of another workload, unless that one is submitted too.
@@ -241,7 +237,7 @@ class PortProxy:
                 continue
             address = entry.address or self._bind
             try:
-                (bind_udp if port.is_udp else listen_tcp)(address, port.number).close()
+                open_port(self._bind, port.number, entry.address or "", is_udp=port.is_udp).close()
             except OSError as failure:
                 agent = self._agent if is_taken_tcp(port, failure) else None
                 if agent is None or not await agent.yields(address, port.number):
@@ -250,7 +246,7 @@ class PortProxy:
 
     def stop(self) -> None:
         """Close all ports and connections."""
-        for task in (*self._servers.values(), *chain.from_iterable(self._connections.values())):
+        for task in (*self._servers.values(), *self._forwarding):
             task.cancel()
         self._servers.clear()
 
@@ -316,79 +312,32 @@ class PortProxy:
         return moved_to is not None
 
     async def _accept(self, port: PublishedPort) -> None:
-        loop, slots = asyncio.get_running_loop(), asyncio.Semaphore(MOST_CONNECTIONS)
-        tasks, is_warned = self._connections[port], False
-        address = self._wanted[port].address or self._bind
-        with listen_tcp(address, port.number) as server, mark(address, port.number, Use.PUBLISHED):
+        backends = partial(self._backends, port)
+
+        def serve(client: socket.socket) -> asyncio.Task[None]:
+            task = self._tasks.create_task(self.connections.forward(client, port.number, backends))
+            self._forwarding.add(task)
+            task.add_done_callback(self._forwarding.discard)
+            return task
+
+        with open_port(self._bind, port.number, self._wanted[port].address) as server:
             self.troubles.pop(port, None)
-            while True:
-                await slots.acquire()
-                client, _ = await loop.sock_accept(server)
-                task = self._tasks.create_task(self._forward(client, port))
-                tasks.add(task)
-                task.add_done_callback(tasks.discard)
-                task.add_done_callback(lambda _: slots.release())
-                if len(tasks) >= _WARN_AT and not is_warned:
-                    extra = {"port": port.number, "open": len(tasks), "most": MOST_CONNECTIONS}
-                    logger.warning("a published port has nearly as many connections as it can", extra=extra)
-                is_warned = len(tasks) >= (_WARN_AT // 2 if is_warned else _WARN_AT)
+            await self._acceptor.run(server, serve)
 
-    async def _forward(self, client: socket.socket, port: PublishedPort) -> None:
-        """Forward one connection to the next replica that accepts it; a new replica may need a moment."""
-        task = cast("asyncio.Task[None]", asyncio.current_task())
-        # A client that gave up on a program that hangs would keep its place for ever.
-        with client, contextlib.suppress(asyncio.CancelledError), watched(client, task.cancel):
-            prepare(client)
-            for _ in range(int(_REPLICA_TIMEOUT_S / _PAUSE_S)):
-                if await self._try_replicas(client, port):
-                    return
-                await asyncio.sleep(_PAUSE_S)
-
-    async def _try_replicas(self, client: socket.socket, port: PublishedPort) -> bool:
-        """Try a few replicas; return whether one accepted it, or the port is closed."""
+    def _backends(self, port: PublishedPort) -> list[Backend] | None:
+        """Return where the next connection of a port may go; ``None`` when the port is closed."""
         wanted = self._wanted.get(port)
         if wanted is None:
-            return True
-        attempts = (
-            partial(self._try_replica, client, port, wanted, record) for record in self._next(port, wanted)
-        )
-        return await stagger(attempts, _NEXT_REPLICA_S)
-
-    async def _try_replica(
-        self,
-        client: socket.socket,
-        port: PublishedPort,
-        wanted: Wanted,
-        record: AssignmentRecord,
-        accepted: Callable[[], None],
-    ) -> None:
-        """Carry a connection to a replica; call ``accepted`` before the first byte."""
-        target = PortTarget(record.assignment_id, wanted.target)
-        try:
-            async with self._open_stream(record.node_uid, target) as node_stream:
-                accepted()
-                with self._counted(record.node_uid):
-                    await node_stream.carry(client.fileno(), client.fileno())
-        except SwarmletError as failure:
-            extra = {"port": port.number, "replica": record.replica, "why": str(failure)}
-            logger.debug("a replica did not take a connection", extra=extra)
-
-    @contextlib.contextmanager
-    def _counted(self, node_uid: str) -> Iterator[None]:
-        """Count a connection through a node for the length of a ``with`` block."""
-        self._carried[node_uid] += 1
-        if self._carried[node_uid] == _WARN_OF_NODE_AT:
-            extra = {"node": self._cluster.called(node_uid), "open": _WARN_OF_NODE_AT, "most": MOST_TO_PORTS}
-            logger.warning("a node carries nearly as many connections as it can", extra=extra)
-        try:
-            yield
-        finally:
-            self._carried[node_uid] -= 1
+            return None
+        records = self._next(port, wanted)
+        return [
+            Backend(record.node_uid, PortTarget(record.assignment_id, wanted.target)) for record in records
+        ]
 
     async def _pass_datagrams(self, port: PublishedPort) -> None:
         """Pass the datagrams of a port to one replica, from the first datagram on, while that is well."""
         loop = asyncio.get_running_loop()
-        with bind_udp(self._wanted[port].address or self._bind, port.number) as server:
+        with open_port(self._bind, port.number, self._wanted[port].address, is_udp=True) as server:
             self.troubles.pop(port, None)
             while True:
                 arrived = asyncio.Event()
@@ -397,11 +346,11 @@ class PortProxy:
                     await arrived.wait()
                 finally:
                     loop.remove_reader(server)
-                for record in self._next(port, self._wanted[port]):
+                for record in islice(self._next(port, self._wanted[port]), TRIES):
                     if await self._joined(server, port, record):
                         break
                 else:
-                    await asyncio.sleep(_PAUSE_S)
+                    await asyncio.sleep(PAUSE_S)
 
     async def _joined(self, server: socket.socket, port: PublishedPort, record: AssignmentRecord) -> bool:
         """Pass datagrams to a replica as long as it is well; return whether it took them at all."""
@@ -443,7 +392,7 @@ class PortProxy:
             if is_well(record, workload.spec, nodes.get(record.node_uid))
         ]
         start = self._next_replica[port] = self._next_replica.get(port, -1) + 1
-        for step in range(min(len(healthy), _TRIES)):
+        for step in range(len(healthy)):
             yield healthy[(start + step) % len(healthy)]
 
 
@@ -481,8 +430,8 @@ def published_by(workload: WorkloadRecord) -> Iterator[tuple[PublishedPort, Want
             yield place_of(port_spec), Wanted(workload.workload_id, target, port_spec.address or "")
 
 
-def forwarded_ports(workloads: Iterable[WorkloadRecord]) -> frozenset[PublishedPort]:
-    """Return the published ports on which a follower listens.
+def forwarded_ports(workloads: Iterable[WorkloadRecord]) -> frozenset[tuple[PublishedPort, bool]]:
+    """Return the published ports on which a follower listens, and whether each is for IPv4 alone.
 
     A port with an address of its own is not meant for other machines, and a port that replicas need for
     themselves stays free for those that run beside the follower.
@@ -490,8 +439,8 @@ def forwarded_ports(workloads: Iterable[WorkloadRecord]) -> frozenset[PublishedP
     active = [workload for workload in workloads if not workload.stopping]
     needed = frozenset[int]().union(*(own_ports(workload.spec) for workload in active))
     return frozenset(
-        port
+        (port, wanted.address == ANY_IPV4)
         for workload in active
         for port, wanted in published_by(workload)
-        if not wanted.address and port.number not in needed
+        if wanted.address in {"", ANY_IPV4} and port.number not in needed
     )

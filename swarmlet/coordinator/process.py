@@ -33,7 +33,7 @@ from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model import coordinator_paths
 from swarmlet.model.address import parse_address
 from swarmlet.model.coordinator_updates import PROGRAM
-from swarmlet.system import installation
+from swarmlet.system import installation, open_files
 from swarmlet.updates.parent import Parent
 
 #: Seconds for an orderly stop; container engines kill after ten.
@@ -80,7 +80,7 @@ def run_coordinator(loaded: Loaded[ClusterConfig], *, accept_clock: bool = False
         agents_dir=_agents_dir(config),
         program=program,
     )
-    process_limits.take_all()
+    open_files.raise_limit()
     process_limits.spare()
     try:
         with contextlib.ExitStack() as cleanup, asyncio.Runner(loop_factory=_loop_factory()) as runner:

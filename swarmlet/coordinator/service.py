@@ -225,6 +225,7 @@ class Coordinator:
         self._publishing = PortProxy(
             cluster, self._members.open_stream, config.options.bind, tasks, LocalAgent(config.directory)
         )
+        self._publishing.connections.limit_of = self._members.streams.most_connections
         self._publishing.is_off = self._is_trial = rank.is_trial
         state_writer.on_changed(self._publishing.changed)
         self._planning = SchedulerLoop(

@@ -32,8 +32,21 @@ BATCH: Final = 256
 #: The most bytes of a stream that the peer may send without new credit.
 WINDOW: Final = 256 * 1024
 
-#: The most waiting frames of one dialled connection; a coordinator sends a handful at a time.
-MOST_WAITING: Final = 256
+#: The window with which a stream begins beside many others; the engine lets it grow with use.
+_SMALL_WINDOW: Final = 16 * 1024
+_FEW_STREAMS: Final = 64
+
+#: The most streams to ports on one connection; the numbers of streams are 16 bits wide.
+MOST_CONNECTIONS: Final = 16_384
+
+#: The most waiting frames of one connection, and their bytes: all its streams may end at once.
+MOST_WAITING: Final = 4 * MOST_CONNECTIONS
+MOST_WAITING_BYTES: Final = 16 * 1024 * 1024
+
+
+def first_window(streams: int) -> int:
+    """Return the window of a new stream on a connection with so many: stalled ones fill theirs."""
+    return WINDOW if streams <= _FEW_STREAMS else _SMALL_WINDOW
 
 
 class ConnectionClosedError(Exception):
@@ -151,6 +164,8 @@ class Connection:
         self._opened: Opened | None = None
         self._closed: Closed | None = None
         self._frames: deque[Frame] = deque()
+        self._waiting_bytes = 0
+        self._has_carried = False
         self._overflowed = False
         self._blocked = False
         self._event_arrived = asyncio.Event()
@@ -184,6 +199,7 @@ class Connection:
         async with asyncio.timeout(timeout):
             while not self._frames:
                 await self._wait()
+            self._waiting_bytes -= len(self._frames[0].payload)
             return self._frames.popleft()
 
     async def receive(self, timeout: float) -> messages.AnyMessage:  # noqa: ASYNC109
@@ -239,9 +255,15 @@ class Connection:
         return self._closed is None and self._engine.send(self.number, kind, stream, payload)
 
     def carry(
-        self, stream: int, source: int | None, sink: int | None, *, ends_with_source: bool = False
+        self,
+        stream: int,
+        source: int | None,
+        sink: int | None,
+        *,
+        window: int = WINDOW,
+        ends_with_source: bool = False,
     ) -> asyncio.Future[Carried]:
-        """Copy bytes between a stream and descriptors from now on; the peer may send :data:`WINDOW` bytes.
+        """Copy bytes between a stream and descriptors from now on; the peer may send ``window`` bytes.
 
         The arguments are those of ``_native.Engine.carry``. Cancelling the returned future drops the stream.
 
@@ -250,10 +272,18 @@ class Connection:
                 first.
         """
         is_started = self._closed is None and self._engine.carry(
-            self.number, stream, source, sink, window=WINDOW, told=True, ends_with_source=ends_with_source
+            self.number,
+            stream,
+            source,
+            sink,
+            window=window,
+            most_window=WINDOW,
+            told=True,
+            ends_with_source=ends_with_source,
         )
         if not is_started:
             raise ConnectionClosedError(self._closed or Closed(self.number, "closed", ""))
+        self._has_carried = True
         ended = self._carried[stream] = asyncio.get_running_loop().create_future()
 
         def over(_: asyncio.Future[Carried]) -> None:
@@ -305,7 +335,10 @@ class Connection:
         return True
 
     def _keep(self, frame: Frame) -> None:
-        if len(self._frames) < MOST_WAITING:
+        if frame.kind == _native.KIND_DATA and self._has_carried:
+            return  # of a stream that has just ended
+        if len(self._frames) < MOST_WAITING and self._waiting_bytes < MOST_WAITING_BYTES:
+            self._waiting_bytes += len(frame.payload)
             self._frames.append(frame)
         elif not self._overflowed:
             self._overflowed = True

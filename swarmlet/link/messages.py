@@ -200,6 +200,7 @@ class Hello(Message, frozen=True, tag="hello"):
     lists the last observation of every assignment in the node's journal. ``features`` names the agent's
     features beyond ``c0fc4cf`` (``model/features.py``), ``volumes`` lists the node's volumes.
     ``updates`` says whether the agent takes updates from the cluster; older agents do not send it.
+    ``connections`` is the most streams to ports that it takes; likewise.
     """
 
     protocol: int
@@ -213,6 +214,7 @@ class Hello(Message, frozen=True, tag="hello"):
     features: tuple[str, ...] = ()
     volumes: tuple[Kept, ...] = ()
     updates: UpdateStatus | None = None
+    connections: int = 0
 
 
 class Observed(Message, frozen=True, tag="observed"):

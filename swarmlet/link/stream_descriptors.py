@@ -16,9 +16,11 @@ class StreamDescriptors(NamedTuple):
         sink: A descriptor to write to; may be the same.
         ended: Called when the bytes have ended; returns the exit code of a command, or raises the failure.
         ends_with_source: Whether writing ends when reading has ended.
+        copied: Called once the engine has its own copies of the descriptors.
     """
 
     source: int | None
     sink: int | None
     ended: Callable[[Carried], Awaitable[int | None]]
     ends_with_source: bool = False
+    copied: Callable[[], object] = lambda: None

@@ -53,7 +53,7 @@ def published(text: str) -> Port:
     published_port = int(match[1] or port or 0)
     if not 0 < published_port < 65536 or not 0 < (port or 1) < 65536:
         raise ValueError("a port is a number from 1 to 65535")
-    everywhere = address in {"", "0.0.0.0", "::"}  # noqa: S104 - as if there were none
+    everywhere = address in {"", "::"}
     return Port(
         port=port,
         publish=published_port,

@@ -8,6 +8,9 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
+#: Every IPv4 address of a machine.
+ANY_IPV4 = "0.0.0.0"  # noqa: S104 - only its name
+
 _HOST_NAME = r"(?=.{1,253}\Z)[A-Za-z0-9_]([A-Za-z0-9_-]{0,62})(\.[A-Za-z0-9_][A-Za-z0-9_-]{0,62})*\.?\Z"
 _DOTTED_QUAD = r"[0-9]+(\.[0-9]+){3}\Z"
 
@@ -77,7 +80,7 @@ def is_ip(text: str) -> bool:
     """Return whether ``text`` is an IPv4 or IPv6 address (a zone such as ``%eth0`` is allowed)."""
     if "]" in text:  # a leftover of a bracket is no zone
         return False
-    if text == "0.0.0.0":  # noqa: S104 - a default, which every command reads
+    if text == ANY_IPV4:  # a default, which every command reads
         return True
     # Importing this costs milliseconds, and many runs of the programs check no address at all.
     import ipaddress  # noqa: PLC0415

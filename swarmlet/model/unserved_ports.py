@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from swarmlet.model.address import Address, is_loopback
+from swarmlet.model.address import ANY_IPV4, Address, is_loopback
 from swarmlet.model.spec import Port
 
 
@@ -30,5 +30,6 @@ def reached_at(
     for port in ports:
         if port.publish and port.publish not in unserved:
             remarks = ", ".join(filter(None, ("UDP" if port.is_udp else "", remark(port))))
-            texts.append(f"{Address(port.address or usual, port.publish)}{remarks and f' ({remarks})'}")
+            host = port.address if port.address and port.address != ANY_IPV4 else usual
+            texts.append(f"{Address(host, port.publish)}{remarks and f' ({remarks})'}")
     return ", ".join(texts)

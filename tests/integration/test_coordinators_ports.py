@@ -13,6 +13,7 @@ import pytest
 
 from swarmlet.coordinator.peers.port_relay import shares_ports
 from swarmlet.coordinator.port_proxy import PublishedPort, forwarded_ports
+from swarmlet.model.address import ANY_IPV4
 from swarmlet.model.spec import Port
 from tests.fakes.records import workload
 from tests.integration.harness import World, eventually, free_port
@@ -69,7 +70,9 @@ def publish(world: World, replicas: int) -> int:
 
 def test_a_follower_leaves_out_ports_that_are_not_for_it() -> None:
     ports = (Port(publish=80), Port(publish=81, address="127.0.0.1"), Port(port=82, publish=82))
-    assert forwarded_ports([workload("web", port=82, ports=ports)]) == {PublishedPort(80)}
+    assert forwarded_ports([workload("web", port=82, ports=ports)]) == {(PublishedPort(80), False)}
+    of_ipv4 = workload("web", ports=(Port(publish=80, address=ANY_IPV4),))
+    assert forwarded_ports([of_ipv4]) == {(PublishedPort(80), True)}
 
 
 def test_a_follower_leaves_the_ports_to_a_leader_on_its_own_machine() -> None:

@@ -8,6 +8,7 @@
 mod capabilities;
 mod datagrams;
 mod files;
+mod replies;
 
 use std::ffi::CString;
 use std::io;
@@ -19,6 +20,7 @@ use std::path::Path;
 pub(crate) use capabilities::drop_capabilities;
 pub use datagrams::{receive_datagrams, send_datagrams, Datagram, BATCH};
 pub(crate) use files::{give, has_attribute, is_in_memory, lock, unlock};
+pub use replies::{receive_from, reply, Sender};
 
 /// Numbers of a child's own descriptors start here, so that none is in the way of 0, 1 and 2.
 const HIGH_DESCRIPTOR: libc::c_int = 10;

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use mio::net::{UdpSocket, UnixStream};
 use mio::{Events, Interest, Poll, Registry, Token};
 use swarmlet_core::datagrams::{self, Reader};
+use swarmlet_host::sys::{receive_from, reply, Sender};
 
 /// The longest silence after which a client is forgotten: its next datagram makes it a new one.
 const IDLE: Duration = Duration::from_secs(180);
@@ -187,13 +188,13 @@ fn make_room<T>(
 
 struct Listening {
     socket: UdpSocket,
-    numbers: HashMap<SocketAddr, u32>,
-    clients: HashMap<u32, (SocketAddr, Instant)>,
+    numbers: HashMap<Sender, u32>,
+    clients: HashMap<u32, (Sender, Instant)>,
     last: u32,
 }
 
 impl Listening {
-    fn number(&mut self, address: SocketAddr) -> u32 {
+    fn number(&mut self, address: Sender) -> u32 {
         let number = self.numbers.get(&address).copied().unwrap_or_else(|| {
             if let Some((quietest, _)) = make_room(&mut self.clients, MOST_CLIENTS, |entry| entry.1)
             {
@@ -213,13 +214,13 @@ impl Side for Listening {
         if let Some((address, used)) = self.clients.get_mut(&client) {
             *used = Instant::now();
             // A datagram that the network does not take now is lost, as any may be.
-            let _: io::Result<usize> = self.socket.send_to(data, *address);
+            let _: io::Result<()> = reply(&self.socket, data, address);
         }
     }
 
     fn collect(&mut self, _token: Token, pipe: &mut Pipe, buffer: &mut [u8]) -> bool {
         for _ in 0..TURNS {
-            match self.socket.recv_from(buffer) {
+            match receive_from(&self.socket, buffer) {
                 Ok((count, address)) => {
                     let number = self.number(address);
                     pipe.send(number, buffer.get(..count).unwrap_or_default());

@@ -30,7 +30,7 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.identity import store as cr
 from swarmlet.identity.rotation import renewal_is_due
 from swarmlet.identity.store import Credentials, Vault
-from swarmlet.link.engine import Connection, Link
+from swarmlet.link.engine import MOST_CONNECTIONS, Connection, Link
 from swarmlet.link.messages import (
     PROTOCOL_VERSION,
     Hello,
@@ -48,6 +48,7 @@ from swarmlet.model.devices import Lent
 from swarmlet.model.profile import Profile, with_engine
 from swarmlet.model.restores import Copied, Restore, copied_by
 from swarmlet.model.volumes import latest
+from swarmlet.system.open_files import most_connections
 from swarmlet.system.restore_copy import note_copy_elsewhere, read_copied
 from swarmlet.workloads.supervisor import Supervisor
 
@@ -222,6 +223,7 @@ class Node:
             ),
             volumes=latest(self._workloads.volumes.kept()),
             updates=None if updater is None else updater.status(),
+            connections=min(MOST_CONNECTIONS, most_connections(self.profile.hardware.memory_gb)),
         )
 
     def welcomed(self, name: str, settings: Settings) -> None:

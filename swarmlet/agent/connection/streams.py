@@ -19,19 +19,19 @@ from typing import Protocol
 from swarmlet._native import KIND_CONTROL, KIND_DATA
 from swarmlet.agent.connection.node import Node
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.link.engine import WINDOW, ConnectionClosedError
+from swarmlet.link.engine import MOST_CONNECTIONS, ConnectionClosedError, first_window
 from swarmlet.link.events import Carried
 from swarmlet.link.fixed_text import memory_source
 from swarmlet.link.messages import encode
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen, StreamOpened
-from swarmlet.link.stream_targets import AnyTarget, MetricsTarget, UpdateTarget
+from swarmlet.link.stream_targets import AnyTarget, MetricsTarget, PortTarget, UpdateTarget
 from swarmlet.model.log_lines import Range
 from swarmlet.workloads.supervisor import Supervisor
 
 logger = logging.getLogger(__name__)
 
-#: Most streams at a time, as many as the coordinator opens; further streams are refused.
+#: Most streams at a time beside those to ports, as many as the coordinator opens; further ones are refused.
 MOST_STREAMS = 256
 #: Most bytes in a data frame; small enough that control frames need not wait long.
 MOST_CHUNK = 16_384
@@ -47,7 +47,7 @@ class Carry(Protocol):
     """:meth:`swarmlet.link.engine.Connection.carry`."""
 
     def __call__(
-        self, stream: int, source: int | None, sink: int | None, *, ends_with_source: bool
+        self, stream: int, source: int | None, sink: int | None, *, window: int, ends_with_source: bool
     ) -> Awaitable[Carried]:
         """Move bytes in both directions until they end."""
         ...
@@ -70,6 +70,7 @@ class Streams:
         self._carry = carry
         self._group = group
         self._tasks: dict[int, asyncio.Task[None]] = {}
+        self._to_ports: set[int] = set()
         self._credit: dict[int, int] = {}
         self._credit_changed = asyncio.Condition()
         #: Streams that are releasing their targets. Cancelling that would leave a command running.
@@ -77,8 +78,13 @@ class Streams:
 
     def open(self, request: LogsOpen | StreamOpen) -> bool:
         """Start a stream; return false when its number is in use or there are too many."""
-        if request.stream in self._tasks or len(self._tasks) >= MOST_STREAMS:
+        is_port = isinstance(request, StreamOpen) and isinstance(request.end, PortTarget)
+        ports = len(self._to_ports)
+        is_full = ports >= MOST_CONNECTIONS if is_port else len(self._tasks) - ports >= MOST_STREAMS
+        if request.stream in self._tasks or is_full:
             return False
+        if is_port:
+            self._to_ports.add(request.stream)
         if isinstance(request, LogsOpen):
             self._credit[request.stream] = 0
             serve = partial(self._send_output, request)
@@ -92,6 +98,7 @@ class Streams:
     def _remove(self, stream: int) -> None:
         self._tasks.pop(stream, None)
         self._credit.pop(stream, None)
+        self._to_ports.discard(stream)
         self._releasing.discard(stream)
 
     async def grant(self, stream: int, payload: bytes) -> None:
@@ -136,12 +143,13 @@ class Streams:
         return None
 
     async def _join(self, request: StreamOpen) -> int | None:
-        number = request.stream
-        async with self._open(request.end) as (source, sink, ended, ends_with_source):
+        number, window = request.stream, first_window(len(self._tasks))
+        async with self._open(request.end) as (source, sink, ended, ends_with_source, copied):
             try:
                 # Start this before the answer: the coordinator may send data right after it.
-                carried = self._carry(number, source, sink, ends_with_source=ends_with_source)
-                await self._send(KIND_CONTROL, 0, encode(StreamOpened(number, WINDOW)))
+                carried = self._carry(number, source, sink, window=window, ends_with_source=ends_with_source)
+                copied()
+                await self._send(KIND_CONTROL, 0, encode(StreamOpened(number, window)))
                 return await ended(await carried)
             finally:
                 self._releasing.add(number)

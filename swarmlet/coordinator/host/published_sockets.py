@@ -1,24 +1,32 @@
-"""Opens the sockets of published ports."""
+"""Opens the sockets of published ports, and accepts their connections."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import socket
+import struct
 from collections.abc import Callable, Iterator
-from typing import Final
+from typing import Final, NoReturn
 
-#: Most open connections of one port; further ones wait in the kernel.
-MOST_CONNECTIONS: Final = 1000
+from swarmlet.coordinator.host.port_shares import PortShares
+from swarmlet.model.address import ANY_IPV4
+from swarmlet.system.port_holders import Use, mark
+
+logger = logging.getLogger("swarmlet.coordinator.publishing")
+
 #: Most connections that wait in the kernel.
-_BACKLOG: Final = 1024
+_BACKLOG: Final = 4096
+#: Python has this option of ip(7) from 3.12 on.
+_IP_PKTINFO: Final = 8
 #: Idle seconds before the first keepalive probe of a peer, and seconds between probes. A peer that answers
 #: none of ``_PROBES`` has disappeared, as phones do.
 _IDLE_S: Final = 60
 _PROBE_INTERVAL_S: Final = 20
 _PROBES: Final = 3
-#: Seconds between two looks whether a connection has failed.
-_LOOK_S: Final = 5.0
+#: Seconds between two warnings of one kind about a port.
+_WARN_S: Final = 60.0
 
 
 def prepare(connection: socket.socket) -> None:
@@ -35,47 +43,93 @@ def is_broken(connection: socket.socket) -> bool:
     return bool(connection.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))
 
 
-@contextlib.contextmanager
-def watched(connection: socket.socket, on_broken: Callable[[], object]) -> Iterator[None]:
-    """Call ``on_broken`` if a connection fails during a ``with`` block."""
-    loop = asyncio.get_running_loop()
-    timer: asyncio.TimerHandle
+class LimitWarnings:
+    """Logs that a limit of connections is near or reached, once a minute for each port."""
 
-    def look() -> None:
-        nonlocal timer
-        if is_broken(connection):
-            on_broken()
-        else:
-            timer = loop.call_later(_LOOK_S, look)
+    def __init__(self) -> None:
+        self._quiet_until: dict[tuple[str, int], float] = {}
 
-    timer = loop.call_later(_LOOK_S, look)
-    try:
-        yield
-    finally:
-        timer.cancel()
+    def warn(self, text: str, port: int, **fields: object) -> None:
+        """Log a warning about a port, unless that was done lately."""
+        now = asyncio.get_running_loop().time()
+        if now >= self._quiet_until.get((text, port), now):
+            self._quiet_until[text, port] = now + _WARN_S
+            logger.warning(text, extra={"port": port, **fields})
+
+    def refuse(self, client: socket.socket, port: int, holder: str) -> None:
+        """Reset a connection to a port that has its share of ``holder``, and warn of that."""
+        with client:
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        self.warn("a published port refuses connections", port, why=f"it has its share of {holder}")
 
 
-def bind_udp(address: str, port: int) -> socket.socket:
-    """Return a socket that receives the datagrams of a port."""
-    server = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
-    try:
-        server.bind((address, port))
-        server.setblocking(False)  # noqa: FBT003 - the parameter has no name
-    except BaseException:
-        server.close()
-        raise
-    return server
+class Acceptor:
+    """Accepts up to ``limit`` connections for all published ports of this machine together."""
+
+    def __init__(self, limit: int) -> None:
+        self.limit = limit
+        self.shares = PortShares()
+        self._warnings = LimitWarnings()
+
+    async def run(
+        self, server: socket.socket, serve: Callable[[socket.socket], asyncio.Task[None]]
+    ) -> NoReturn:
+        """Let ``serve`` start a task for each connection within the port's share, until cancelled."""
+        address, port = server.getsockname()[:2]
+        with mark(address, port, Use.PUBLISHED):
+            while True:
+                client, _ = await asyncio.get_running_loop().sock_accept(server)
+                if self.shares.is_nearly_full(self.limit):
+                    text = "a published port has nearly as many connections as it can"
+                    self._warnings.warn(text, port, open=self.shares.total, most=self.limit)
+                if self.shares.has_room(port, self.limit):
+                    self.shares.add(port)
+                    serve(client).add_done_callback(lambda _: self.shares.remove(port))
+                else:
+                    self._warnings.refuse(client, port, "this coordinator")
+                    await asyncio.sleep(0)
+
+
+def open_port(bind: str, port: int, address: str = "", *, is_udp: bool = False) -> socket.socket:
+    """Return the socket of a published port at its own ``address``, or else at the coordinator's ``bind``.
+
+    A coordinator on every IPv4 address publishes on IPv6 too, if the machine has that and the port is free.
+    """
+    open_at = _bind_udp if is_udp else listen_tcp
+    if not address and bind == ANY_IPV4:
+        with contextlib.suppress(OSError):
+            return open_at("::", port)
+    return open_at(address or bind, port)
 
 
 def listen_tcp(address: str, port: int) -> socket.socket:
     """Return a socket that accepts the connections of a port."""
-    server = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM)
-    try:
+    with _opening(address, socket.SOCK_STREAM) as server:
         server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         server.bind((address, port))
         server.listen(_BACKLOG)
-        server.setblocking(False)  # noqa: FBT003 - the parameter has no name
+        return server
+
+
+def _bind_udp(address: str, port: int) -> socket.socket:
+    """Return a socket that receives the datagrams of a port, each with the address that it was sent to."""
+    with _opening(address, socket.SOCK_DGRAM) as server:
+        if server.family == socket.AF_INET6:
+            server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+        else:
+            server.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
+        server.bind((address, port))
+        return server
+
+
+@contextlib.contextmanager
+def _opening(address: str, kind: int) -> Iterator[socket.socket]:
+    """Yield a new socket for an address, and close it if the block fails; ``::`` stands for IPv4 too."""
+    server = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, kind | socket.SOCK_NONBLOCK)
+    try:
+        if server.family == socket.AF_INET6:
+            server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        yield server
     except BaseException:
         server.close()
         raise
-    return server

@@ -34,7 +34,7 @@ from swarmlet.coordinator.nodes.session import (
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store.results import Apply
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.link.engine import WINDOW
+from swarmlet.link import engine as link
 from swarmlet.link.messages import (
     OLDEST_VERSION,
     PROTOCOL_VERSION,
@@ -56,7 +56,7 @@ from swarmlet.model.features import SETTLES
 from swarmlet.model.restores import Restore
 from swarmlet.model.updates import UpdateStatus
 
-#: Most waiting messages of one connection; a node sends a handful at a time.
+#: Most waiting messages of a connection without streams; a node sends a handful at a time.
 MOST_WAITING = 256
 
 logger = logging.getLogger("swarmlet.coordinator.connections")
@@ -75,7 +75,7 @@ class Peer:
 
     __slots__ = (
         "asked", "assembly", "busy", "certificate", "conn", "dispatch", "engine", "exporter", "greeting",
-        "inbox", "mesh", "phase", "relay", "seen", "welcomed",
+        "inbox", "inbox_bytes", "mesh", "most_connections", "phase", "relay", "seen", "welcomed",
     )  # fmt: skip
 
     def __init__(
@@ -89,6 +89,9 @@ class Peer:
         self.phase = first_phase(certificate)
         #: A list, because an empty one is small, and thousands of quiet nodes have empty ones.
         self.inbox: list[bytes] = []
+        self.inbox_bytes = 0
+        #: The most streams to ports that the node takes; 0 where its hello named none.
+        self.most_connections = 0
         self.busy = False
         self.welcomed = False
         self.greeting: Greeting | None = None
@@ -105,6 +108,12 @@ class Peer:
         """Return the node that the certificate names, or an empty text."""
         return "" if self.certificate is None else self.certificate.node_uid
 
+    @property
+    def is_flooding(self) -> bool:
+        """Return whether more of its messages wait than a node has reason to send."""
+        most = MOST_WAITING if self.relay is None else link.MOST_WAITING
+        return len(self.inbox) >= most or self.inbox_bytes >= link.MOST_WAITING_BYTES
+
     def send(self, message: AnyMessage) -> bool:
         """Queue a message; return false when there is no room or no connection."""
         return self.send_frame(_native.KIND_CONTROL, 0, encode(message))
@@ -113,9 +122,9 @@ class Peer:
         """Queue a frame; return false when there is no room or no connection."""
         return self.engine.send(self.conn, kind, stream, payload)
 
-    def carry(self, stream: int, source: int | None, sink: int | None, *, credit: int) -> bool:
-        """Start carrying bytes between a stream and descriptors; return false when there is no connection."""
-        return self.engine.carry(self.conn, stream, source, sink, credit=credit, window=WINDOW)
+    def carry(self, stream: int, source: int | None, sink: int | None, **options: Any) -> bool:
+        """Start carrying bytes as ``Engine.carry`` does; return false when there is no connection."""
+        return self.engine.carry(self.conn, stream, source, sink, most_window=link.WINDOW, **options)
 
     def drop_stream(self, stream: int, *, gently: bool) -> None:
         """Stop carrying; ``gently`` still writes the bytes that arrived."""
@@ -209,11 +218,12 @@ class Connections:
             pass  # for a stream that has just ended
         elif kind != _native.KIND_CONTROL:
             peer.hang_up("protocol")
-        elif len(peer.inbox) >= MOST_WAITING:
+        elif peer.is_flooding:
             logger.warning("a peer sends faster than it is answered", extra={"peer": peer.seen})
             peer.hang_up("protocol")
         else:
             peer.inbox.append(payload)
+            peer.inbox_bytes += len(payload)
             if not peer.busy:
                 peer.busy = True
                 self._tasks.create_task(self._handle_inbox(peer))
@@ -236,6 +246,7 @@ class Connections:
         """Handle the waiting messages in order."""
         try:
             while peer.inbox and peer.phase is not Phase.ENDING:
+                peer.inbox_bytes -= len(peer.inbox[0])
                 await self._handle_message(peer, peer.inbox.pop(0))
         finally:
             peer.busy = False

@@ -44,6 +44,7 @@ from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.work_commands import ReportObserved
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.link import messages as m
+from swarmlet.link.engine import MOST_CONNECTIONS
 from swarmlet.link.stream_targets import AnyTarget
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.features import MAPS_ROOT, supported
@@ -182,6 +183,7 @@ class Members:
         self._cluster.put_features(peer.node_uid, supported(hello.features))
         self._cluster.put_ailments(peer.node_uid, ())  # the node reports its ailments again
         self._cluster.put_devices(peer.node_uid, hello.profile.devices)
+        peer.most_connections = max(0, min(hello.connections, MOST_CONNECTIONS))
         peer.dispatch.greeted(hello.generation, hello.features)
         acknowledged = await self._record_hello(peer, node, hello)
         if peer.phase is not Phase.MEMBER:

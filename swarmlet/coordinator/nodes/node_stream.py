@@ -9,6 +9,7 @@ import socket
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
+from swarmlet._native import NativeError
 from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.errors import SwarmletError, retold
 from swarmlet.link.events import Carried
@@ -36,10 +37,11 @@ class Carrier(Protocol):
 class NodeStream:
     """One stream from the request to its end; fed by the connection, used by one task."""
 
-    def __init__(self, number: int, peer: Peer, broken: Callable[[str], SwarmletError]) -> None:
+    def __init__(self, number: int, peer: Peer, broken: Callable[[str], SwarmletError], window: int) -> None:
         """Prepare the stream; ``broken`` makes the error for a connection that ends early."""
         self._number = number
         self._peer = peer
+        self._window = window
         self._broken = broken
         loop = asyncio.get_running_loop()
         self._opened: asyncio.Future[int] = loop.create_future()
@@ -73,9 +75,27 @@ class NodeStream:
         Raises:
             SwarmletError: The node could not continue, or its connection ended.
         """
-        self._is_carrying = self._peer.carry(self._number, source, sink, credit=self._opened.result())
+        self._begin(source, sink)
+        return await self._end()
+
+    async def take_over(self, connection: socket.socket) -> None:
+        """Carry a connection until it ends or fails, and close it here at once; raises as :meth:`carry`."""
+        with connection:
+            self._begin(connection.fileno(), connection.fileno(), ends_with_error=True)
+        await self._end()
+
+    def _begin(self, source: int | None, sink: int | None, **options: bool) -> None:
+        credit = self._opened.result()
+        try:
+            self._is_carrying = self._peer.carry(
+                self._number, source, sink, credit=credit, window=self._window, **options
+            )
+        except NativeError as failure:
+            raise self._broken(f"the coordinator cannot carry the stream: {failure.args[-1]}") from None
         if not self._is_carrying:
             raise self._broken("the connection to it ended")
+
+    async def _end(self) -> StreamClose:
         carried = await self._carried
         self._is_carrying = False
         if carried.errno not in {0, errno.ECANCELED}:

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from swarmlet import _native
 from swarmlet.coordinator.nodes.node_stream import QUIET_S, SILENT, NodeStream
 from swarmlet.errors import CATALOGUE, Code, SwarmletError
-from swarmlet.link.engine import WINDOW
+from swarmlet.link.engine import WINDOW, first_window
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen, StreamOpened
 from swarmlet.link.stream_targets import AnyTarget, ContentTarget, PortTarget
@@ -27,9 +27,9 @@ from swarmlet.link.stream_targets import AnyTarget, ContentTarget, PortTarget
 if TYPE_CHECKING:
     from swarmlet.coordinator.nodes.connections import Peer
 
-#: Streams of one connection at a time; their numbers are 16 bits wide.
+#: Streams of one connection at a time, beside those to ports.
 MOST_STREAMS = 256
-#: Most of them that lead to ports: a program that hangs must leave room for its output, commands and files.
+#: Agents of ``32b09f17`` and before count those too. There they leave room for output, commands and files.
 MOST_TO_PORTS = 240
 _LAST_NUMBER = 65_535
 _CREDIT = struct.Struct(">I")
@@ -135,9 +135,12 @@ class Stream:
 
 
 class Relay:
-    """The open streams of one connection."""
+    """The open streams of one connection; its node takes ``most_to_ports``, if it has named a limit."""
 
-    def __init__(self, peer: Peer) -> None:
+    def __init__(self, peer: Peer, most_to_ports: int = 0) -> None:
+        self._most_to_ports, self._to_ports = most_to_ports, 0
+        #: Ended streams of which the node does not know yet, because the connection had no room.
+        self._unclosed: deque[int] = deque()
         self._peer = peer
         self._streams: dict[int, Stream] = {}
         self._node_streams: dict[int, NodeStream] = {}
@@ -158,7 +161,7 @@ class Relay:
             yield stream
         finally:
             if self._streams.pop(stream.number, None) is not None:
-                self._peer.send(StreamClose(stream.number))
+                self._close(stream.number)
 
     @contextlib.asynccontextmanager
     async def open_stream(
@@ -173,11 +176,14 @@ class Relay:
         Raises:
             SwarmletError: The node cannot open the target, or cannot be reached.
         """
+        is_port = isinstance(end, PortTarget)
         try:
-            number = self._number(MOST_TO_PORTS if isinstance(end, PortTarget) else MOST_STREAMS)
+            number = self._number(is_port=is_port)
         except BrokenStreamError as busy:
             raise broken(str(busy)) from None
-        node_stream = self._node_streams[number] = NodeStream(number, self._peer, broken)
+        window = first_window(len(self._node_streams))
+        node_stream = self._node_streams[number] = NodeStream(number, self._peer, broken, window)
+        self._to_ports += is_port
         try:
             if not self._peer.send(StreamOpen(number, end)):
                 raise broken("the connection to it is busy")
@@ -185,11 +191,12 @@ class Relay:
             await node_stream.opened(None if isinstance(end, ContentTarget) else self._is_responsive)
             yield node_stream
         finally:
+            self._to_ports -= is_port
             node_stream.leave()
             # Keep the stream until here: the engine's last event may come after the node's last message.
             self._node_streams.pop(number, None)
             if not node_stream.is_closed:
-                self._peer.send(StreamClose(number))
+                self._close(number)
 
     def opened(self, message: StreamOpened) -> None:
         """Pass on that the node has opened a stream."""
@@ -220,7 +227,8 @@ class Relay:
             stream.end(None if code is None else BrokenStreamError(_error_text(code), code))
 
     def drained(self) -> None:
-        """Grant outstanding credit, because the connection has room again."""
+        """Send outstanding ends and credit, because the connection has room again."""
+        self._close()
         for stream in self._streams.values():
             stream.settle()
 
@@ -244,8 +252,21 @@ class Relay:
             return False
         return True
 
-    def _number(self, most: int = MOST_STREAMS) -> int:
-        if len(self._streams) + len(self._node_streams) >= most:
+    def _close(self, *numbers: int) -> None:
+        """Tell the node of the end of these streams, and of earlier ones, as far as there is room."""
+        self._unclosed.extend(numbers)
+        while self._unclosed and self._peer.send(StreamClose(self._unclosed[0])):
+            self._unclosed.popleft()
+
+    def _number(self, *, is_port: bool = False) -> int:
+        count = len(self._streams) + len(self._node_streams)
+        if not self._most_to_ports:
+            most = MOST_TO_PORTS if is_port else MOST_STREAMS
+        elif is_port:
+            count, most = self._to_ports, self._most_to_ports
+        else:
+            count, most = count - self._to_ports, MOST_STREAMS
+        if count >= most:
             raise BrokenStreamError(f"{most} readers already read from it")
         # Numbers are reused last, so that late frames of a closed stream do not reach a new one.
         self._last = self._last % _LAST_NUMBER + 1

@@ -123,6 +123,11 @@ class Streams:
         async with relay.open_stream(end, broken) as node_stream:
             yield node_stream
 
+    def most_connections(self, node_uid: str) -> int:
+        """Return the most streams to ports that a node takes; 0 when it has not said so."""
+        peer = self._peers.get(node_uid)
+        return 0 if peer is None else peer.most_connections
+
     def name_of(self, node_uid: str) -> str:
         """Return the name of a node, for errors."""
         node = self._cluster.nodes.get(node_uid)
@@ -189,5 +194,5 @@ class Streams:
         if peer.follow(self._clock.wall_ms()) is not Phase.MEMBER:
             raise BrokenStreamError("the node renews its certificate first")
         if peer.relay is None:
-            peer.relay = Relay(peer)
+            peer.relay = Relay(peer, peer.most_connections)
         return peer.relay

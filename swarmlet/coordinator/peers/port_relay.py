@@ -17,10 +17,9 @@ from typing import TYPE_CHECKING, Final, NoReturn
 from swarmlet import _native
 from swarmlet.coordinator.host.local_agent import LocalAgent
 from swarmlet.coordinator.host.published_sockets import (
-    MOST_CONNECTIONS,
-    bind_udp,
+    Acceptor,
     is_broken,
-    listen_tcp,
+    open_port,
     prepare,
 )
 from swarmlet.coordinator.host.tasks import cancel_all
@@ -28,16 +27,19 @@ from swarmlet.coordinator.port_proxy import PublishedPort, forwarded_ports, is_t
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import SwarmletError
+from swarmlet.link.engine import MOST_CONNECTIONS
 from swarmlet.link.interfaces import own_addresses
-from swarmlet.model.address import is_loopback, parse_address
+from swarmlet.model.address import ANY_IPV4, is_loopback, parse_address
 from swarmlet.model.coordinators import CoordinatorRecord
-from swarmlet.system.port_holders import Use, mark
+from swarmlet.system.open_files import most_connections
 
 if TYPE_CHECKING:
     from swarmlet.coordinator.peers.group import Group
 
 #: Seconds between two looks at the published ports, and at an open connection.
 _LOOK_S: Final = 1.0
+#: Most looks at all connections together.
+_LOOKS_A_SECOND: Final = 1000
 #: Seconds for which a connection waits for a leader that accepts it, for one try, and between two tries.
 _LEADER_TIMEOUT_S: Final = 10.0
 _CONNECT_S: Final = 2.0
@@ -72,20 +74,22 @@ class Forwarding:
         self._store = store
         self._group = group
         self._bind = bind
+        self._acceptor = Acceptor(min(MOST_CONNECTIONS, most_connections() // 2))  # each has two sockets
         self._seen_record = -1
-        self._ports: frozenset[PublishedPort] = frozenset()
+        self._ports: frozenset[tuple[PublishedPort, bool]] = frozenset()
 
     async def run(self) -> NoReturn:
         """Serve the published ports until cancelled; they are free again once this has ended."""
-        servers: dict[PublishedPort, asyncio.Task[None]] = {}
+        servers: dict[tuple[PublishedPort, bool], asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as tasks:
             while True:
                 with contextlib.suppress(SwarmletError):  # the ports stay as they are
                     await self._read_ports()
-                for port in servers.keys() - self._ports:
-                    servers.pop(port).cancel()
-                for port in self._ports - servers.keys():
-                    servers[port] = tasks.create_task(self._serve(port, tasks))
+                for closed in servers.keys() - self._ports:
+                    servers.pop(closed).cancel()
+                for port, is_ipv4 in self._ports - servers.keys():
+                    address = ANY_IPV4 if is_ipv4 and self._bind in {ANY_IPV4, "::"} else ""
+                    servers[port, is_ipv4] = tasks.create_task(self._serve(port, address, tasks))
                 await asyncio.sleep(_LOOK_S)
 
     async def _read_ports(self) -> None:
@@ -100,15 +104,15 @@ class Forwarding:
                 ports = frozenset()
         self._seen_record, self._ports = record, ports
 
-    async def _serve(self, port: PublishedPort, tasks: asyncio.TaskGroup) -> None:
+    async def _serve(self, port: PublishedPort, address: str, tasks: asyncio.TaskGroup) -> None:
         """Serve a port; one that cannot be opened is tried again and again."""
-        slots, logged = asyncio.Semaphore(MOST_CONNECTIONS), None
+        logged = None
         while True:
             try:
                 await (
-                    self._pass_datagrams(port.number)
+                    self._pass_datagrams(port.number, address)
                     if port.is_udp
-                    else self._accept(port.number, slots, tasks)
+                    else self._accept(port.number, address, tasks)
                 )
             except OSError as failure:
                 if is_taken_tcp(port, failure) and await self._agent.give_up(self._bind, port.number):
@@ -119,18 +123,13 @@ class Forwarding:
                 logged = failure.errno
                 await asyncio.sleep(_LOOK_S)
 
-    async def _accept(self, port: int, slots: asyncio.Semaphore, tasks: asyncio.TaskGroup) -> NoReturn:
-        with listen_tcp(self._bind, port) as server, mark(self._bind, port, Use.PUBLISHED):
-            while True:
-                async with slots:  # waits for a free one, and loses none if accepting fails
-                    client, _ = await asyncio.get_running_loop().sock_accept(server)
-                await slots.acquire()
-                task = tasks.create_task(self._forward(client, port))
-                task.add_done_callback(lambda _: slots.release())
+    async def _accept(self, port: int, address: str, tasks: asyncio.TaskGroup) -> NoReturn:
+        with open_port(self._bind, port, address) as server:
+            await self._acceptor.run(server, lambda client: tasks.create_task(self._forward(client, port)))
 
-    async def _pass_datagrams(self, port: int) -> NoReturn:
+    async def _pass_datagrams(self, port: int, address: str) -> NoReturn:
         """Pass datagrams to the same port of each leader in turn, and its answers back."""
-        with bind_udp(self._bind, port) as server:
+        with open_port(self._bind, port, address, is_udp=True) as server:
             while True:
                 leader = self._group.leader()
                 if leader is not None:
@@ -151,8 +150,9 @@ class Forwarding:
                 copies = [asyncio.create_task(_copy(*ends)) for ends in ((client, remote), (remote, client))]
                 try:
                     while self._may_lead(leader) and not any(map(is_broken, (client, remote))):
+                        look_s = max(_LOOK_S, self._acceptor.shares.total / _LOOKS_A_SECOND)
                         done, pending = await asyncio.wait(
-                            copies, timeout=_LOOK_S, return_when=asyncio.FIRST_EXCEPTION
+                            copies, timeout=look_s, return_when=asyncio.FIRST_EXCEPTION
                         )
                         if not pending or any(task.exception() for task in done):
                             return

@@ -5,9 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping
 
+from msgspec.structs import replace
+
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.short_forms import published
 from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.model.address import ANY_IPV4
+from swarmlet.model.spec import Port
 
 #: The holders of published ports, by number and by whether they are for UDP.
 Taken = Mapping[tuple[int, bool], str]
@@ -74,7 +78,7 @@ def in_short(entry: Value) -> Value:
 def distinct(entries: Iterable[Value]) -> list[Value]:
     """Return the entries of ``ports`` without those that mean the same as an earlier one.
 
-    Files name a port once for IPv4 and once for IPv6, and the coordinator opens both anyway.
+    Files name a port once for IPv4 and once for IPv6, and the coordinator opens both for the second.
     """
     ports: dict[object, Value] = {}
     for entry in entries:
@@ -82,6 +86,8 @@ def distinct(entries: Iterable[Value]) -> list[Value]:
             ports.setdefault(published(str(entry.content)), entry)
         except ValueError:  # is told later
             ports[entry.path] = entry
+    for port in [port for port in ports if isinstance(port, Port) and not port.address]:
+        ports.pop(replace(port, address=ANY_IPV4), None)
     return list(ports.values())
 
 

@@ -94,7 +94,7 @@ async def port_of(run: Run, port: int | None, spec: WorkloadSpec) -> AsyncIterat
             why = os.strerror(failure.errno or errno.EIO).lower()
             raise error(Code.PORT_CLOSED, workload=name, port=str(port), detail=why) from None
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        yield StreamDescriptors(connection.fileno(), connection.fileno(), _closed)
+        yield StreamDescriptors(connection.fileno(), connection.fileno(), _closed, copied=connection.close)
 
 
 @contextlib.asynccontextmanager

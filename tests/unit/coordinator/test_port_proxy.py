@@ -5,14 +5,15 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
-import struct
 from types import SimpleNamespace
 
 import pytest
 
 from swarmlet.coordinator.feasibility.facts import Usage, demand_of, facts_of
 from swarmlet.coordinator.feasibility.filters import refuse
-from swarmlet.coordinator.host import published_sockets
+from swarmlet.coordinator.host.port_shares import PortShares
+from swarmlet.coordinator.host.tasks import cancel_all
+from swarmlet.coordinator.nodes import port_connections
 from swarmlet.coordinator.port_proxy import PortProxy
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
@@ -116,31 +117,42 @@ def test_people_are_told_the_address_of_each_port_that_is_served() -> None:
     assert told == "[fd00::1]:80, [fd00::1]:53 (UDP), 127.0.0.1:83 (only here)"
 
 
-async def test_a_client_that_is_gone_gives_up_its_place_at_a_program_that_hangs(monkeypatch) -> None:
-    monkeypatch.setattr(published_sockets, "_LOOK_S", 0.01)
-    monkeypatch.setattr("swarmlet.coordinator.port_proxy._WARN_OF_NODE_AT", 1)
-    carried, left = asyncio.Event(), asyncio.Event()
+def test_each_port_leaves_a_ninth_of_the_room_to_the_others() -> None:
+    shares = PortShares()
+    for port in range(9):
+        while shares.has_room(port, 16_384):
+            shares.add(port)
+    assert list(shares.open.values()) == [14_564, 1618, 180, 20, 2]
+
+
+async def test_a_connection_that_a_silent_node_never_takes_ends_and_gives_up_its_place(monkeypatch) -> None:
+    monkeypatch.setattr(port_connections, "_PATIENCE_S", 0.01)
 
     @contextlib.asynccontextmanager
-    async def hanging(*_):
-        try:
-            carried.set()
-            yield SimpleNamespace(carry=lambda *_: asyncio.Event().wait())
-        finally:
-            left.set()
+    async def silent(*_):
+        yield await asyncio.Event().wait()
 
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        number = free.getsockname()[1]
-    cluster, web = ClusterState(CLUSTER), workload("web", ports=(Port(publish=number),))
-    cluster.load([HERE], [web], [assignment("web", node_uid=HERE.node_uid, state=AssignmentState.RUNNING)])
-    async with asyncio.timeout(10), asyncio.TaskGroup() as tasks:
-        ports = PortProxy(cluster, hanging, "127.0.0.1", tasks)
-        ports.begin()
-        await asyncio.sleep(0)
-        with socket.create_connection(("127.0.0.1", number)) as client:
-            client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-            await carried.wait()
-            assert "here carries 1 connections" in ports.notes()[0]
-        await left.wait()
-        assert ports.notes() == []
-        ports.stop()
+    connections, client = port_connections.PortConnections(silent), socket.socket()
+    await connections.forward(client, 80, lambda: [port_connections.Backend("node", None)])
+    assert (client.fileno(), connections.shares) == (-1, {})
+
+
+async def test_past_its_share_of_a_node_a_port_takes_the_next_node_and_then_refuses(caplog) -> None:
+    @contextlib.asynccontextmanager
+    async def holding(*_):
+        yield SimpleNamespace(take_over=lambda _: asyncio.Event().wait())
+
+    connections = port_connections.PortConnections(holding)
+    connections.limit_of = {"pi": 9, "desk": 18}.get
+    backends = [port_connections.Backend(name, None) for name in ("pi", "desk")]
+    ports = [80] * 25 + [81]
+    tasks = [asyncio.create_task(connections.forward(socket.socket(), port, backends.copy)) for port in ports]
+    refused, held = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    assert refused == {tasks[24]}
+    assert {name: shares.open for name, shares in connections.shares.items()} == {
+        "pi": {80: 8, 81: 1},
+        "desk": {80: 16},
+    }
+    assert caplog.messages.count("a published port refuses connections") == 1
+    await cancel_all(held)
+    assert connections.shares == {}

@@ -4,15 +4,18 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::net::Shutdown;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::AsRawFd;
 use std::sync::Arc;
+use std::time::Instant;
 
+use mio::event::Event as Readiness;
 use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
 use rustix::io::Errno;
 use socket2::SockRef;
 use swarmlet_core::frame::Kind;
 
+use super::window::Window;
 use super::{Carriage, Key};
 use crate::outbox::Outbox;
 use crate::shared::Shared;
@@ -25,15 +28,15 @@ const TURNS: usize = 16;
 /// A descriptor that is read or written only while that does not block.
 #[derive(Debug)]
 struct End {
-    file: File,
+    file: Arc<File>,
     is_ready: bool,
 }
 
 impl End {
-    fn new(descriptor: OwnedFd) -> io::Result<Self> {
-        rustix::io::ioctl_fionbio(&descriptor, true)?;
+    fn new(file: Arc<File>) -> io::Result<Self> {
+        rustix::io::ioctl_fionbio(&file, true)?;
         Ok(Self {
-            file: descriptor.into(),
+            file,
             is_ready: false,
         })
     }
@@ -72,14 +75,19 @@ pub(super) struct Load {
     pub received: u64,
     /// Whether the stream waits for its turn.
     pub is_queued: bool,
+    /// Whether the stream is listed as waiting for room in its outbox.
+    pub is_listed: bool,
+    pub token: Token,
+    pub window: Window,
     outbox: Arc<Outbox>,
-    window: usize,
     credit: u64,
     /// Bytes that the peer may send again, but has no credit for yet.
     owed: usize,
     /// Bytes of `owed` that the engine's thread accepts already.
     promised: usize,
     ends_with_source: bool,
+    /// Whether a failure of its socket has still to end the stream.
+    pub ends_with_error: bool,
     source: Option<Source>,
     sink: Option<Sink>,
 }
@@ -99,12 +107,15 @@ impl Load {
             sent: 0,
             received: 0,
             is_queued: false,
+            is_listed: false,
+            token: Token(0),
+            window: Window::new(window, carriage.most_window as usize, Instant::now()),
             outbox,
-            window,
             credit: carriage.credit.into(),
             owed,
             promised: owed,
             ends_with_source: carriage.ends_with_source,
+            ends_with_error: carriage.ends_with_error,
             source: source.map(|end| Source { end, held: None }),
             sink: sink.map(|end| Sink {
                 end,
@@ -115,28 +126,34 @@ impl Load {
         })
     }
 
-    /// Registers the source with `token`, and the sink with the token above it.
-    pub fn register(&mut self, registry: &Registry, token: usize) {
-        if let Some(source) = &mut self.source {
-            source
-                .end
-                .register(registry, Token(token), Interest::READABLE);
-        }
-        if let Some(sink) = &mut self.sink {
-            sink.end
-                .register(registry, Token(token + 1), Interest::WRITABLE);
+    /// Registers the source and the sink with one token.
+    pub fn register(&mut self, registry: &Registry, token: Token) {
+        self.token = token;
+        match (&mut self.source, &mut self.sink) {
+            (Some(source), Some(sink)) if Arc::ptr_eq(&source.end.file, &sink.end.file) => {
+                let both = Interest::READABLE | Interest::WRITABLE;
+                source.end.register(registry, token, both);
+                sink.end.is_ready = source.end.is_ready;
+            }
+            (source, sink) => {
+                if let Some(source) = source {
+                    source.end.register(registry, token, Interest::READABLE);
+                }
+                if let Some(sink) = sink {
+                    sink.end.register(registry, token, Interest::WRITABLE);
+                }
+            }
         }
     }
 
-    pub fn readable(&mut self) {
+    /// Notes what the poll reports of a descriptor.
+    pub fn ready(&mut self, event: &Readiness) {
         if let Some(source) = &mut self.source {
-            source.end.is_ready = true;
+            source.end.is_ready |=
+                event.is_readable() || event.is_read_closed() || event.is_error();
         }
-    }
-
-    pub fn writable(&mut self) {
         if let Some(sink) = &mut self.sink {
-            sink.end.is_ready = true;
+            sink.end.is_ready |= event.is_writable() || event.is_write_closed() || event.is_error();
         }
     }
 
@@ -163,13 +180,27 @@ impl Load {
         }
     }
 
+    /// Returns whether data or credit waits for room in the outbox.
+    pub fn is_blocked(&self) -> bool {
+        self.promised > 0
+            || self
+                .source
+                .as_ref()
+                .is_some_and(|source| source.held.is_some())
+    }
+
     pub fn is_over(&self) -> bool {
         self.source.is_none() && self.sink.is_none()
     }
 
     /// Reads and writes without blocking; returns true when more can be moved at once.
-    pub fn step(&mut self, shared: &Shared, buffer: &mut [u8]) -> io::Result<bool> {
-        let more_to_write = self.write(shared)?;
+    pub fn step(
+        &mut self,
+        shared: &Shared,
+        buffer: &mut [u8],
+        spare: &mut usize,
+    ) -> io::Result<bool> {
+        let more_to_write = self.write(shared, spare)?;
         let more_to_read = self.read(shared, buffer)?;
         Ok(more_to_write || more_to_read)
     }
@@ -185,7 +216,7 @@ impl Load {
                 None => {
                     let most =
                         usize::try_from(self.credit).map_or(CHUNK, |credit| credit.min(CHUNK));
-                    match read_some(&mut source.end.file, buffer.get_mut(..most)) {
+                    match read_some(&source.end.file, buffer.get_mut(..most)) {
                         Ok(count) => buffer.get(..count).unwrap_or_default().into(),
                         Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => {
                             source.end.is_ready = false;
@@ -212,7 +243,7 @@ impl Load {
         Ok(true)
     }
 
-    fn write(&mut self, shared: &Shared) -> io::Result<bool> {
+    fn write(&mut self, shared: &Shared, spare: &mut usize) -> io::Result<bool> {
         let mut turns = TURNS;
         while let Some(sink) = &mut self.sink {
             let Some(front) = sink.queue.front() else {
@@ -227,15 +258,11 @@ impl Load {
                 break;
             }
             turns -= 1;
-            match sink
-                .end
-                .file
-                .write(front.get(sink.at..).unwrap_or_default())
-            {
+            match (&*sink.end.file).write(front.get(sink.at..).unwrap_or_default()) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => {
                     sink.at += count;
-                    self.owed += count;
+                    self.owed += count + self.window.count(count, spare, Instant::now);
                     self.received += count as u64;
                     if sink.at >= front.len() {
                         sink.queue.pop_front();
@@ -256,7 +283,7 @@ impl Load {
     /// Grants the peer new credit for written bytes, once they are a quarter of the window.
     fn settle(&mut self, shared: &Shared) -> io::Result<()> {
         let is_last = self.sink.as_ref().is_none_or(|sink| sink.is_last);
-        if is_last || self.owed < self.window.div_ceil(4) {
+        if is_last || self.owed < self.window.size.div_ceil(4) {
             return Ok(());
         }
         // The limit rises first: the peer may use the credit before this thread goes on.
@@ -283,7 +310,7 @@ fn send(
         .map_err(|_| Errno::PROTO.into())
 }
 
-fn read_some(file: &mut File, buffer: Option<&mut [u8]>) -> io::Result<usize> {
+fn read_some(mut file: &File, buffer: Option<&mut [u8]>) -> io::Result<usize> {
     let buffer = buffer.unwrap_or_default();
     loop {
         return match file.read(buffer) {

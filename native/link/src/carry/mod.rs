@@ -5,10 +5,11 @@
 
 mod load;
 mod porter;
+mod window;
 
 use std::collections::{HashMap, VecDeque};
+use std::fs::File;
 use std::io;
-use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mio::{Poll, Token, Waker};
@@ -28,18 +29,22 @@ pub(crate) type Key = (u64, u16);
 /// The descriptors and limits of a stream to carry.
 #[derive(Debug)]
 pub struct Carriage {
-    /// The descriptor to read from; `source` and `sink` may be copies of one socket.
-    pub source: Option<OwnedFd>,
+    /// The descriptor to read from; `source` and `sink` may be one socket.
+    pub source: Option<Arc<File>>,
     /// The descriptor to write received bytes to.
-    pub sink: Option<OwnedFd>,
+    pub sink: Option<Arc<File>>,
     /// Bytes that the peer has granted so far.
     pub credit: u32,
     /// Bytes that the peer may send before it needs new credit.
     pub window: u32,
+    /// Bytes to which the window may grow.
+    pub most_window: u32,
     /// Whether the message that opened the stream has already granted the window.
     pub is_told: bool,
     /// Whether the end of the source ends the whole stream, as for a terminal.
     pub ends_with_source: bool,
+    /// Whether a failed socket ends the stream within seconds, even while nothing is read or written.
+    pub ends_with_error: bool,
 }
 
 /// A message for the carrying thread.
@@ -120,7 +125,7 @@ impl Carriers {
     /// Resumes the streams of a connection that has room again.
     pub fn drained(&self, conn: u64) {
         let mut inner = self.lock();
-        if inner.open.keys().any(|key| key.0 == conn) {
+        if inner.waker.is_some() {
             inner.say(Word::Drained(conn));
         }
     }
@@ -137,6 +142,8 @@ impl Carriers {
         for key in keys {
             inner.say(Word::End(key, Errno::CONNRESET));
         }
+        drop(inner);
+        self.drained(conn); // the thread forgets which of them waited
     }
 
     /// Ends the thread, without events for the remaining streams.

@@ -33,7 +33,7 @@ def with_ports(services: Services, row: WorkloadRecord, view: WorkloadView) -> W
     def remark(port: Port) -> str:
         if group is None or not group.others():
             return ""
-        is_forwarded = place_of(port) in forwarded_ports([row])
+        is_forwarded = place_of(port) in dict(forwarded_ports([row]))
         return "also at the other coordinators" if is_forwarded else f"only while {group.own_name()} leads"
 
     is_open = hosts and not is_over(services.cluster, row)

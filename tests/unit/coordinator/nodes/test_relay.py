@@ -33,7 +33,7 @@ class Channel:
             self.sent.append((stream, struct.unpack(">I", payload)[0]))
         return not self.full
 
-    def carry(self, stream: int, source, sink, *, credit: int) -> bool:
+    def carry(self, stream: int, source, sink, *, credit: int, window: int) -> bool:
         return not self.full
 
     def drop_stream(self, stream: int, *, gently: bool) -> None:
@@ -169,6 +169,16 @@ async def test_streams_of_one_connection_are_bounded() -> None:
             stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
         with pytest.raises(BrokenStreamError, match="readers already"):
             stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
+
+
+async def test_an_end_for_which_the_connection_had_no_room_is_sent_later() -> None:
+    relay = Relay(channel := Channel())
+    with relay.output(LogsOpen(0, "a", follow=True)):
+        channel.full = True
+    channel.full = False
+    relay.drained()
+    relay.drained()
+    assert channel.sent.count(StreamClose(1)) == 1
 
 
 async def test_connections_to_ports_leave_room_for_output() -> None:

@@ -15,6 +15,7 @@ from swarmlet.manifests.compose.to_deploy_file import convert, grouped, is_compo
 from swarmlet.manifests.deploy_file.workloads import parse_workloads
 from swarmlet.manifests.document import Fault, Value, read
 from swarmlet.manifests.variables import NotSetError, filled, raw_variables, variables_in
+from swarmlet.model.address import ANY_IPV4
 from swarmlet.model.spec import CALLED, MOST_PIDS, Condition, ContainerOptions, Mode, Network, Together
 from swarmlet.model.update_policy import OnFailure, Order
 from swarmlet.model.workload import RestartPolicy
@@ -497,7 +498,8 @@ services:
         ('"127.0.0.1:8099:80"', "127.0.0.1"),
         ('"[::1]:8099:80"', "::1"),
         ("{target: 80, published: 8099, host_ip: 127.0.0.1}", "127.0.0.1"),
-        ('"0.0.0.0:8099:80"', None),
+        ('"0.0.0.0:8099:80"', ANY_IPV4),
+        ('"0.0.0.0:8099:80", "[::]:8099:80"', None),
         ('"8099:80"', None),
     ],
 )
