@@ -32,9 +32,9 @@ BATCH: Final = 256
 #: The most bytes of a stream that the peer may send without new credit.
 WINDOW: Final = 256 * 1024
 
-#: The window with which a stream begins beside many others; the engine lets it grow with use.
+#: The window with which a stream to a port begins beside many others; the engine lets it grow with use.
 _SMALL_WINDOW: Final = 16 * 1024
-_FEW_STREAMS: Final = 64
+_FEW_STREAMS: Final = 240
 
 #: The most streams to ports on one connection; the numbers of streams are 16 bits wide.
 MOST_CONNECTIONS: Final = 16_384
@@ -45,7 +45,7 @@ MOST_WAITING_BYTES: Final = 16 * 1024 * 1024
 
 
 def first_window(streams: int) -> int:
-    """Return the window of a new stream on a connection with so many: stalled ones fill theirs."""
+    """Return the window of a new stream to a port beside so many others: stalled ones fill theirs."""
     return WINDOW if streams <= _FEW_STREAMS else _SMALL_WINDOW
 
 

@@ -19,7 +19,7 @@ from typing import Protocol
 from swarmlet._native import KIND_CONTROL, KIND_DATA
 from swarmlet.agent.connection.node import Node
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.link.engine import MOST_CONNECTIONS, ConnectionClosedError, first_window
+from swarmlet.link.engine import MOST_CONNECTIONS, WINDOW, ConnectionClosedError, first_window
 from swarmlet.link.events import Carried
 from swarmlet.link.fixed_text import memory_source
 from swarmlet.link.messages import encode
@@ -48,7 +48,7 @@ class Carry(Protocol):
 
     def __call__(
         self, stream: int, source: int | None, sink: int | None, *, window: int, ends_with_source: bool
-    ) -> Awaitable[Carried]:
+    ) -> asyncio.Future[Carried]:
         """Move bytes in both directions until they end."""
         ...
 
@@ -143,7 +143,8 @@ class Streams:
         return None
 
     async def _join(self, request: StreamOpen) -> int | None:
-        number, window = request.stream, first_window(len(self._tasks))
+        number, carried = request.stream, None
+        window = first_window(len(self._to_ports)) if number in self._to_ports else WINDOW
         async with self._open(request.end) as (source, sink, ended, ends_with_source, copied):
             try:
                 # Start this before the answer: the coordinator may send data right after it.
@@ -153,6 +154,8 @@ class Streams:
                 return await ended(await carried)
             finally:
                 self._releasing.add(number)
+                if carried is not None:  # the task may have been cancelled before it awaited this
+                    carried.cancel()
 
     def _open(self, target: AnyTarget) -> AbstractAsyncContextManager[StreamDescriptors]:
         if isinstance(target, MetricsTarget):

@@ -94,12 +94,14 @@ def open_port(bind: str, port: int, address: str = "", *, is_udp: bool = False) 
     """Return the socket of a published port at its own ``address``, or else at the coordinator's ``bind``.
 
     A coordinator on every IPv4 address publishes on IPv6 too, if the machine has that and the port is free.
+    The address ``0.0.0.0`` only leaves IPv6 out.
     """
     open_at = _bind_udp if is_udp else listen_tcp
     if not address and bind == ANY_IPV4:
         with contextlib.suppress(OSError):
             return open_at("::", port)
-    return open_at(address or bind, port)
+    is_wider = address == ANY_IPV4 and bind != "::"
+    return open_at(address if address and not is_wider else bind, port)
 
 
 def listen_tcp(address: str, port: int) -> socket.socket:

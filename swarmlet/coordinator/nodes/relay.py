@@ -145,6 +145,9 @@ class Relay:
         self._streams: dict[int, Stream] = {}
         self._node_streams: dict[int, NodeStream] = {}
         self._last = 0
+        #: Numbers of ended streams that would be next too soon; each is passed over once.
+        self._too_soon: set[int] = set()
+        self._probing, self._probes, self._has_answered = asyncio.Lock(), 0, False
 
     @contextlib.contextmanager
     def output(self, request: LogsOpen) -> Iterator[Stream]:
@@ -160,6 +163,7 @@ class Relay:
                 raise BrokenStreamError("the connection to it is busy")
             yield stream
         finally:
+            self._free(stream.number)
             if self._streams.pop(stream.number, None) is not None:
                 self._close(stream.number)
 
@@ -181,7 +185,7 @@ class Relay:
             number = self._number(is_port=is_port)
         except BrokenStreamError as busy:
             raise broken(str(busy)) from None
-        window = first_window(len(self._node_streams))
+        window = first_window(self._to_ports) if is_port else WINDOW
         node_stream = self._node_streams[number] = NodeStream(number, self._peer, broken, window)
         self._to_ports += is_port
         try:
@@ -195,6 +199,7 @@ class Relay:
             node_stream.leave()
             # Keep the stream until here: the engine's last event may come after the node's last message.
             self._node_streams.pop(number, None)
+            self._free(number)
             if not node_stream.is_closed:
                 self._close(number)
 
@@ -242,7 +247,15 @@ class Relay:
         self._node_streams.clear()
 
     async def _is_responsive(self) -> bool:
-        """Return whether the node answers a trivial request."""
+        """Return whether the node answers a trivial request; one request serves all who ask meanwhile."""
+        before = self._probes
+        async with self._probing:
+            if self._probes == before:
+                self._has_answered = await self._probe()
+                self._probes += 1
+            return self._has_answered
+
+    async def _probe(self) -> bool:
         try:
             with self.output(LogsOpen(0, _NOTHING, tail=0)) as stream:
                 stream.is_there = True  # otherwise :meth:`Stream.wait` would call this method
@@ -270,9 +283,14 @@ class Relay:
             raise BrokenStreamError(f"{most} readers already read from it")
         # Numbers are reused last, so that late frames of a closed stream do not reach a new one.
         self._last = self._last % _LAST_NUMBER + 1
-        while self._last in self._streams or self._last in self._node_streams:
+        while self._last in self._streams or self._last in self._node_streams or self._last in self._too_soon:
+            self._too_soon.discard(self._last)
             self._last = self._last % _LAST_NUMBER + 1
         return self._last
+
+    def _free(self, number: int) -> None:
+        if 0 < (number - self._last) % _LAST_NUMBER < _LAST_NUMBER // 2:
+            self._too_soon.add(number)
 
     def _add_stream(self) -> Stream:
         number = self._number()

@@ -88,7 +88,7 @@ class Forwarding:
                 for closed in servers.keys() - self._ports:
                     servers.pop(closed).cancel()
                 for port, is_ipv4 in self._ports - servers.keys():
-                    address = ANY_IPV4 if is_ipv4 and self._bind in {ANY_IPV4, "::"} else ""
+                    address = ANY_IPV4 if is_ipv4 else ""
                     servers[port, is_ipv4] = tasks.create_task(self._serve(port, address, tasks))
                 await asyncio.sleep(_LOOK_S)
 

@@ -210,3 +210,17 @@ def test_a_stream_that_is_closed_before_it_began_gives_its_place_back():
             await asyncio.sleep(0)
 
     run({"a": []}, work)
+
+
+def test_a_stream_that_is_closed_while_its_answer_waits_is_no_longer_carried():
+    async def work():
+        idle, carried = Idle(), asyncio.Future()
+        idle.join = lambda _target: contextlib.nullcontext(StreamDescriptors(None, None, None))
+        async with asyncio.TaskGroup() as group:
+            streams = Streams(idle, bytes, lambda *_: asyncio.Future(), lambda *_, **__: carried, group)
+            streams.open(StreamOpen(3, CommandTarget("a", ())))
+            await asyncio.sleep(0)
+            streams.close(3)
+        return carried.cancelled()
+
+    assert asyncio.run(work())

@@ -171,6 +171,23 @@ async def test_streams_of_one_connection_are_bounded() -> None:
             stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
 
 
+async def test_the_number_of_an_old_stream_is_not_the_next_one_after_its_end() -> None:
+    relay = Relay(Channel())
+    with relay.output(LogsOpen(0, "a", follow=True)) as old:
+        relay._last = 65_535
+    with relay.output(LogsOpen(0, "a", follow=True)) as new:
+        assert (old.number, new.number) == (1, 2)
+
+
+async def test_streams_that_wait_together_ask_the_node_once() -> None:
+    relay = Relay(channel := Channel())
+    asking = asyncio.gather(*(relay._is_responsive() for _ in range(2 * MOST_STREAMS)))
+    await asyncio.sleep(0)
+    relay.closed(StreamClose(1, "SWL-504"))
+    assert all(await asking)
+    assert sum(isinstance(sent, LogsOpen) for sent in channel.sent) == 1
+
+
 async def test_an_end_for_which_the_connection_had_no_room_is_sent_later() -> None:
     relay = Relay(channel := Channel())
     with relay.output(LogsOpen(0, "a", follow=True)):

@@ -22,6 +22,7 @@ class Connected:
 
     welcomed = True
     relay = None
+    most_connections = 0
 
     def follow(self, _now_ms: int) -> Phase:
         return Phase.MEMBER
