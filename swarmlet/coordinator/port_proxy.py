@@ -21,10 +21,7 @@ from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import barred
 from swarmlet.coordinator.host.local_agent import LocalAgent
 from swarmlet.coordinator.host.port_shares import PortShares
-from swarmlet.coordinator.host.published_sockets import (
-    Acceptor,
-    open_port,
-)
+from swarmlet.coordinator.host.published_sockets import Acceptor, open_port
 from swarmlet.coordinator.nodes.port_connections import PAUSE_S, TRIES, Backend, OpenStream, PortConnections
 from swarmlet.coordinator.nodes.relay import MOST_TO_PORTS
 from swarmlet.coordinator.state.cluster_state import ClusterState

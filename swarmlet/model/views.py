@@ -421,6 +421,3 @@ class EventList(View, frozen=True, kw_only=True):
 
     items: tuple[EventView, ...]
     next: str | UnsetType | None = UNSET
-
-
-# ---- errors
