@@ -42,7 +42,7 @@ def admin_socket(directory: str, owner: int) -> str:
     usual = f"{directory.rstrip('/')}/{SOCKET}"
     if len(usual.encode()) <= MAX_SOCKET_PATH:
         return usual
-    # This import loads the native extension, which most commands do without.
+    # Most commands do without this module.
     from swarmlet.model.digest import sha256_hex  # noqa: PLC0415
 
     name = sha256_hex(directory.encode())[:16]

@@ -6,21 +6,30 @@ several times slower. It serves only the clients for macOS and Windows, which ha
 
 from __future__ import annotations
 
-from typing import IO, TYPE_CHECKING, Final
+from functools import cache
+from typing import IO, TYPE_CHECKING, Final, cast
 
-try:
+if TYPE_CHECKING:
     from swarmlet._native import Sha256
-except ImportError:
-    if not TYPE_CHECKING:
-        from hashlib import sha256 as Sha256  # noqa: N812 - in place of the class
 
 #: Bytes of a file that are read at a time.
 _PIECE: Final = 256 * 1024
 
 
+@cache
+def _implementation() -> type[Sha256]:
+    try:
+        from swarmlet._native import Sha256  # noqa: PLC0415 - most clients hash nothing
+    except ImportError:
+        import hashlib  # noqa: PLC0415 - likewise
+
+        return cast("type[Sha256]", hashlib.sha256)
+    return Sha256
+
+
 def sha256(data: bytes | bytearray | memoryview = b"") -> Sha256:
     """Return a hash that has begun with ``data``, as ``hashlib.sha256`` does."""
-    digest = Sha256()
+    digest = _implementation()()
     digest.update(data)
     return digest
 
@@ -32,7 +41,7 @@ def sha256_hex(data: bytes) -> str:
 
 def sha256_of_file(file: IO[bytes]) -> Sha256:
     """Return the hash of an open file from its position to its end."""
-    digest = Sha256()
+    digest = sha256()
     while piece := file.read(_PIECE):
         digest.update(piece)
     return digest
@@ -42,7 +51,7 @@ class Growing:
     """The SHA-256 of a file that arrives in order, updated with each piece. For one thread at a time."""
 
     def __init__(self) -> None:
-        self._digest = Sha256()
+        self._digest = sha256()
         self._seen = 0
 
     def update(self, data: bytes | bytearray | memoryview) -> str:

@@ -18,7 +18,7 @@ from msgspec import inspect
 
 import swarmlet
 from swarmlet.coordinator.api.routes import ROUTES
-from swarmlet.model.responses import View
+from swarmlet.model.views import View
 
 _JSON = {
     "Int": "number",

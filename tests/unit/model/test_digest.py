@@ -36,7 +36,7 @@ def test_a_file_is_hashed_to_its_end():
 
 
 def test_it_does_not_load_openssl():
-    code = "import sys, swarmlet.model.digest; print('_hashlib' in sys.modules)"
+    code = "import sys, swarmlet.model.digest as d; d.sha256(); print('_hashlib' in sys.modules)"
     root = Path(__file__).parents[3]
     found = subprocess.run([sys.executable, "-c", code], cwd=root, capture_output=True, text=True, check=True)
     assert found.stdout.strip() == "False"
