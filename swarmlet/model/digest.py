@@ -1,7 +1,7 @@
 """SHA-256 (FIPS 180-4) by the native extension, which uses the processor's instructions for it.
 
 ``hashlib`` loads OpenSSL, which takes 4 MB of an agent's memory; in the images it has no assembler, and is
-several times slower. It serves only the clients for macOS and Windows, which have no extension.
+several times slower. Here it serves the clients for macOS and Windows, which have no extension.
 """
 
 from __future__ import annotations

@@ -7,6 +7,7 @@ all bytes before. An archive gets its name only when it is whole and on the disk
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import os
 import re
 import shlex
@@ -19,7 +20,6 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.errors import Code, error
-from swarmlet.model.digest import sha256
 from swarmlet.system import portable
 from swarmlet.system.private_files import sync
 from swarmlet.transfer.holes import data_size
@@ -87,7 +87,7 @@ def write_archive(staged: Staging, sources: Sequence[str], path: str, name: str,
         Listed(tree.name, tree.in_engine, tree.held, sum(map(data_size, entries)))
         for tree, entries in trees_of(staged.listing(sources))
     )
-    manifest, checksum = Manifest(FORMAT, name, made_ms, trees), sha256()
+    manifest, checksum = Manifest(FORMAT, name, made_ms, trees), hashlib.sha256()
     try:
         with staged.create(_UNFINISHED) as file:
             for data in _members(manifest, staged.listing(sources), staged.contents(sources)):
@@ -222,7 +222,7 @@ def _find_trees(found: Iterator[Member], manifest: Manifest, path: str) -> tuple
 
 
 def _sha256(file: IO[bytes], size: int) -> str:
-    checksum = sha256()
+    checksum = hashlib.sha256()
     for offset in range(0, size, CHUNK):
         checksum.update(portable.read_at(file.fileno(), min(CHUNK, size - offset), offset))
     return checksum.hexdigest()
