@@ -27,7 +27,7 @@ _ROOT = Path(__file__).resolve().parents[2]
 _OURS = "swarmlet"
 _WHAT = "Ed25519 verify, single, against the fastest crate"
 #: Signatures whose instructions are counted: qemu prints a line for each instruction.
-_COUNTED = 32
+_COUNTED = 9
 
 
 class _Arm(NamedTuple):
