@@ -17,8 +17,7 @@ if TYPE_CHECKING:
 VERSION: Final = 1
 
 #: All capabilities that a token can allow its nodes; the limit of a token is a subset (T8).
-#: Released agents read tokens with at most eight.
-CAPABILITIES: Final = ("device", "docker", "exec", "gpu", "host-network", "net-admin", "ports", "root")
+CAPABILITIES: Final = ("device", "docker", "exec", "gpu", "host-network", "net-admin", "root")
 
 
 class Claims(msgspec.Struct, frozen=True):

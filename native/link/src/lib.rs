@@ -20,7 +20,6 @@ mod mailbox;
 mod meshing;
 mod outbox;
 mod shared;
-pub mod splice;
 mod stats;
 pub mod tenancy;
 #[cfg(test)]

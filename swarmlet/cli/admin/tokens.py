@@ -66,8 +66,7 @@ def add_create(parser: Parser) -> None:
         default="",
         metavar="LIST",
         help="what the cluster may use on these nodes, comma separated: gpu, docker, device,"
-        " exec, ports, host-network, net-admin; with docker, images may begin as root, unless you add"
-        " no-root",
+        " exec, host-network, net-admin; with docker, images may begin as root, unless you add no-root",
     )
     parser.add_argument(
         "--cidr",
