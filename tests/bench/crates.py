@@ -82,6 +82,8 @@ def _counted(arm: _Arm, signed: Sequence[Triple]) -> Figure:
     ours = counts.pop(_OURS)
     best = min(counts, key=counts.__getitem__)
     note = f"counted, not timed, as a {arm.model}: fewer are better; {_listed(counts)}"
+    if best == "graviola":
+        note += "; graviola needs the crypto extensions, which a Raspberry Pi 3 or 4 lacks, and a newer Rust"
     ratio = ours / counts[best]
     return Figure(what, ours, "instructions", best, counts[best], ratio, "1x", ratio <= 1, note)
 

@@ -1,8 +1,10 @@
-"""Dask's submit to result, for ``submit.py``: runs in an environment that has Dask and nothing of ours."""
+"""Dask's submit to result, for ``submit.py``: runs in an environment that has Dask and nothing of ours.
+
+Each line of standard input asks for one call; the answer is a line with its seconds.
+"""
 
 from __future__ import annotations
 
-import json
 import sys
 import time
 
@@ -14,22 +16,19 @@ def one_more(number: int) -> int:
     return number + 1
 
 
-def main(runs: int) -> None:
-    """Print how long each of ``runs`` calls took, as JSON."""
+def main() -> None:
+    """Answer until standard input ends."""
     with (
         distributed.LocalCluster(
             n_workers=1, threads_per_worker=1, processes=True, dashboard_address=None
         ) as workers,
         distributed.Client(workers) as client,
     ):
-        client.submit(one_more, 0, pure=False).result()
-        seconds = []
-        for number in range(runs):
+        for number, _ in enumerate(sys.stdin):
             began = time.perf_counter()
             client.submit(one_more, number, pure=False).result()
-            seconds.append(time.perf_counter() - began)
-    print(json.dumps({"version": distributed.__version__, "seconds": seconds}))
+            print(time.perf_counter() - began, flush=True)
 
 
 if __name__ == "__main__":
-    main(int(sys.argv[1]))
+    main()

@@ -34,6 +34,8 @@ _TOGETHER_BAR = 1.5
 _PEER = "serf"
 #: Seconds for all to see all, to hear of an event, and to hear of a crash; what takes longer is missed.
 _START_S, _EVENT_S, _CRASH_S = 90.0, 10.0, 30.0
+#: serf's gossip often misses a member, which then waits for a sync, each 30 s: its fastest start counts.
+_FURTHER_STARTS, _FURTHER_START_S = 4, 5.0
 _DAY_S = 86_400
 
 
@@ -105,11 +107,16 @@ def _device(world: World, name: str, token: str) -> Running:
 
 
 def _theirs(plan: Plan, count: int) -> _Times:
+    starts = []
+    for number in range(plan.pick(_FURTHER_STARTS, 0)):
+        began = time.perf_counter()
+        with serf.agents(plan.directory / f"serf-{number}", count) as agents:
+            starts.append(_together(agents.watch, began, list(agents.processes), count, _FURTHER_START_S))
     began = time.perf_counter()
     with serf.agents(plan.directory / "serf", count) as agents:
-        names = list(agents.processes)
         # Each names itself too.
-        together = _together(agents.watch, began, names, count)
+        starts.append(_together(agents.watch, began, list(agents.processes), count))
+        together = min(filter(None, starts), key=lambda times: times[1], default=None)
         return _measure(plan, _Herd(agents.processes, agents.watch, str, agents.tell), together)
 
 
@@ -117,14 +124,16 @@ def _said(_output: str) -> None:
     """Take no interest in what a command said."""
 
 
-def _together(watch: Watch, began: float, names: list[str], each: int) -> tuple[float, float] | None:
+def _together(
+    watch: Watch, began: float, names: list[str], each: int, limit_s: float = _START_S
+) -> tuple[float, float] | None:
     """Return how long it took until each named ``each`` members, in both ways of :class:`_Times`."""
 
     def times(wanted: str) -> list[float]:
         every = [found.values() for (kind, _), found in watch.seen.items() if kind == wanted]
         return [time for found in every for time in found]
 
-    if not watch.until(lambda: len(times("joined")) >= each * len(names), _START_S):
+    if not watch.until(lambda: len(times("joined")) >= each * len(names), limit_s):
         return None
     seen = max(times("joined"))
     return seen - began, seen - max(times("began"))
@@ -173,7 +182,8 @@ def _compared(count: int, ours: _Times, theirs: _Times | None, why: str) -> Iter
     whole = " and ".join(f"{one.together[0]:.1f} s" for one in (ours, peer) if one.together is not None)
     note = (
         "from when the last one began to gossip until each had named every other, by their logs, looked "
-        f"at each 10 ms; from the start of the processes, of which ours first join with a token: {whole}{why}"
+        f"at each 10 ms; our only start, and the peer's fastest of {_FURTHER_STARTS + 1}; from the start "
+        f"of the processes, of which ours first join with a token: {whole}{why}"
     )
     first, second = (None if one.together is None else one.together[1] for one in (ours, peer))
     what = f"{count} nodes started at once: all see all"

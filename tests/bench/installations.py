@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import subprocess
 import sys
+import venv
 from pathlib import Path
 
 from tests.integration.harness import Programs
@@ -31,6 +32,16 @@ def by_pip(directory: Path) -> Programs:
 def released(directory: Path) -> Programs:
     """Install the wheel of :data:`RELEASE` in a new environment, once."""
     return _installed(next((KEPT / RELEASE).glob("*.whl")), directory)
+
+
+def dask_python(directory: Path) -> str:
+    """Install Dask in a new environment, once; return its Python."""
+    python = directory / "bin/python"
+    if not python.exists():
+        venv.create(directory, with_pip=True)
+        install = [python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
+        subprocess.run([*install, "dask", "distributed"], check=True, capture_output=True, timeout=120)
+    return str(python)
 
 
 def _installed(wheel: Path, directory: Path) -> Programs:

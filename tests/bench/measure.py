@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import statistics
 import time
@@ -160,6 +161,16 @@ def compared(
         met=None if at_most is None else ratio <= at_most,
         note=f"{note}; ours: {spread(ours, unit)}; the peer: {spread(theirs, unit)}",
     )
+
+
+def synced(directory: Path, count: int) -> float:
+    """Return the seconds of so many small writes to one file, each synced to the disk."""
+    began = time.perf_counter()
+    with os.fdopen(os.open(directory / "synced", os.O_WRONLY | os.O_CREAT), "wb", buffering=0) as file:
+        for _ in range(count):
+            file.write(b".")
+            os.fdatasync(file.fileno())
+    return time.perf_counter() - began
 
 
 def quantile(values: Sequence[float], share: float) -> float:

@@ -1,10 +1,13 @@
-"""What the kernel says of a process: memory, processor time, bytes written. Reads /proc and nothing else."""
+"""Reads a process' memory, processor time and written bytes from the kernel, and talks to one by lines."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 import resource
+import subprocess
 import time
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 MB = 1e6
@@ -93,6 +96,21 @@ def most_connections(wanted: int) -> int:
     """Return how many connections one process may have, at most ``wanted``; each end is in another one."""
     _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     return wanted if hard == resource.RLIM_INFINITY else min(wanted, hard - 512)
+
+
+@contextlib.contextmanager
+def dialogue(words: Sequence[str], errors: int | None = None) -> Iterator[Callable[[object], str]]:
+    """Start a program that ends with its input; yield what writes a line to it and returns its answer."""
+    pipe = subprocess.PIPE
+    with subprocess.Popen(words, stdin=pipe, stdout=pipe, stderr=errors, text=True) as process:
+
+        def ask(question: object) -> str:
+            print(question, file=process.stdin, flush=True)
+            if not (answer := process.stdout.readline()):
+                raise RuntimeError(f"{words} has ended")
+            return answer
+
+        yield ask
 
 
 class Meter:

@@ -25,7 +25,6 @@ _HEARTBEAT_MS = 30_000
 _LEASE_MS = 120_000
 #: What is done again and again, until it was done so often or for so long.
 _MOST_TIMES = 7
-_IDLE_TIMES = 9
 _MOST_S = 6.0
 _GLANCE_S = 0.2
 #: The share of a glance that a coordinator with nothing to do may want a processor.
@@ -82,14 +81,10 @@ class _Bench:
         self.admin = cluster.admin(world)
         self._pid = cluster.pid(world)
         self.settle()
-        #: Processor seconds a second of a coordinator that nobody asks for anything, watched as below.
-        self._idle = statistics.median(self._settling() for _ in range(_IDLE_TIMES))
 
-    def _settling(self) -> float:
-        meter = processes.Meter(self._pid)
-        self.settle()
-        passed, cpu = meter.read()
-        return cpu / passed
+    def _used(self) -> float:
+        """Return the coordinator's processor seconds without its native thread, which answers heartbeats."""
+        return processes.cpu_seconds(self._pid) - processes.thread_seconds(self._pid, "swarmlet-io")
 
     def settle(self) -> None:
         """Wait until the coordinator has nothing to do."""
@@ -107,16 +102,16 @@ class _Bench:
         waits: list[float] = []
         began = time.perf_counter()
         while len(times) < self._most_times and time.perf_counter() - began < _MOST_S:
-            meter, asked = processes.Meter(self._pid), time.perf_counter()
+            before, asked = self._used(), time.perf_counter()
             act()
             waits.append(time.perf_counter() - asked)
             self.settle()
-            passed, cpu = meter.read()
-            times.append(cpu - self._idle * passed)
+            times.append(self._used() - before)
         return Figure(
             f"processor time of {what}",
             statistics.median(times) * 1000,
             "ms",
-            note=f"of the coordinator, until it had nothing more to do; median; {spread(times, 'ms', 1000)}; "
-            f"answered after {statistics.median(waits) * 1000:.3g} ms; simulated nodes",
+            note="of the coordinator without its native thread, until it had nothing more to do; median; "
+            f"{spread(times, 'ms', 1000)}; answered after {statistics.median(waits) * 1000:.3g} ms; "
+            "simulated nodes",
         )

@@ -7,12 +7,12 @@ import statistics
 import subprocess
 import sys
 import time
-import venv
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 from tests.bench import cluster, processes
+from tests.bench.installations import dask_python
 from tests.bench.measure import FLOOR, Figure, Plan, compared, is_settled, spread
 from tests.integration.harness import World
 
@@ -161,27 +161,6 @@ def _sandboxes(directory: Path) -> Iterator[Callable[[int], float]]:
 @contextlib.contextmanager
 def _dask(directory: Path) -> Iterator[_Run]:
     """Install Dask beside everything else, unless it is there, and run its workers."""
-    python = directory / "bin" / "python"
-    if not python.exists():
-        venv.create(directory, with_pip=True)
-        install = [str(python), "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-        subprocess.run([*install, "dask", "distributed"], check=True, capture_output=True, timeout=120)
-    script = Path(__file__).with_name("dask_tasks.py")
-    with subprocess.Popen(
-        [str(python), "-I", str(script), str(_AGENTS)],
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.DEVNULL,
-        text=True,
-    ) as peer:
-        assert peer.stdin is not None
-        assert peer.stdout is not None
-        asked, answers = peer.stdin, peer.stdout
-
-        def run(count: int) -> _Round:
-            print(count, file=asked, flush=True)
-            seconds, cpu = map(float, answers.readline().split())
-            return _Round(count, seconds, cpu)
-
-        yield run
-        asked.close()
+    words = [dask_python(directory), "-I", str(Path(__file__).with_name("dask_tasks.py")), str(_AGENTS)]
+    with processes.dialogue(words, subprocess.DEVNULL) as ask:
+        yield lambda count: _Round(count, *map(float, ask(count).split()))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import statistics
 import subprocess
 import sys
@@ -11,13 +10,14 @@ from collections.abc import Iterator
 
 from swarmlet.hardware.engine import find_engine
 from tests.bench import cluster
+from tests.bench.crowd import Crowd
 from tests.bench.docker_swarm import UnavailableError, join_times
-from tests.bench.measure import FLOOR, Figure, Plan, spread
+from tests.bench.measure import FLOOR, Figure, Plan, spread, synced
 
 _BAR = 0.2
 _PEER = "docker swarm join"
-#: Syncs that a join waits for: seven on the device, and the coordinator's commit.
-_SYNCS = 8
+#: Syncs that a join waits for on the device.
+_SYNCS = 7
 
 
 def figures(plan: Plan) -> Iterator[Figure]:
@@ -33,35 +33,46 @@ def figures(plan: Plan) -> Iterator[Figure]:
         note=f"medians; ours: {spread(ours, 'ms', 1000)}, the whole agent from its start to accepting "
         "work: profile, ports, join, identity synced to disk, second connection, first desired state",
     )
-    waits = [_waits(plan) for _ in ours]
-    note = f"the container engine's answer about its version, and {_SYNCS} syncs; {spread(waits, 'ms', 1000)}"
-    yield Figure(
-        f"{FLOOR}a warm join, engine and disk alone", statistics.median(waits) * 1000, "ms", note=note
-    )
-    if plan.trial:
-        yield figure
-        return
+    floor = _floor(plan, len(ours))
     try:
-        theirs = join_times(plan.directory / "docker", plan.pick(5, 2))
+        theirs = [] if plan.trial else join_times(plan.directory / "docker", plan.pick(9, 2))
     except UnavailableError as why:
         figure.note += f"; the peer could not be run: {why}"
-        yield figure
-        return
-    figure.peer_value = statistics.median(theirs) * 1000
-    figure.ratio = middle * 1000 / figure.peer_value
-    figure.met = figure.ratio <= _BAR
-    figure.note += f"; the peer: {spread(theirs, 'ms', 1000)}, the engine's own answer to POST /swarm/join"
-    yield figure
+        theirs = []
+    if theirs:
+        for one in (figure, floor):
+            one.peer, one.peer_value = _PEER, statistics.median(theirs) * 1000
+            one.ratio = one.value / one.peer_value
+        figure.met = figure.ratio <= _BAR
+        figure.note += (
+            f"; the peer: {spread(theirs, 'ms', 1000)}, the engine's own answer to POST /swarm/join"
+        )
+    yield from (figure, floor)
 
 
-def _waits(plan: Plan) -> float:
+def _floor(plan: Plan, runs: int) -> Figure:
+    """Measure what the agent waits for in a join, one after the other."""
+    with cluster.gathered(plan, "waits") as (_, crowd):
+        parts = {
+            "the container engine's answer about its version": _engine,
+            f"{_SYNCS} syncs": lambda: synced(plan.directory, _SYNCS),
+            "two TLS connections with the coordinator's answers and commits": lambda: _protocol(crowd),
+        }
+        times = {name: statistics.median(part() for _ in range(runs)) * 1000 for name, part in parts.items()}
+    note = "; ".join(f"{name} {milliseconds:.1f} ms" for name, milliseconds in times.items())
+    return Figure(f"{FLOOR}a warm join, what the agent waits for", sum(times.values()), "ms", note=note)
+
+
+def _engine() -> float:
     began = time.perf_counter()
     find_engine()
-    with (plan.directory / "synced").open("ab", buffering=0) as file:
-        for _ in range(_SYNCS):
-            file.write(b".")
-            os.fsync(file.fileno())
     return time.perf_counter() - began
+
+
+def _protocol(crowd: Crowd) -> float:
+    (device,) = crowd.make(1)
+    crowd.join([device], at_once=1, deadline_s=30)
+    return device.ready_at - device.began
 
 
 def _ours(plan: Plan, runs: int) -> list[float]:
