@@ -97,14 +97,18 @@ def _memory(what: str, agent: Running, bar: float, note: str) -> Figure:
 
 
 def _libraries(agent: Running) -> Figure:
-    """Measure the agent's interpreter with the agent's libraries."""
+    """Measure the agent's interpreter with the agent's libraries; their files count as they are in use."""
     python, first, *_ = Path(f"/proc/{agent.process.pid}/cmdline").read_text().split("\0")
     words = [python, *([first] if first.startswith("-I") else []), "-c", _LIBRARIES]
     with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout.readline()
-        used = processes.resident(process.pid) / MB
-    note = "Python with asyncio, argparse, msgspec, psutil and the native extension, loaded and not yet used"
-    return Figure(f"{FLOOR}memory of an agent, its libraries alone", used, "MB RSS", note=note)
+        own = processes.private(process.pid) / MB
+    files = (processes.resident(agent.process.pid) - processes.private(agent.process.pid)) / MB
+    note = (
+        f"{own:.1f} MB of a Python that has only loaded asyncio, argparse, msgspec, psutil and the native "
+        f"extension, and the {files:.1f} MB of their files that the agent has in use"
+    )
+    return Figure(f"{FLOOR}memory of an agent, its libraries alone", own + files, "MB RSS", note=note)
 
 
 def _use(world: World, agent: Running, hosts: list[Host], heartbeats: int) -> _Use:
