@@ -358,6 +358,9 @@ class ServerTls:
     """
 
     def __new__(cls, key: KeyPair, chain: Sequence[bytes], root: bytes, cluster_id: str) -> Self: ...
+    @staticmethod
+    def of_node(identity: Identity, cluster_id: str) -> ServerTls:
+        """Return the TLS with which a node accepts other nodes; it trusts the root of its own chain."""
 
 @final
 class ClientTls:
@@ -365,14 +368,20 @@ class ClientTls:
 
     ``now_ms`` is cluster time in Unix milliseconds, by which a certificate may have expired but is never too
     new, or ``None`` to judge no validity dates (first join). An empty ``cluster_id`` takes any cluster under
-    a pinned root. The identity is a node's.
+    a pinned root. The identity is a node's. The peer has to be a coordinator, or the node with the uid
+    ``neighbour``, whose acknowledgements never extend the lease that the guard watches.
 
     Raises:
         NativeError: ``pins-missing``, ``cluster-id``, ``certificate-damaged``, ``identity-mismatch``.
     """
 
     def __new__(
-        cls, pins: Sequence[bytes], identity: Identity | None, cluster_id: str, now_ms: int | None
+        cls,
+        pins: Sequence[bytes],
+        identity: Identity | None,
+        cluster_id: str,
+        now_ms: int | None,
+        neighbour: bytes | None = None,
     ) -> Self: ...
 
 @final
@@ -934,6 +943,29 @@ def connect_datagrams(stream: int, host: str, port: int) -> None:
     Raises:
         NativeError: ``carry-failed``, as above.
     """
+
+@final
+class Splicer:
+    """Copies bytes between pairs of sockets on a thread of its own, which ends with this object.
+
+    Raises:
+        NativeError: ``carry-failed``: the system has no thread or descriptor left.
+    """
+
+    def __new__(cls) -> Self: ...
+    @property
+    def event_fd(self) -> int:
+        """Readable while :meth:`take_ended` has something."""
+    def add(self, number: int, one: int, other: int) -> None:
+        """Copy both ways between two sockets that do not block; their descriptors are copied.
+
+        ``number`` has 16 bits, and no other open pair has it.
+        """
+    def take_ended(self) -> list[int]:
+        """Return the numbers of the pairs that have ended since the last call."""
+
+def socket_helper() -> bytes:
+    """Return the program of ``native/socket_helper``; nothing on a processor that it is not written for."""
 
 def spawn(
     argv: Sequence[str],

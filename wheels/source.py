@@ -20,7 +20,7 @@ def package(root: Path) -> dict[str, bytes]:
 def native_digest(root: Path) -> str:
     """Return the digest of all that the native half is compiled from, its locked crates included."""
     found = hashlib.sha256()
-    native = (path for path in (root / "native").rglob("*") if path.suffix in {".rs", ".toml"})
+    native = (path for path in (root / "native").rglob("*") if path.suffix in {".c", ".rs", ".toml"})
     for path in sorted([*native, root / "Cargo.toml", root / "Cargo.lock"]):
         found.update(f"{path.relative_to(root)} {hashlib.sha256(path.read_bytes()).hexdigest()}\n".encode())
     return found.hexdigest()

@@ -21,7 +21,7 @@ fn connect_datagrams(py: Python<'_>, stream: i32, host: IpAddr, port: u16) -> Py
         .map_err(failed)
 }
 
-fn failed(cause: io::Error) -> PyErr {
+pub(crate) fn failed(cause: io::Error) -> PyErr {
     native("carry-failed", cause.to_string())
 }
 

@@ -60,6 +60,21 @@ impl ServerTls {
             .map(|inner| Self { inner })
             .map_err(tls_error)
     }
+
+    #[staticmethod]
+    fn of_node(identity: &Identity, cluster_id: &str) -> PyResult<Self> {
+        let root = identity.inner.chain().last().map_or(&[][..], Vec::as_slice);
+        tls::ServerTls::new(&credentials_of(identity), root, cluster_id)
+            .map(|inner| Self { inner })
+            .map_err(tls_error)
+    }
+}
+
+fn credentials_of(identity: &Identity) -> Credentials {
+    Credentials {
+        pkcs8: identity.inner.pkcs8().clone(),
+        chain: identity.inner.chain().to_vec(),
+    }
 }
 
 /// TLS of an outbound connection.
@@ -71,22 +86,22 @@ pub struct ClientTls {
 #[pymethods]
 impl ClientTls {
     #[new]
+    #[pyo3(signature = (pins, identity, cluster_id, now_ms, neighbour=None))]
     fn new(
         pins: Vec<Vec<u8>>,
         identity: Option<&Identity>,
         cluster_id: &str,
         now_ms: Option<i64>,
+        neighbour: Option<&[u8]>,
     ) -> PyResult<Self> {
         let pins = pins
             .iter()
             .map(|pin| pin.as_slice().try_into())
             .collect::<Result<_, _>>()
             .map_err(|_| PyValueError::new_err("a pin has 32 bytes"))?;
-        let credentials = identity.map(|identity| Credentials {
-            pkcs8: identity.inner.pkcs8().clone(),
-            chain: identity.inner.chain().to_vec(),
-        });
-        tls::ClientTls::new(pins, credentials.as_ref(), cluster_id, now_ms)
+        let credentials = identity.map(credentials_of);
+        let neighbour = neighbour.map(uid).transpose()?;
+        tls::ClientTls::new(pins, credentials.as_ref(), cluster_id, now_ms, neighbour)
             .map(|inner| Self { inner })
             .map_err(tls_error)
     }

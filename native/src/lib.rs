@@ -14,6 +14,7 @@ mod identity;
 mod keys;
 mod mesh;
 mod quorum;
+mod splice;
 mod tokens;
 
 use pyo3::prelude::*;
@@ -29,6 +30,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     frames::register(module)?;
     engine::register(module)?;
     datagrams::register(module)?;
+    splice::register(module)?;
     host::register(module)?;
     mesh::register(module)?;
     quorum::register(module)?;

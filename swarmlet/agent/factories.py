@@ -6,8 +6,10 @@ import asyncio
 import contextlib
 from collections.abc import Callable
 from functools import partial
+from typing import TYPE_CHECKING
 
 from swarmlet.agent.connection.node import Node
+from swarmlet.agent.local.ports import is_beside_coordinator
 from swarmlet.clock import Clock
 from swarmlet.config.node_settings import Config
 from swarmlet.hardware.gather import cards
@@ -15,6 +17,9 @@ from swarmlet.report import logs
 from swarmlet.workloads.driver_protocol import Node as Owner
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.supervisor import Settings, Supervisor
+
+if TYPE_CHECKING:
+    from swarmlet.agent.connection.neighbours import Neighbours
 
 
 def supervisor(
@@ -41,8 +46,11 @@ def supervisor(
         gpus=cards,
         give_up_ports=give_up_ports,
         allows_root=lambda: node.credentials.memory.settings.root is True,
+        opens_ports=not is_beside_coordinator(config.data_dir),
+        direct_port=config.direct_port,
     )
     workloads = Supervisor(settings, now_ms=node.now_ms, clock=clock)
+    workloads.network.direct = partial(_neighbours, config, node, workloads)
     loop = asyncio.get_running_loop()
 
     def store_line(at_ms: int, line: str) -> None:
@@ -51,3 +59,9 @@ def supervisor(
 
     logs.listen(store_line)
     return workloads
+
+
+def _neighbours(config: Config, node: Node, workloads: Supervisor) -> Neighbours:
+    from swarmlet.agent.connection.neighbours import Neighbours  # noqa: PLC0415 - few nodes connect directly
+
+    return Neighbours(node, workloads, config.direct_port)

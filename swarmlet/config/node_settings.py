@@ -55,6 +55,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     max_storage_gb: float | None = None
     readable_dirs: tuple[str, ...] = ()
     host_ports: tuple[tuple[int, int], ...] = ()
+    direct_port: int | None = None
     devices: tuple[Listed, ...] = ()
     folders: tuple[ListedFolder, ...] = ()
     docker_host: str = "auto"
@@ -210,9 +211,16 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "host_ports", parse.ports(32), None,
         "the ports of this device that containers may open to others",
-        "without it containers are reached through the coordinator alone. A workload with  host: 80  "
+        "without it containers are reached at published ports alone. A workload with  host: 80  "
         "runs only on devices that allow port 80 here, such as 80,8000-8010",
         default_shown="none",
+    ),
+    Setting(
+        "direct_port", parse.optional(parse.port(), "off"), "off",
+        "a TCP port at which other nodes of the cluster may connect to this one",
+        "without it, connections between workloads on two nodes pass through the coordinator. One of the two "
+        "nodes needs it, such as 7947; both prove themselves by their certificates",
+        related="it opens once a workload of this node has names",
     ),
     Setting(
         "devices", parse.devices(), None,

@@ -11,7 +11,7 @@ import errno
 import logging
 import os
 import socket
-from collections.abc import Iterable, Iterator
+from collections.abc import Coroutine, Iterable, Iterator
 from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
@@ -20,17 +20,20 @@ from swarmlet import _native
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import barred
 from swarmlet.coordinator.host.local_agent import LocalAgent
-from swarmlet.coordinator.host.port_shares import PortShares
-from swarmlet.coordinator.host.published_sockets import Acceptor, open_port
-from swarmlet.coordinator.nodes.port_connections import PAUSE_S, TRIES, Backend, OpenStream, PortConnections
+from swarmlet.coordinator.nodes.port_connections import Backend, PortConnections
 from swarmlet.coordinator.nodes.relay import MOST_TO_PORTS
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.state.network_state import opens_ports
 from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.engine import MOST_CONNECTIONS
+from swarmlet.link.happy_eyeballs import PAUSE_S, TRIES
+from swarmlet.link.port_shares import PortShares, ShareKey
+from swarmlet.link.proxy_protocol import visitor_of
+from swarmlet.link.published_sockets import Acceptor, open_port
 from swarmlet.link.stream_targets import DatagramsTarget, PortTarget
 from swarmlet.model.address import ANY_IPV4
 from swarmlet.model.health import Health
@@ -39,7 +42,7 @@ from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.spec import Port
 from swarmlet.model.workload import NO_PORTS, WorkloadSpec, own_ports
 from swarmlet.system.open_files import most_connections
-from swarmlet.system.port_holders import holder_of
+from swarmlet.system.port_holders import Use, holder_of, mark
 
 logger = logging.getLogger("swarmlet.coordinator.publishing")
 
@@ -73,11 +76,13 @@ class Wanted(NamedTuple):
         workload_id: The workload.
         target: The port of its replicas, or ``None`` for their own.
         address: The only address to listen on, or an empty text for that of the coordinator.
+        proxy_protocol: Whether each connection begins with a header of that protocol.
     """
 
     workload_id: str
     target: int | None
     address: str = ""
+    proxy_protocol: bool = False
 
 
 class PortProxy:
@@ -85,7 +90,7 @@ class PortProxy:
 
     Args:
         cluster: The cluster state.
-        open_stream: Opens a stream to a target on a node.
+        connections: Carries connections to nodes.
         bind: The address to listen on.
         tasks: The group that owns the tasks for connections.
         agent: The agent that may hold a port on this machine, and gives it up.
@@ -94,21 +99,20 @@ class PortProxy:
     def __init__(
         self,
         cluster: ClusterState,
-        open_stream: OpenStream,
+        connections: PortConnections,
         bind: str,
         tasks: asyncio.TaskGroup,
         agent: LocalAgent | None = None,
     ) -> None:
         self._cluster = cluster
-        self._open_stream = open_stream
         self._bind = bind
         self._tasks = tasks
         self._agent = agent
         self._wanted: dict[PublishedPort, Wanted] = {}
         self._servers: dict[PublishedPort, asyncio.Task[None]] = {}
         self._next_replica: dict[PublishedPort, int] = {}
-        self._acceptor = Acceptor(most_connections())
-        self.connections = PortConnections(open_stream, cluster.called)
+        self.acceptor = Acceptor(most_connections(), logger)
+        self.connections = connections
         self._forwarding: set[asyncio.Task[None]] = set()
         #: The reasons why ports are not served now.
         self.troubles: dict[PublishedPort, str] = {}
@@ -146,7 +150,7 @@ class PortProxy:
 
     def notes(self) -> list[str]:
         """Return a warning for the coordinator and each node that can hardly take further connections."""
-        holders = [("the coordinator", self._acceptor.shares, self._acceptor.limit, _MORE_ROOM)]
+        holders = [("the coordinator", self.acceptor.shares, self.acceptor.limit, _MORE_ROOM)]
         for node_uid, shares in self.connections.shares.items():
             limit = self.connections.limit_of(node_uid)
             way = "run replicas on more nodes" if limit == MOST_CONNECTIONS else _MORE_ROOM
@@ -161,6 +165,8 @@ class PortProxy:
 
     def _busiest(self, shares: PortShares) -> str:
         ((number, count),) = shares.open.most_common(1)
+        if isinstance(number, str):
+            return f"{number} has {count} from other workloads"
         holder = self._holder(PublishedPort(number))
         workload = f" of {shown_name(self._cluster, holder.spec)}" if holder else ""
         return f"port {number}{workload} has {count}"
@@ -220,6 +226,21 @@ class PortProxy:
             for port in ports
             if port in self.troubles and self._wanted[port].workload_id == workload.workload_id
         }
+
+    def full(self, workload: WorkloadRecord) -> Iterator[str]:
+        """Yield a sentence for each way to a workload that has its share of connections."""
+        ways: dict[ShareKey, str] = {workload.spec.name: "connections from other nodes"}
+        ways |= {
+            port.publish: f"connections to port {port.publish}"
+            for port in workload.spec.ports
+            if port.publish
+        }
+        homes = self._cluster.replicas(workload.workload_id).homes
+        for key, what in ways.items():
+            if not self.acceptor.shares.has_room(key, self.acceptor.limit):
+                yield f"further {what} are refused: they have their share of the coordinator"
+            elif homes and not any(self.connections.has_room(node_uid, key) for node_uid in homes):
+                yield f"further {what} are refused: they have their share of its nodes"
 
     def agent_moved_to(self, workload: WorkloadRecord) -> int | None:
         """Return the new port of the agent's local API, if it moved for this version of a workload."""
@@ -309,27 +330,41 @@ class PortProxy:
         return moved_to is not None
 
     async def _accept(self, port: PublishedPort) -> None:
-        backends = partial(self._backends, port)
-
         def serve(client: socket.socket) -> asyncio.Task[None]:
-            task = self._tasks.create_task(self.connections.forward(client, port.number, backends))
-            self._forwarding.add(task)
-            task.add_done_callback(self._forwarding.discard)
-            return task
+            backends, has_header = partial(self._backends, port, client), self._wanted[port].proxy_protocol
+            return self.spawn(
+                self.connections.forward(client, port.number, backends, proxy_protocol=has_header)
+            )
 
-        with open_port(self._bind, port.number, self._wanted[port].address) as server:
+        with (
+            open_port(self._bind, port.number, self._wanted[port].address) as server,
+            mark(server.getsockname()[0], port.number, Use.PUBLISHED),
+        ):
             self.troubles.pop(port, None)
-            await self._acceptor.run(server, serve)
+            await self.acceptor.run(server, port.number, serve)
 
-    def _backends(self, port: PublishedPort) -> list[Backend] | None:
-        """Return where the next connection of a port may go; ``None`` when the port is closed."""
+    def spawn(self, connection: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        """Start the task of a connection, which :meth:`stop` ends."""
+        task = self._tasks.create_task(connection)
+        self._forwarding.add(task)
+        task.add_done_callback(self._forwarding.discard)
+        return task
+
+    def _backends(self, port: PublishedPort, client: socket.socket) -> Iterator[Backend] | None:
+        """Return where a connection of a port may go; ``None`` when the port is closed."""
         wanted = self._wanted.get(port)
         if wanted is None:
             return None
-        records = self._next(port, wanted)
-        return [
-            Backend(record.node_uid, PortTarget(record.assignment_id, wanted.target)) for record in records
-        ]
+
+        def backend(record: AssignmentRecord) -> Backend:
+            # A program that reads a header trusts it only from its own network.
+            is_shown = (
+                wanted.target and not wanted.proxy_protocol and opens_ports(self._cluster, record.node_uid)
+            )
+            visitor = visitor_of(client) if is_shown else ""
+            return Backend(record.node_uid, PortTarget(record.assignment_id, wanted.target, visitor))
+
+        return map(backend, self._next(port, wanted))
 
     async def _pass_datagrams(self, port: PublishedPort) -> None:
         """Pass the datagrams of a port to one replica, from the first datagram on, while that is well."""
@@ -355,7 +390,7 @@ class PortProxy:
         here, there = socket.socketpair()
         with here, there:
             try:
-                async with self._open_stream(record.node_uid, target) as node_stream:
+                async with self.connections.open_stream(record.node_uid, target) as node_stream:
                     _native.listen_datagrams(there.fileno(), server.fileno())
                     there.close()
                     carrying = asyncio.ensure_future(node_stream.carry(here.fileno(), here.fileno()))
@@ -424,7 +459,8 @@ def published_by(workload: WorkloadRecord) -> Iterator[tuple[PublishedPort, Want
     for port_spec in workload.spec.ports:
         if port_spec.publish is not None:
             target = port_spec.port if workload.spec.kind.has_own_network else None
-            yield place_of(port_spec), Wanted(workload.workload_id, target, port_spec.address or "")
+            address, has_header = port_spec.address or "", bool(port_spec.proxy_protocol)
+            yield place_of(port_spec), Wanted(workload.workload_id, target, address, has_header)
 
 
 def forwarded_ports(workloads: Iterable[WorkloadRecord]) -> frozenset[tuple[PublishedPort, bool]]:

@@ -55,12 +55,14 @@ from swarmlet.coordinator.nodes.lease_events import Leases, longest_return_ms
 from swarmlet.coordinator.nodes.lost_volumes import LostVolumes
 from swarmlet.coordinator.nodes.members import Members, MembersParts, Terms
 from swarmlet.coordinator.nodes.node_states import NodeStates
+from swarmlet.coordinator.nodes.port_connections import PortConnections
 from swarmlet.coordinator.nodes.restore_fencing import RestoreFencing
 from swarmlet.coordinator.nodes.secrets import Secrets
 from swarmlet.coordinator.nodes.singleton_hold import release_singletons
 from swarmlet.coordinator.port_proxy import PortProxy
 from swarmlet.coordinator.scheduling.load_sampler import LoadSampler
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
+from swarmlet.coordinator.service_relay import ServiceRelay
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.housekeeping import Housekeeping
 from swarmlet.coordinator.state.repeat_counter import RepeatCounter
@@ -80,6 +82,7 @@ from swarmlet.link import events as ev
 from swarmlet.link.engine import Link
 from swarmlet.link.local_nodes import is_here
 from swarmlet.link.messages import PROTOCOL_VERSION, Outranked, Settings
+from swarmlet.link.network_messages import ConnectWant
 from swarmlet.model import coordinator_paths
 from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.announcement import Announcement
@@ -210,7 +213,14 @@ class Coordinator:
         table = Pairings(snapshot.cluster.cluster_id, on=snapshot.cluster.pairing)
         self._pairing = PairingService(table, lambda: self._leaf.authority.pin, self._mint, clock, tasks)
         state_writer.on_changed(self._pairing.changed)
+        carried = PortConnections(
+            self._members.open_stream, self._members.streams.most_connections, cluster.called
+        )
+        self._publishing = PortProxy(
+            cluster, carried, config.options.bind, tasks, LocalAgent(config.directory)
+        )
         handlers = {
+            ConnectWant: ServiceRelay(cluster, self._members.network, self._publishing).connect,
             **self._members.handlers,
             **hub.handlers,
             **self._pairing.handlers,
@@ -222,10 +232,6 @@ class Coordinator:
         handlers[Outranked] = partial(rank.reported, cluster.nodes)
         self._connections = Connections(engine, cluster, clock, tasks, handlers, state_writer.apply, rank.own)
         self._leases = Leases(registry, cluster, state_writer, clock, tasks)
-        self._publishing = PortProxy(
-            cluster, self._members.open_stream, config.options.bind, tasks, LocalAgent(config.directory)
-        )
-        self._publishing.connections.limit_of = self._members.streams.most_connections
         self._publishing.is_off = self._is_trial = rank.is_trial
         state_writer.on_changed(self._publishing.changed)
         self._planning = SchedulerLoop(
@@ -435,6 +441,7 @@ class Coordinator:
             keep_keys=self._keep_keys,
             content=self._content,
             publishing=self._publishing,
+            network=self._members.network.state,
             transfers=self._transfers,
             node_updates=self._node_updates,
             program=self._config.program,

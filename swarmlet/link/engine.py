@@ -100,8 +100,11 @@ class Link:
             unheard_ms=unheard_ms,
             source=source,
         )
-        connection = Connection(self, number)
-        self._dialled[number] = connection
+        return self.adopt(number)
+
+    def adopt(self, number: int) -> Connection:
+        """Let a :class:`Connection` handle the further events of a connection, also of an accepted one."""
+        connection = self._dialled[number] = Connection(self, number)
         return connection
 
     async def stop(self) -> None:

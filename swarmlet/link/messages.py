@@ -10,7 +10,7 @@ import logging
 
 import msgspec
 
-from swarmlet.link import stream_messages
+from swarmlet.link import network_messages, stream_messages
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Profile
@@ -395,6 +395,8 @@ AnyMessage = (
     | stream_messages.ContentNone
     | stream_messages.SecretWant
     | stream_messages.SecretSent
+    | network_messages.ToNode
+    | network_messages.ToCoordinator
     | Problem
 )
 

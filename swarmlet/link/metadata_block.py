@@ -29,7 +29,7 @@ _PRIORITY: Final = 4700
 _NET_ADMIN: Final = 12  # capabilities(7)
 
 # The numbers of rtnetlink(7) and of its rules.
-_NEW_RULE: Final = 32
+NEW_RULE: Final = 32
 _REQUEST_CREATE: Final = 0x1 | 0x4 | 0x200 | 0x400  # with an answer, and only if the rule is missing
 _PROHIBIT: Final = 8
 _DST, _FROM, _PRIO, _UIDS, _PROTOCOL = 1, 3, 6, 20, 22
@@ -53,7 +53,7 @@ def bar(first_uid: int, count: int) -> None:
     Raises:
         OSError: The kernel refuses a rule, or does not support such rules.
     """
-    _add(_attribute(_UIDS, struct.pack("=II", first_uid, first_uid + count - 1)))
+    _add(attribute(_UIDS, struct.pack("=II", first_uid, first_uid + count - 1)))
 
 
 def bar_bridge(name: str) -> None:
@@ -62,7 +62,7 @@ def bar_bridge(name: str) -> None:
     Raises:
         OSError: As for :func:`bar`.
     """
-    _add(_attribute(_FROM, name.encode() + b"\0"))
+    _add(attribute(_FROM, name.encode() + b"\0"))
 
 
 def bar_subnet(bridge: str, subnet: str) -> None:
@@ -71,7 +71,7 @@ def bar_subnet(bridge: str, subnet: str) -> None:
     Raises:
         OSError: As for :func:`bar`.
     """
-    _send([rule(subnet, _attribute(_FROM, bridge.encode() + b"\0"), only_tcp=False)])
+    _send([rule(subnet, attribute(_FROM, bridge.encode() + b"\0"), only_tcp=False)])
 
 
 def _add(selector: bytes) -> None:
@@ -94,13 +94,19 @@ def rule(place: str, selector: bytes, *, only_tcp: bool = True) -> bytes:
     first, _, length = place.partition("/")
     address = socket.inet_pton(family, first)
     body = struct.pack("=8BI", family, int(length or 8 * len(address)), 0, 0, 0, 0, 0, _PROHIBIT, 0)
-    body += _attribute(_DST, address)
-    body += _attribute(_PRIO, struct.pack("=I", _PRIORITY))
+    body += attribute(_DST, address)
+    body += attribute(_PRIO, struct.pack("=I", _PRIORITY))
     body += selector
     if only_tcp:
-        body += _attribute(_PROTOCOL, struct.pack("=B", socket.IPPROTO_TCP))
-    return struct.pack("=IHHII", 16 + len(body), _NEW_RULE, _REQUEST_CREATE, 1, 0) + body
+        body += attribute(_PROTOCOL, struct.pack("=B", socket.IPPROTO_TCP))
+    return request(NEW_RULE, body)
 
 
-def _attribute(kind: int, value: bytes) -> bytes:
+def request(kind: int, body: bytes) -> bytes:
+    """Return a message of rtnetlink(7) that creates something, and is answered."""
+    return struct.pack("=IHHII", 16 + len(body), kind, _REQUEST_CREATE, 1, 0) + body
+
+
+def attribute(kind: int, value: bytes) -> bytes:
+    """Return an attribute of such a message."""
     return struct.pack("=HH", 4 + len(value), kind) + value + bytes(-len(value) % 4)

@@ -18,10 +18,25 @@ class StreamTarget(msgspec.Struct, frozen=True, tag_field="k", omit_defaults=Tru
 
 
 class PortTarget(StreamTarget, frozen=True, tag="port"):
-    """A connection to a port of a replica; by default to the replica's own port."""
+    """A connection to a port of a replica; by default to the replica's own port.
+
+    Args:
+        assignment_id: The id of the replica's assignment.
+        port: The port.
+        visitor: The IPv4 address from which a container should see the connection.
+        by_name: Whether another workload connects, to a port that the node has reported.
+    """
 
     assignment_id: str
     port: int | None = None
+    visitor: str = ""
+    by_name: bool = False
+
+
+class CallerTarget(StreamTarget, frozen=True, tag="caller"):
+    """The connection for which the node has sent a ``ConnectWant`` with this ticket."""
+
+    ticket: int
 
 
 class DatagramsTarget(StreamTarget, frozen=True, tag="datagrams"):
@@ -240,7 +255,9 @@ TransferTarget = ExportTarget | ReceiveTarget | InstallTarget | ArchiveTarget | 
 #: Targets in one replica, and those that concern all workloads of a node.
 ReplicaTarget = PortTarget | DatagramsTarget | CommandTarget | FilesTarget
 NodeTarget = UsageTarget | VolumesTarget | ImageTarget | TransferTarget | OutputsTarget
+#: Targets that count as connections, of which a node has thousands.
+ConnectionTarget = PortTarget | CallerTarget
 #: Targets that the workloads of a node serve.
-WorkTarget = ReplicaTarget | NodeTarget | ContentTarget
+WorkTarget = ReplicaTarget | NodeTarget | ContentTarget | CallerTarget
 #: Every kind of target.
 AnyTarget = WorkTarget | MetricsTarget | UpdateTarget

@@ -60,6 +60,8 @@ def contradictions(request: SubmitRequest) -> Iterator[FieldFault]:
     yield from _host_network(request)
     yield from _schedule(request)
     yield from _together(request)
+    yield from _names(request)
+    yield from _proxy_protocol(request)
     yield from _backup(request)
 
 
@@ -99,6 +101,21 @@ def _together(request: SubmitRequest) -> Iterator[FieldFault]:
         yield FieldFault("isolation", detail, "leave isolation or together out")
     if request.together.sidecar_of:
         yield from _sidecar(request, request.together)
+
+
+def _names(request: SubmitRequest) -> Iterator[FieldFault]:
+    if request.names and request.isolation is Isolation.STRICT:
+        yield FieldFault(
+            "names", "isolation is strict, and no other workload may reach it", "leave names out"
+        )
+    if request.names and request.network is Network.NONE:
+        yield FieldFault("names", "network is none, and no other workload can reach it", "leave names out")
+
+
+def _proxy_protocol(request: SubmitRequest) -> Iterator[FieldFault]:
+    if any(port.proxy_protocol and (port.is_udp or not port.publish) for port in request.ports):
+        detail = "ports.proxy_protocol is for published ports of TCP"
+        yield FieldFault("ports", detail, "{port: 80, publish: 8080, proxy_protocol: true}")
 
 
 def _sidecar(request: SubmitRequest, together: Together) -> Iterator[FieldFault]:

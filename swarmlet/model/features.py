@@ -125,6 +125,9 @@ OUTPUTS: Final = "outputs"
 #: Lets the tasks of a batch take turns (``Assignment.at_once``).
 QUEUES: Final = "queues"
 
+#: Gives workloads the names of others, and opens published ports (``link/network_messages.py``).
+NETWORK: Final = "network"
+
 #: Blocks containers from the credentials that clouds give to their machines.
 APART: Final = "apart"
 
@@ -280,6 +283,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature(OPENS, "ports that containers may open (SWARM_HOST_PORTS)", lambda spec: bool(host_ports(spec))),
     Feature(DATAGRAMS, "UDP ports", lambda spec: any(port.is_udp for port in spec.ports)),
     Feature(FORWARDS, "way to reach the containers of an engine without root", _none),
+    Feature(NETWORK, "names for workloads on other nodes", _none),
     Feature("ports", "ports for workloads", lambda spec: spec.port is not None),
     Feature("secrets", "secrets of the cluster", lambda spec: bool(spec.secrets)),
     Feature(

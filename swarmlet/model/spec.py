@@ -35,6 +35,8 @@ _MOST_TEXT: Final = 56 * 1024
 CALLED: Final = r"\A[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?\Z"
 #: A host name (RFC 1123); some programs also use underscores.
 HOSTNAME: Final = r"\A[A-Za-z0-9]([A-Za-z0-9_.-]{0,251}[A-Za-z0-9])?\Z"
+#: A host name within an application, for all of them (``/db``), or for those of a network (``proxy/db``).
+SERVICE_NAME: Final = r"\A([A-Za-z0-9_.-]{0,128}/)?" + HOSTNAME.removeprefix(r"\A")
 DAY_S: Final = 86400
 
 #: The name of a file in the directory of a replica's secrets, or a path: for a container from its root, for a
@@ -221,6 +223,7 @@ class Port(msgspec.Struct, frozen=True, gc=False):
         address: The only IP address of the coordinator at which the port is published.
         mdns: The name, before ``.local``, that announces the published port in the coordinator's network.
         protocol: Its protocol; TCP by default, and then it is not sent.
+        proxy_protocol: Whether each connection to the published port begins with a header of PROXY version 2.
     """
 
     port: PortNumber | None = None
@@ -229,6 +232,7 @@ class Port(msgspec.Struct, frozen=True, gc=False):
     host: PortNumber | None = None
     address: Annotated[str, limits(max_length=45, takes="an IP address")] | UnsetType = UNSET
     protocol: PortProtocol | UnsetType = UNSET
+    proxy_protocol: bool | UnsetType = UNSET
 
     @property
     def is_udp(self) -> bool:

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 
 from swarmlet.model.address import ANY_IPV4, Address, is_loopback
+from swarmlet.model.names import few
 from swarmlet.model.spec import Port
+from swarmlet.model.views import NetworkView
 
 
 def unserved_ports(unserved: dict[int, str]) -> str:
@@ -33,3 +35,8 @@ def reached_at(
             host = port.address if port.address and port.address != ANY_IPV4 else usual
             texts.append(f"{Address(host, port.publish)}{remarks and f' ({remarks})'}")
     return ", ".join(texts)
+
+
+def on_nodes(network: NetworkView) -> str:
+    """Return the published ports that are open on nodes, as ``pi:8080``."""
+    return few([f"{node}:{port}" for node, ports in network.node_ports.items() for port in ports], 8)

@@ -314,6 +314,31 @@ class AssignmentView(msgspec.Struct, frozen=True, gc=False):
     runs: tuple[Ran, ...] = ()
 
 
+class ReachView(msgspec.Struct, frozen=True, gc=False):
+    """A workload that another one finds under ``names``, and its ports; without any, ``why`` says why."""
+
+    workload: str
+    names: tuple[str, ...]
+    ports: tuple[int, ...] = ()
+    why: str = ""
+
+
+class NetworkView(msgspec.Struct, frozen=True, gc=False):
+    """The place of a workload in the cluster's network.
+
+    Attributes:
+        reaches: What it finds by name, beside the containers with which it runs together.
+        reached_by: The applications that find it, each with the names.
+        node_ports: The published ports that are open on its nodes, by the names of those.
+        problems: Sentences about names and ports that do not work.
+    """
+
+    reaches: tuple[ReachView, ...] = ()
+    reached_by: dict[str, tuple[str, ...]] = {}
+    node_ports: dict[str, tuple[int, ...]] = {}
+    problems: tuple[str, ...] = ()
+
+
 class WorkloadView(View, frozen=True, kw_only=True):
     """One workload: its specification, its state and the reason.
 
@@ -352,6 +377,7 @@ class WorkloadView(View, frozen=True, kw_only=True):
     unserved: dict[int, str] = msgspec.field(default_factory=dict)
     reached: str | UnsetType = UNSET  # the addresses of the other published ports, in words
     agent_moved_to: int | UnsetType = UNSET  # the new port of the agent that gave one of them up
+    network: NetworkView | UnsetType = UNSET  # lists lack it
 
 
 class WorkloadList(View, frozen=True, kw_only=True):

@@ -17,6 +17,7 @@ from swarmlet.model.runs import Ran
 from swarmlet.model.spec import (
     DAY_S,
     SECRET_FILE,
+    SERVICE_NAME,
     SET_BY_COORDINATOR,
     BackupPolicy,
     Called,
@@ -58,6 +59,8 @@ LEAST_CONTAINER_MB: Final = 7
 NO_PORTS: Final[frozenset[int]] = frozenset()
 #: The most ports of a workload.
 MOST_PORTS: Final = 256
+#: The most entries of ``names``.
+MOST_NAMES: Final = 64
 
 
 class Kind(enum.StrEnum):
@@ -181,6 +184,8 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         secret_env: Variables with the values of secrets: each variable with its secret.
         before: Steps that run one after the other before each start of a replica.
         one_off: The service like which this task runs.
+        names: Host names beside its own, by which others reach it; with an empty list it neither has nor
+            finds any.
     """
 
     name: Annotated[str, limits(max_length=63, flag="--name")] = ""
@@ -293,6 +298,15 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     ) = UNSET
     before: Annotated[tuple[Step, ...], limits(max_length=16, flag="--before")] | UnsetType = UNSET
     one_off: Annotated[OneOff | UnsetType, SET_BY_COORDINATOR] = UNSET
+    names: (
+        Annotated[
+            tuple[
+                Annotated[str, limits(pattern=SERVICE_NAME, takes="a host name, /NAME or NETWORK/NAME")], ...
+            ],
+            limits(max_length=MOST_NAMES),
+        ]
+        | UnsetType
+    ) = UNSET
 
 
 class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
@@ -353,6 +367,7 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
         ),
         service=UNSET,
         backup=UNSET,
+        names=UNSET,
         lease_s=UNSET,
         one_per_core=UNSET,
     )
@@ -398,6 +413,11 @@ def own_ports(spec: WorkloadSpec) -> frozenset[int]:
     if spec.port is not None and (not spec.kind.has_own_network or spec.network is Network.HOST):
         return frozenset({spec.port})
     return frozenset(host_ports(spec)) if spec.ports else NO_PORTS
+
+
+def main_port(spec: WorkloadSpec) -> int:
+    """Return the port of a workload's name that counts first; 0 for a container that names none."""
+    return spec.port or (0 if spec.kind.needs_engine else 80)
 
 
 def published_targets(spec: WorkloadSpec) -> tuple[Port, ...]:

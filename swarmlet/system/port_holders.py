@@ -40,6 +40,7 @@ class Use(enum.Enum):
     SECOND = (_COORDINATOR, "STRATOSWARM_SECOND_PORT")
     PEOPLE = (_COORDINATOR, "STRATOSWARM_API")
     PUBLISHED = (f"a workload that {_COORDINATOR} publishes", "")
+    NODE_PORT = (f"a workload that {_AGENT} publishes", "")
 
 
 class _Listener(NamedTuple):
@@ -72,7 +73,7 @@ def holder_of(port: int, address: str = "::", *, udp: bool = False) -> str:
         return marked
     links = {listener.link for listener in listeners}
     for pid in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208
-        if _holds(pid, links):
+        if holds(pid, links):
             name = program_name(_read(f"/proc/{pid}/comm").strip(), _read(f"/proc/{pid}/cmdline").split("\0"))
             setting = "SWARM_DISCOVERY_PORT" if udp else "SWARM_API_PORT"
             return _by(name, setting if name == _AGENT else "", pid)
@@ -151,7 +152,8 @@ def _user(uid: int) -> str:
         return f"user {uid}"
 
 
-def _holds(pid: str, links: set[str]) -> bool:
+def holds(pid: str, links: set[str]) -> bool:
+    """Return whether a descriptor of a process leads to one of these targets, as far as /proc shows."""
     folder = f"/proc/{pid}/fd"
     with contextlib.suppress(OSError):
         for entry in os.listdir(folder):  # noqa: PTH208

@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 VERSION: Final = 1
 
 #: All capabilities that a token can allow its nodes; the limit of a token is a subset (T8).
-CAPABILITIES: Final = ("device", "docker", "exec", "gpu", "host-network", "net-admin", "root")
+#: Released agents read tokens with at most eight.
+CAPABILITIES: Final = ("device", "docker", "exec", "gpu", "host-network", "net-admin", "ports", "root")
 
 
 class Claims(msgspec.Struct, frozen=True):

@@ -83,6 +83,10 @@ class Settings(NamedTuple):
     allows_root: Callable[[], bool] = lambda: False
     #: Frees those of a replica's ports that the agent holds and can do without.
     give_up_ports: Callable[[frozenset[int]], object] = lambda _ports: None
+    #: Whether the node opens published ports when it is told to; beside a coordinator that one has them.
+    opens_ports: bool = True
+    #: The port at which other nodes may connect.
+    direct_port: int | None = None
 
 
 class Job(NamedTuple):

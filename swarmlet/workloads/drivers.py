@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -27,6 +27,7 @@ from swarmlet.workloads.resources.secrets import Secrets
 from swarmlet.workloads.resources.volumes import Volumes
 
 if TYPE_CHECKING:
+    from swarmlet.workloads.containers.driver import CreateMember
     from swarmlet.workloads.containers.engine import Engine
     from swarmlet.workloads.containers.images.delivery import Deliveries
     from swarmlet.workloads.containers.images.prefetch import Fetcher
@@ -53,6 +54,10 @@ def _no_transfers(_runs: Runs) -> Transfers:
 
 def _no_results() -> Results:
     raise error(Code.INTERNAL, detail="this node keeps no outputs")
+
+
+async def _no_member(*_request: object) -> None:
+    return None
 
 
 def _unnamed(processes: ProcessDriver, work: WorkDirs) -> dict[str, int]:
@@ -94,6 +99,10 @@ class Drivers:
         self.results: Callable[[], Results] = _no_results
         #: Returns the container engine, which it connects to when first used.
         self.engine: Callable[[], Engine] = _no_engine
+        self.providers = ResourceProviders()
+        #: As ``ContainerDriver.create_member`` and ``ApplicationNetworks.reserved``, once the node has names.
+        self.create_member: CreateMember = _no_member
+        self.reserved: Callable[[str], Collection[str]] = lambda _app: ()
 
     @staticmethod
     def real(settings: Settings, work: WorkDirs, contents: Contents, spawn: Spawn) -> Drivers:
@@ -156,6 +165,8 @@ class Drivers:
             driver = ContainerDriver(engine(), node, spawn, clock, guard, deliveries(), filling, providers)
             driver.host_ports, driver.login = settings.host_ports, secrets.login
             driver.allows_root, driver.volumes = settings.allows_root, volumes
+            driver.create_member = lambda *request: drivers.create_member(*request)  # noqa: PLW0108 - set later
+            driver.networks.reserved = lambda app: drivers.reserved(app)  # noqa: PLW0108 - likewise
             driver.spool_dir = settings.data_dir
             drivers.layers, work.layers = driver.layers, driver.layers.usage
             if settings.limits.cpu_cores is not None:
@@ -171,7 +182,7 @@ class Drivers:
         work.unnamed = partial(_unnamed, processes, work)
         drivers = Drivers({Kind.PROCESS: processes, Kind.PYTHON: processes}, containers, guard, volumes)
         drivers.fetcher, drivers.transfers, drivers.engine = fetcher, transfers, engine
-        drivers.devices, drivers.secrets = devices, secrets
+        drivers.devices, drivers.secrets, drivers.providers = devices, secrets, providers
         drivers.used_engine = lambda: engine() if engine.cache_info().currsize else None
         return drivers
 

@@ -8,8 +8,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator
+import socket
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager
+from functools import partial
 from typing import Any
 
 from msgspec import UNSET
@@ -70,6 +72,7 @@ class _Activity:
     """The tasks, timers and current run of one replica."""
 
     __slots__ = (
+        "assignment",
         "check",
         "connections",
         "is_ending",
@@ -84,6 +87,7 @@ class _Activity:
     )
 
     def __init__(self, assignment: Assignment) -> None:
+        self.assignment = assignment
         self.kind = assignment.spec.kind
         self.spec = assignment.spec
         self.check: asyncio.Task[None] | None = None
@@ -127,6 +131,8 @@ class Runner:
         self._memory_watch: asyncio.Task[None] | None = None
         #: Describes how much of a specification's files is here while one is being received.
         self.coming: Callable[[Iterable[File]], str] = lambda _: ""
+        #: Connects to a replica from within its network, or returns ``None``.
+        self.dial: Callable[[Assignment, Run, PortTarget], Awaitable[socket.socket | None]] | None = None
         #: Ended replicas whose files or containers are still being removed.
         self.removing: set[Key] = set()
 
@@ -220,17 +226,26 @@ class Runner:
             raise error(Code.EXEC_NOT_ALLOWED, node=self._node.name, workload=activity.spec.name)
         from swarmlet.workloads.streams import stream_router  # noqa: PLC0415 - most agents are never asked
 
-        with activity.connections.counted() if is_port else contextlib.nullcontext():
-            async with stream_router.joined(
-                activity.run, target, activity.spec, lambda: activity.is_ending
-            ) as descriptors:
-                yield descriptors
+        if isinstance(target, PortTarget):
+            dial = self.dial and partial(self.dial, activity.assignment)
+            with (
+                activity.connections.counted(),
+                await stream_router.connection_to(activity.run, target, activity.spec, dial) as made,
+            ):
+                yield StreamDescriptors(
+                    made.fileno(), made.fileno(), stream_router.hung_up, copied=made.close
+                )
+            return
+        async with stream_router.joined(
+            activity.run, target, activity.spec, lambda: activity.is_ending
+        ) as descriptors:
+            yield descriptors
 
     def _node_target(self, target: NodeTarget) -> AbstractAsyncContextManager[StreamDescriptors]:
         if isinstance(target, ImageTarget):
             return self._drivers.fetcher().serve(target)
         if isinstance(target, TransferTarget):
-            return self._drivers.transfers(self._runs).serve(target)
+            return self._drivers.transfers(self.runs).serve(target)
         if isinstance(target, OutputsTarget):
             from swarmlet.workloads.results import sender  # noqa: PLC0415 - most agents are never asked
 
@@ -239,9 +254,9 @@ class Runner:
 
         if isinstance(target, VolumesTarget):
             return measurement.volumes(self._drivers.volumes, target)
-        return measurement.send_usage(self._runs())
+        return measurement.send_usage(self.runs())
 
-    def _runs(self) -> dict[str, Run]:
+    def runs(self) -> dict[str, Run]:
         """Return the running replicas by their assignments' ids."""
         activities = self._activities.items()
         return {key.assignment_id: activity.run for key, activity in activities if activity.run is not None}

@@ -15,16 +15,20 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from msgspec import UNSET
+
 from swarmlet.clock import Clock
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Desired
+from swarmlet.link.network_messages import NetworkRows
 from swarmlet.link.stream_descriptors import StreamDescriptors
-from swarmlet.link.stream_targets import ContentTarget, WorkTarget
+from swarmlet.link.stream_targets import CallerTarget, ContentTarget, WorkTarget
 from swarmlet.model.log_lines import Range
 from swarmlet.model.workload import Assignment, Kind, Observation, longest_stop_s, own_ports
 from swarmlet.system.capabilities import lack_of
 from swarmlet.workloads.driver_protocol import Driver, Settings, is_safe_name
 from swarmlet.workloads.drivers import Drivers
+from swarmlet.workloads.lazy_network import LazyNetwork
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import reconcile as rc
 from swarmlet.workloads.lifecycle.machine import IllegalTransitionError, new_replica, recover, step
@@ -111,6 +115,9 @@ class Supervisor:
             self._drivers, settings, self.logs, feed=self._feed, spawn=self._spawn, removed=self._freed
         )
         self._replicas = Held()
+        parts = settings, self._replicas, self._runner, self._drivers, self._spawn
+        self.network = LazyNetwork(parts, self._committer.request)
+        self._runner.dial = self.network.dial
         self._patience: asyncio.Handle | None = None
         self._runner.coming, contents.needed = contents.coming, self._replicas.content
         contents.sealed.needed = self._replicas.secrets
@@ -165,6 +172,9 @@ class Supervisor:
         lease_until = await self._drivers.begin()
         if self._work.path_of("results").exists():
             self._results()  # they count and expire from now on
+        if state.network:
+            self.network.stored = state.network
+            self.network.get()
         await self.logs.recall(state.replicas)
         for journalled in state.replicas:
             self._containers_seen |= journalled.assignment.spec.kind.needs_engine
@@ -245,6 +255,8 @@ class Supervisor:
 
     def join(self, end: WorkTarget) -> AbstractAsyncContextManager[StreamDescriptors]:
         """Open a target on this node for the length of a block; see :meth:`Runner.join`."""
+        if isinstance(end, CallerTarget):
+            return self.network.get().forwarder.relayed.join(end)
         return self.contents.join(end) if isinstance(end, ContentTarget) else self._runner.open_target(end)
 
     @property
@@ -297,6 +309,10 @@ class Supervisor:
         for key in list(self._replicas):
             self._drop(key)
         self._fences, self._applied = {}, 0
+        if self.network.loaded is not None:
+            self.network.loaded.handle(
+                NetworkRows(dict.fromkeys(self.network.loaded.table.neighbours), anew=True)
+            )
         try:
             await self._committer.flush()
         except SwarmletError as failure:
@@ -397,6 +413,8 @@ class Supervisor:
         has_moved = (after.phase, after.rota.due) != (before.phase, before.rota.due)
         if has_moved or isinstance(event, ev.Healthy | ev.Unhealthy):
             self._admit_soon()
+            if self.network.loaded is not None:
+                self.network.loaded.changed(after.assignment.workload_id)
         self._news.notify()
 
     def _perform(self, replica: Replica, actions: tuple[ev.Action, ...]) -> None:
@@ -522,7 +540,10 @@ class Supervisor:
 
     def _state(self) -> JournalState:
         return JournalState(
-            generation=self._applied, replicas=tuple(self._replicas.values()), fences=self._fences
+            generation=self._applied,
+            replicas=tuple(self._replicas.values()),
+            fences=self._fences,
+            network=self.network.stored or UNSET,
         )
 
     def _saved(self, state: JournalState) -> None:

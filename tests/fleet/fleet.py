@@ -21,10 +21,6 @@ from tests.integration.hostile import seen_off
 from tests.integration.namespaces import Host, Network
 
 NODES = ("left", "right")
-_MASQUERADE = (
-    "add table ip t; add chain ip t out { type nat hook postrouting priority 100; };"
-    'add rule ip t out oifname "eth0" masquerade'
-)
 
 
 class Fleet(Home):
@@ -34,7 +30,7 @@ class Fleet(Home):
         super().__init__(directory, network)
         #: The router of each machine; unplug it to cut the machine off.
         self.routers = {name: network.host(f"r{name}") for name in (*NODES, "laptop")}
-        self.hosts = {name: _behind(network, router, name) for name, router in self.routers.items()}
+        self.hosts = {name: network.behind_nat(router, name) for name, router in self.routers.items()}
         self.laptop = self.hosts["laptop"]
         #: The agent of each node.
         self.agents: dict[str, Running] = {}
@@ -155,12 +151,6 @@ class Client:
         assert done.returncode == 0, f"it gave {done.returncode}:\n{done.stdout}\n{done.stderr}"
         print(done.stderr, end="")
         return done.stdout
-
-
-def _behind(network: Network, router: Host, name: str) -> Host:
-    (host,) = network.behind(router, [name])
-    subprocess.run(router.command(["nft", _MASQUERADE]), check=True, capture_output=True, timeout=20)
-    return host
 
 
 @contextlib.contextmanager

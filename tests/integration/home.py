@@ -43,6 +43,37 @@ class Home(World):
             self._hosts[name] = self._network.host(name)
         return self._hosts.get(name)
 
+    def behind_router(self, name: str) -> Host:
+        """Make the machine with a name one that has a router of its own."""
+        self._hosts[name] = self._network.behind_nat(self.host(f"r{name}"), name)
+        return self._hosts[name]
+
+    def start_cluster(self) -> Running:
+        """Start the coordinator alone, or start it again, and wait until it answers."""
+        place = "--data-dir", str(self.cluster_dir)
+        if self.coordinator is None:
+            self.stratoswarm_ok("cluster", "init", *place, admin=False)
+        command = [*self.of_cluster.stratoswarm, "cluster", "start", *place]
+        self.coordinator = self.start(command, "coordinator.log", self.desk)
+        eventually(lambda: self.ask("/v1/cluster"), "the coordinator answering")
+        return self.coordinator
+
+    def deploy(self, document: object, *words: str, code: int = 0) -> str:
+        """Deploy a file with this content; return all that the command said."""
+        (file := self.directory / "deployed.yaml").write_text(json.dumps(document))
+        done = self.stratoswarm("deploy", str(file), *words, timeout_s=120)
+        assert done.returncode == code, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def until_why(self, name: str, text: str) -> str:
+        """Return what ``why`` says of a workload, once that has a text."""
+        said = [""]
+        try:
+            eventually(lambda: said.append(self.stratoswarm("why", name).stdout) or text in said[-1], text)
+        finally:
+            print(said[-1])
+        return said[-1]
+
     def up(self, *words: str, **env: str) -> Running:
         """Run ``stratoswarm up``, and wait until it says that the cluster is up."""
         if self.desk is None:  # the default ports may be taken here
@@ -86,13 +117,13 @@ class Home(World):
         return ""
 
 
-def socket_on(host: Host | None) -> socket.socket:
-    """Return a new TCP socket of a machine."""
+def socket_on(host: Host | None, kind: int = socket.SOCK_STREAM) -> socket.socket:
+    """Return a new socket of a machine."""
 
     def made() -> socket.socket:
         if host is not None:
             host.enter()
-        return socket.socket()
+        return socket.socket(type=kind)
 
     with ThreadPoolExecutor(1) as thread:  # only this thread enters, and it ends
         return thread.submit(made).result()

@@ -15,6 +15,10 @@ from types import TracebackType
 from typing import Self
 
 _CLONE_NEWNET = 0x40000000
+_MASQUERADE = (
+    "add table ip t; add chain ip t out { type nat hook postrouting priority 100; };"
+    'add rule ip t out oifname "eth0" masquerade'
+)
 
 
 def _ip(*words: str) -> None:
@@ -125,6 +129,12 @@ class Network:
             _ip("-n", host.namespace, "route", "add", "default", "via", "192.168.7.1")
             made.append(host)
         return made
+
+    def behind_nat(self, router: Host, name: str) -> Host:
+        """Add a host that others see under the address of ``router``, and cannot connect to. It needs nft."""
+        (host,) = self.behind(router, [name])
+        subprocess.run(router.command(["nft", _MASQUERADE]), check=True, capture_output=True, timeout=20)
+        return host
 
     def _plugged_in(self, name: str, address: str, switch: str, bridge: str) -> Host:
         """Add a host on a bridge in the namespace ``switch``."""

@@ -59,12 +59,7 @@ while True:
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory) -> Iterator[Home]:
     with home_in(tmp_path_factory.mktemp("many")) as home:
-        place = "--data-dir", str(home.cluster_dir)
-        home.stratoswarm_ok("cluster", "init", *place, admin=False)
-        home.coordinator = home.start(
-            [*home.of_cluster.stratoswarm, "cluster", "start", *place], "coordinator.log", home.desk
-        )
-        eventually(lambda: home.ask("/v1/cluster"), "the coordinator answering")
+        home.start_cluster()
         home.agent = home.device("pi", token=home.token())
         home.wait_state("pi", "ready")
         serve(home, "broker", "1883:", ECHO, 20)

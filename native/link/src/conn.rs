@@ -80,6 +80,8 @@ pub(crate) struct Conn {
     pub unproven_payload: usize,
     /// The peer's node (server), or the node that this process connects as (client).
     pub node: Option<Uid>,
+    /// Whether this side dialled another node, which `node` then names. Its lease only tells whether it answers.
+    pub is_to_node: bool,
     /// Whether the node was admitted (server), or this process received a lease (client).
     pub admitted: bool,
     /// Serial number of the peer's certificate.
@@ -182,6 +184,7 @@ impl Conn {
             last_frame: 0,
             unproven_payload: 0,
             node: None,
+            is_to_node: false,
             admitted: false,
             serial: None,
             first: FirstBytes::default(),

@@ -20,6 +20,7 @@ mod mailbox;
 mod meshing;
 mod outbox;
 mod shared;
+pub mod splice;
 mod stats;
 pub mod tenancy;
 #[cfg(test)]

@@ -151,6 +151,7 @@ pub struct ClientTls {
 
 impl ClientTls {
     /// Makes the TLS of an outbound connection. An empty `cluster_id` accepts any cluster under a pinned root.
+    /// The peer has to be a coordinator, or the node `neighbour`.
     ///
     /// # Errors
     /// There is no pin, or the identity or the cluster id cannot be used.
@@ -159,6 +160,7 @@ impl ClientTls {
         identity: Option<&Credentials>,
         cluster_id: &str,
         now_ms: Option<i64>,
+        neighbour: Option<Uid>,
     ) -> Result<Self, TlsError> {
         if pins.is_empty() {
             return Err(TlsError::NoPins);
@@ -167,6 +169,7 @@ impl ClientTls {
             pins,
             cluster: parse_cluster(cluster_id)?,
             now_ms,
+            node: neighbour,
         };
         let builder = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])

@@ -19,6 +19,7 @@ use rustls::{
 use sha2::{Digest, Sha256};
 use swarmlet_core::deny::DenySet;
 use swarmlet_core::x509::{Certificate, Role, MAX_CERTIFICATE};
+use swarmlet_core::Uid;
 use webpki::{EndEntityCert, KeyUsage};
 
 /// SHA-256 of a root's SubjectPublicKeyInfo.
@@ -189,7 +190,7 @@ fn unix(ms: i64) -> UnixTime {
     ))
 }
 
-/// Checks a coordinator's certificate: the pin is the only trust.
+/// Checks the certificate of a coordinator, or of a node that is dialled directly: the pin is the only trust.
 #[derive(Debug)]
 pub struct PinVerifier {
     /// Roots that are trusted; never empty.
@@ -198,6 +199,8 @@ pub struct PinVerifier {
     pub cluster: Option<ClusterId>,
     /// Cluster time in Unix milliseconds, to find expired certificates; `None` checks no dates.
     pub now_ms: Option<i64>,
+    /// The one node to accept in place of a coordinator.
+    pub node: Option<Uid>,
 }
 
 impl PinVerifier {
@@ -206,13 +209,20 @@ impl PinVerifier {
         let root = self.pinned(leaf, rest)?;
         let anchor = webpki::anchor_from_trusted_cert(root)
             .map_err(|cause| Refusal::Invalid(explain(&cause)))?;
-        check_path(
-            leaf,
-            rest,
-            &anchor,
-            self.instant(leaf, rest, &anchor)?,
-            KeyUsage::server_auth(),
-        )?;
+        let at = self.instant(leaf, rest, &anchor)?;
+        if let Some(wanted) = self.node {
+            // A node has one certificate, which is issued for clients.
+            check_path(leaf, rest, &anchor, at, KeyUsage::client_auth())?;
+            return match read(leaf)?.role() {
+                Some((cluster, Role::Node(uid)))
+                    if uid == wanted && self.cluster == Some(cluster) =>
+                {
+                    Ok(())
+                }
+                _ => Err(Refusal::Role("it is not that node")),
+            };
+        }
+        check_path(leaf, rest, &anchor, at, KeyUsage::server_auth())?;
         match read(leaf)?.role() {
             Some((cluster, Role::Coordinator))
                 if self.cluster.is_none_or(|ours| ours == cluster) =>

@@ -8,6 +8,7 @@ import msgspec
 
 from swarmlet.link import shared_events
 from swarmlet.link.messages import AnyMessage, Desired, MeshAnswer, MeshWord, Renewed, Settings
+from swarmlet.link.network_messages import ToNode
 from swarmlet.link.stream_messages import (
     ContentNone,
     ContentWant,
@@ -228,6 +229,12 @@ class MeshTold(msgspec.Struct, frozen=True):
     message: MeshAnswer
 
 
+class NetworkTold(msgspec.Struct, frozen=True):
+    """Pass on a message of the coordinator about names and ports."""
+
+    message: ToNode
+
+
 class Note(msgspec.Struct, frozen=True):
     """Write a line to the log."""
 
@@ -265,6 +272,7 @@ Action = (
     | CloseStream
     | Answered
     | MeshTold
+    | NetworkTold
     | Note
     | Hangup
     | End

@@ -50,6 +50,7 @@ from swarmlet.link.messages import (
     Welcome,
     common_version,
 )
+from swarmlet.link.network_messages import ConnectRefused, NetworkRows
 from swarmlet.link.shared_events import IllegalEventError
 from swarmlet.link.stream_messages import (
     ContentNone,
@@ -197,6 +198,8 @@ class Session:
             MeshGrant: lambda message: [ev.MeshTold(message)],
             MeshBody: lambda message: [ev.MeshTold(message)],
             MeshMeasure: lambda message: [ev.MeshTold(message)],
+            NetworkRows: lambda message: [ev.NetworkTold(message)],
+            ConnectRefused: lambda message: [ev.NetworkTold(message)],
             Problem: self._take_problem,
         }
 

@@ -103,6 +103,7 @@ class Conversation:
                 if self._end is None or self._end.outcome not in REPLACED:
                     self._connection.close()
                 reader.cancel()
+                self._workloads.network.connected(None)
                 streams.close_all()
         return self._end
 
@@ -201,8 +202,11 @@ class Conversation:
                     self.replaces.close()
                 self._node.welcomed(name, settings)
                 self._greet_mesh()
-            case ev.MeshTold(message):
-                self._node.handle_mesh_message(message)
+                self._workloads.network.connected(
+                    lambda message: self._send_frame(KIND_CONTROL, 0, encode(message))
+                )
+            case ev.MeshTold() | ev.NetworkTold():
+                self._pass_on(action)
             case ev.Flush():
                 self._has_observations = True
             case ev.CloseStream(stream) if self._streams is not None:
@@ -211,6 +215,12 @@ class Conversation:
                 _log.warning("the coordinator is at odds with this node", extra={"detail": text})
             case ev.Hangup(reason):
                 self._connection.close(reason)
+
+    def _pass_on(self, told: ev.MeshTold | ev.NetworkTold) -> None:
+        if isinstance(told, ev.MeshTold):
+            self._node.handle_mesh_message(told.message)
+        elif self.takes_work:
+            self._workloads.network.get().handle(told.message)
 
     def _greet_mesh(self) -> None:
         self._mesh.clear()

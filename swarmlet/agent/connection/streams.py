@@ -25,7 +25,7 @@ from swarmlet.link.fixed_text import memory_source
 from swarmlet.link.messages import encode
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen, StreamOpened
-from swarmlet.link.stream_targets import AnyTarget, MetricsTarget, PortTarget, UpdateTarget
+from swarmlet.link.stream_targets import AnyTarget, ConnectionTarget, MetricsTarget, UpdateTarget
 from swarmlet.model.log_lines import Range
 from swarmlet.workloads.supervisor import Supervisor
 
@@ -78,7 +78,7 @@ class Streams:
 
     def open(self, request: LogsOpen | StreamOpen) -> bool:
         """Start a stream; return false when its number is in use or there are too many."""
-        is_port = isinstance(request, StreamOpen) and isinstance(request.end, PortTarget)
+        is_port = isinstance(request, StreamOpen) and isinstance(request.end, ConnectionTarget)
         ports = len(self._to_ports)
         is_full = ports >= MOST_CONNECTIONS if is_port else len(self._tasks) - ports >= MOST_STREAMS
         if request.stream in self._tasks or is_full:

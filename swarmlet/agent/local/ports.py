@@ -31,7 +31,7 @@ class LocalPorts:
 
     def __init__(self, config: Config, chosen: Collection[str], warn: Callable[[str], None]) -> None:
         self._warn = warn
-        self._yields = "api_port" not in chosen and _is_beside_coordinator(config.data_dir)
+        self._yields = "api_port" not in chosen and is_beside_coordinator(config.data_dir)
         self._moved = asyncio.Event()
         self._given_up: list[Bound] = []
         #: Why the local API has another port than the usual one, if it has.
@@ -91,7 +91,7 @@ class LocalPorts:
         self._warn(self.note)
 
 
-def _is_beside_coordinator(data_dir: str) -> bool:
+def is_beside_coordinator(data_dir: str) -> bool:
     """Return whether a data directory is that of the node of ``stratoswarm up``."""
     parent, name = os.path.split(os.path.normpath(data_dir))
     return name == coordinator_paths.NODE and os.path.exists(f"{parent}/{coordinator_paths.DATABASE}")  # noqa: PTH110

@@ -66,7 +66,8 @@ def add_create(parser: Parser) -> None:
         default="",
         metavar="LIST",
         help="what the cluster may use on these nodes, comma separated: gpu, docker, device,"
-        " exec, host-network, net-admin; with docker, images may begin as root, unless you add no-root",
+        " exec, ports, host-network, net-admin; with docker, images may begin as root, unless you add"
+        " no-root",
     )
     parser.add_argument(
         "--cidr",

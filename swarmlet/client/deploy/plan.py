@@ -233,7 +233,9 @@ def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> De
 
 def _with_old_starts(api: Api, request: DeployRequest, reporter: Reporter) -> DeployRequest:
     """Return a request whose services start as ``32b09f17`` can, where all ``sysctls`` need a permission."""
-    workloads = [with_restarts(without_options(item)) for item in request.workloads]
+    workloads = [with_restarts(without_options(replace(item, names=UNSET))) for item in request.workloads]
+    if any(item.names for item in request.workloads):
+        reporter.warn("with this coordinator no names lead to other nodes or applications: update it")
     has_sysctls = any(item.container and item.container.sysctls for item in workloads)
     if has_sysctls and not any("net-admin" in node.capabilities for node in api.nodes.list().items):
         workloads = [

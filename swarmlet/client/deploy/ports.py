@@ -18,7 +18,7 @@ from swarmlet.model.address import parse_address
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Port
-from swarmlet.model.unserved_ports import closed_ports, reached_at
+from swarmlet.model.unserved_ports import closed_ports, on_nodes, reached_at
 from swarmlet.model.views import WorkloadView
 
 #: Seconds that the programs of a deployment get to listen, and between two tries.
@@ -45,9 +45,12 @@ def leads(ports: Iterable[Port]) -> str:
 
 def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) -> SwarmletError | None:
     """Return the error for published ports that did not open; say the addresses of a new workload."""
-    if not any(port.publish for port in item.spec.ports):
+    if is_published := any(port.publish for port in item.spec.ports):
+        item = _opened(api, item.workload_id)  # the answer to a request is from before the ports were tried
+    for problem in item.network.problems if item.network else ():
+        reporter.warn(f"{item.name}: {problem}")
+    if not is_published:
         return None
-    item = _opened(api, item.workload_id)  # the answer to a request is from before the ports were tried
     if item.agent_moved_to:
         reporter.say(
             f"the agent on the coordinator's machine gave its port up to {item.name};"
@@ -56,6 +59,8 @@ def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) 
     # A coordinator of 83b5fb21 does not name the addresses.
     if is_new and (addresses := item.reached or reached_at(item.spec.ports, item.unserved, _hosts(api))):
         reporter.say(f"{item.name} can be reached at {addresses}{'' if item.running else ' once it runs'}")
+    if is_new and item.network and item.network.node_ports:
+        reporter.say(f"{item.name} is open on its nodes too: {on_nodes(item.network)}")
     if item.unserved:
         return error(Code.PORT_NOT_OPEN, workload=item.name, ports=closed_ports(item.unserved))
     return None

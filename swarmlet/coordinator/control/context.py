@@ -25,6 +25,7 @@ from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.history import History
+from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.state.state_writer import Listener, StateWriter
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import AnyCommand
@@ -98,6 +99,8 @@ class Services:
     content: Content
     #: The ports that workloads publish.
     publishing: PortProxy
+    #: The names and ports on the nodes of the whole cluster.
+    network: NetworkState
     stopping: asyncio.Event
     #: Backs up, restores and moves volumes.
     transfers: Transfers

@@ -8,8 +8,8 @@ from collections.abc import AsyncGenerator
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.nodes.node_stream import read_answer
 from swarmlet.errors import Code, error
+from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import MetricsTarget
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.usage import HistoryView

@@ -10,13 +10,13 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.nodes.node_stream import read_answer
 from swarmlet.coordinator.scheduling.volume_affinity import at_home
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import losses, outdated_with
 from swarmlet.coordinator.state.volume_locations import known_on, volumes_of
 from swarmlet.coordinator.store.work_commands import EnterReplica, Steer, SteerWorkload
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import VolumesTarget
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few

@@ -47,7 +47,7 @@ _classify: Final = functools.lru_cache(64)(classify)
 
 #: Capabilities that a token gives also without a request: they are the owner's word, not facts of the device,
 #: which may get devices or an engine later.
-_OF_THE_OWNER: Final = frozenset({"device", "docker", "host-network", "net-admin", "root"})
+_OF_THE_OWNER: Final = frozenset({"device", "docker", "host-network", "net-admin", "ports", "root"})
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from swarmlet.coordinator.host.tasks import cancel_all
-from swarmlet.coordinator.nodes.node_stream import NodeStream
 from swarmlet.errors import Code, SwarmletError, error, retold
+from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_targets import ImageTarget
 from swarmlet.model.names import is_digest
 from swarmlet.model.pull_progress import Fetched, Fetching, NotFetched, Report

@@ -8,12 +8,12 @@ from collections.abc import Callable
 from typing import Final
 
 from swarmlet.coordinator.nodes.members import Members
-from swarmlet.coordinator.nodes.node_stream import read_answer
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import losses, predecessors, why_lost
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import SwarmletError
+from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import VolumesTarget
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import NodeRecord

@@ -23,8 +23,8 @@ from swarmlet.coordinator.nodes.clones import Clones
 from swarmlet.coordinator.nodes.connections import Greeting, Handler, Peer, node_bytes, resettle
 from swarmlet.coordinator.nodes.dispatcher import wanted
 from swarmlet.coordinator.nodes.grouped_log import GroupedLog
+from swarmlet.coordinator.nodes.network_tables import NetworkTables
 from swarmlet.coordinator.nodes.node_states import NodeStates
-from swarmlet.coordinator.nodes.node_stream import NodeStream
 from swarmlet.coordinator.nodes.relay import Stream
 from swarmlet.coordinator.nodes.reports import Reports, without_sealed
 from swarmlet.coordinator.nodes.session import Phase, confirms_next, plain_serial
@@ -45,6 +45,7 @@ from swarmlet.coordinator.store.work_commands import ReportObserved
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.link import messages as m
 from swarmlet.link.engine import MOST_CONNECTIONS
+from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_targets import AnyTarget
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.features import MAPS_ROOT, supported
@@ -123,6 +124,7 @@ class Members:
         self.streams = Streams(
             self._peers, parts.cluster, parts.clock, parts.content, parts.state_writer.spawn
         )
+        self.network = NetworkTables(self._peers, parts.cluster)
         self._pace = Pace(RECORDED)
         self._reports = Reports(self._record_observations, parts.state_writer.spawn)
         self._clones = Clones()
@@ -160,6 +162,7 @@ class Members:
             m.Leave: self._leave,
             m.Goodbye: self._goodbye,
             **self.streams.handlers,
+            **self.network.handlers,
             m.Problem: self._problem,
         }
 
@@ -370,6 +373,7 @@ class Members:
 
     def closed(self, peer: Peer, reason: str) -> None:
         """Remove a connection that ended."""
+        self.network.closed(peer)
         if peer.relay is not None:
             peer.relay.close()
         if peer.node_uid and self._peers.get(peer.node_uid) is peer:
@@ -425,6 +429,8 @@ class Members:
     def _changed(self, _command: AnyCommand, result: Result) -> None:
         if result.forgiven:
             self._engine.forgive([bytes.fromhex(serial) for serial in result.forgiven])
+        if self.network.state.follow(result):
+            self.network.send_soon()
         for node_uid in {*result.generations, *result.nodes}:
             peer = self._peers.get(node_uid)
             # A change of the node's record alone matters only before its first snapshot.
@@ -439,7 +445,8 @@ class Members:
         """
         if not peer.welcomed or peer.follow(self._clock.wall_ms()) is not Phase.MEMBER:
             return
-        if self._cluster.nodes[peer.node_uid].state is NodeState.DOWN:
+        # The table goes first: programs look names up when they start.
+        if not self.network.send(peer) or self._cluster.nodes[peer.node_uid].state is NodeState.DOWN:
             return
         if self._cluster.singleton_hold and any(
             map(self._cluster.why_held, self._cluster.live_on(peer.node_uid))

@@ -1,4 +1,4 @@
-"""Carries each connection of a published port to a replica, within the port's share of that node."""
+"""Carries connections to replicas, from published ports and from other nodes, within shares of the nodes."""
 
 from __future__ import annotations
 
@@ -7,114 +7,145 @@ import contextlib
 import logging
 import socket
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from itertools import islice
+from itertools import islice, tee
 from typing import Final, NamedTuple
 
-from swarmlet.coordinator.host.happy_eyeballs import stagger
-from swarmlet.coordinator.host.port_shares import PortShares
-from swarmlet.coordinator.host.published_sockets import LimitWarnings, prepare
-from swarmlet.coordinator.nodes.node_stream import NodeStream
 from swarmlet.coordinator.nodes.relay import MOST_TO_PORTS
 from swarmlet.errors import SwarmletError
-from swarmlet.link.stream_targets import AnyTarget, PortTarget
+from swarmlet.link.happy_eyeballs import TRIES, Attempt, in_rounds
+from swarmlet.link.node_stream import NodeStream
+from swarmlet.link.port_shares import PortShares, ShareKey
+from swarmlet.link.proxy_protocol import header_of
+from swarmlet.link.published_sockets import LimitWarnings, prepare
+from swarmlet.link.stream_targets import AnyTarget, ConnectionTarget
 
 logger = logging.getLogger("swarmlet.coordinator.publishing")
 
-#: Most replicas that are tried for one connection in one round.
-TRIES: Final = 5
-#: Seconds between two rounds, and their number: a new replica may need a moment.
-PAUSE_S: Final = 0.2
-_ROUNDS: Final = 25
-#: Seconds of silence after which the next replica is tried too: a node may have lost power, or be far away.
-_NEXT_REPLICA_S: Final = 1.0
-#: Most seconds for which a connection waits for replicas that are silent, or behind other connections.
-_PATIENCE_S: Final = 30.0
 #: Connections of one port that a node opens at a time: its other messages wait behind them.
 _OPENING: Final = 128
+#: Seconds until a header is offered again to a connection that had no room.
+_ROOM_S: Final = 0.005
 
 OpenStream = Callable[[str, AnyTarget], AbstractAsyncContextManager[NodeStream]]
 
 
 class Backend(NamedTuple):
-    """The port of a replica that is well, and its node."""
+    """One end of a connection, and its node."""
 
     node_uid: str
-    target: PortTarget
+    target: ConnectionTarget
 
 
 class PortConnections:
-    """The connections to published ports that nodes carry; both functions take the id of a node."""
+    """The connections that nodes carry.
 
-    def __init__(self, open_stream: OpenStream, name_of: Callable[[str], str] = str) -> None:
+    Args:
+        open_stream: Opens a stream to a target on a node.
+        limit_of: Returns the most connections of a node; 0 for an agent of ``32b09f17``, which names none.
+        name_of: Returns the name of a node.
+    """
+
+    def __init__(
+        self,
+        open_stream: OpenStream,
+        limit_of: Callable[[str], int] = lambda _node_uid: 0,
+        name_of: Callable[[str], str] = str,
+    ) -> None:
+        self.open_stream = open_stream
+        self.limit_of = limit_of
         self._name_of = name_of
-        self._open_stream = open_stream
-        #: Returns the most connections of a node; 0 for an agent of ``32b09f17`` or before, which names none.
-        self.limit_of: Callable[[str], int] = lambda _node_uid: 0
         #: The connections of each node that has any.
         self.shares = defaultdict[str, PortShares](PortShares)
-        self._opening = defaultdict[tuple[str, int], asyncio.Semaphore](partial(asyncio.Semaphore, _OPENING))
-        self._warnings = LimitWarnings()
+        self._opening = defaultdict[tuple[str, ShareKey], asyncio.Semaphore](
+            partial(asyncio.Semaphore, _OPENING)
+        )
+        self._warnings = LimitWarnings(logger)
 
     async def forward(
-        self, client: socket.socket, port: int, backends: Callable[[], list[Backend] | None]
-    ) -> None:
-        """Forward a connection to the first of ``backends()`` that takes it; ``None`` is a closed port."""
-        with client, contextlib.suppress(OSError):  # a timeout too
-            prepare(client)
-            async with asyncio.timeout(_PATIENCE_S) as patience:
-                for _ in range(_ROUNDS):
-                    chosen = self._choose(client, port, backends())
-                    if chosen is None:
-                        return
-                    attempts = [partial(self._carry, client, port, backend, patience) for backend in chosen]
-                    if await stagger(attempts, _NEXT_REPLICA_S):
-                        return
-                    await asyncio.sleep(PAUSE_S)
-
-    def _choose(
-        self, client: socket.socket, port: int, backends: list[Backend] | None
-    ) -> list[Backend] | None:
-        """Return the backends to try; ``None`` for a closed port, and after a refusal as none has room."""
-        if not backends:
-            return backends
-        chosen = [*islice((backend for backend in backends if self._has_room(backend.node_uid, port)), TRIES)]
-        if not chosen:
-            self._warnings.refuse(client, port, "its nodes")
-        return chosen or None
-
-    def _has_room(self, node_uid: str, port: int) -> bool:
-        shares, limit = self.shares.get(node_uid), self.limit_of(node_uid)
-        return shares is None or not limit or shares.has_room(port, limit)
-
-    async def _carry(
         self,
         client: socket.socket,
         port: int,
-        backend: Backend,
-        patience: asyncio.Timeout,
-        accepted: Callable[[], None],
+        backends: Callable[[], Iterable[Backend] | None],
+        *,
+        proxy_protocol: bool = False,
+    ) -> None:
+        """Forward a connection to the first of ``backends()`` that takes it; ``None`` is a closed port."""
+
+        def attempts() -> list[Attempt] | None:
+            chosen = self._choose(client, port, backends())
+            return (
+                None
+                if chosen is None
+                else [partial(self._carry, client, port, header, one) for one in chosen]
+            )
+
+        with client, contextlib.suppress(OSError):  # a timeout too
+            prepare(client)
+            header = header_of(client) if proxy_protocol else b""
+            await in_rounds(attempts)
+
+    async def join(self, service: str, caller: Backend, replica: Backend) -> bool:
+        """Carry a connection between two nodes until it ends; return whether both took it."""
+        is_joined = False
+        try:
+            async with self._stream(replica, service) as far, self._stream(caller, service) as near:
+                is_joined, (one, other) = True, socket.socketpair()
+                with one, other:
+                    async with asyncio.TaskGroup() as both:
+                        both.create_task(near.take_over(one))
+                        await far.take_over(other)
+        except* (SwarmletError, OSError) as failures:
+            extra = {"workload": service, "why": str(failures.exceptions[0])}
+            logger.debug("a connection between two nodes failed", extra=extra)
+        return is_joined
+
+    def has_room(self, node_uid: str, port: ShareKey) -> bool:
+        """Return whether a port may have one more connection through a node."""
+        shares, limit = self.shares.get(node_uid), self.limit_of(node_uid)
+        return shares is None or not limit or shares.has_room(port, limit)
+
+    def _choose(
+        self, client: socket.socket, port: int, backends: Iterable[Backend] | None
+    ) -> list[Backend] | None:
+        """Return the backends to try; ``None`` for a closed port, and after a refusal as none has room."""
+        if backends is None:
+            return None
+        every, again = tee(backends)
+        chosen = [*islice((backend for backend in every if self.has_room(backend.node_uid, port)), TRIES)]
+        if chosen or not any(again):
+            return chosen
+        self._warnings.refuse(client, port, "its nodes")
+        return None
+
+    async def _carry(
+        self, client: socket.socket, port: int, header: bytes, backend: Backend, accepted: Callable[[], None]
     ) -> None:
         """Carry a connection to a replica; call ``accepted`` before the first byte."""
-        if not self._has_room(backend.node_uid, port):
+        if not self.has_room(backend.node_uid, port):
             return
         try:
-            with self._counted(backend.node_uid, port) as opening:
-                async with contextlib.AsyncExitStack() as stack:
-                    async with opening:
-                        node_stream = await stack.enter_async_context(self._open_stream(*backend))
-                    if not patience.expired():
-                        patience.reschedule(None)
-                        accepted()
-                        await node_stream.take_over(client)
+            async with self._stream(backend, port) as node_stream:
+                accepted()
+                while header and not (node_stream.is_closed or node_stream.send_ahead(header)):  # noqa: ASYNC110 - rare
+                    await asyncio.sleep(_ROOM_S)
+                await node_stream.take_over(client)
         except SwarmletError as failure:
-            extra = {"port": port, "replica": backend.target.assignment_id, "why": str(failure)}
+            extra = {"port": port, "node": backend.node_uid, "why": str(failure)}
             logger.debug("a replica did not take a connection", extra=extra)
 
+    @contextlib.asynccontextmanager
+    async def _stream(self, end: Backend, port: ShareKey) -> AsyncIterator[NodeStream]:
+        with self._counted(end.node_uid, port) as opening:
+            async with contextlib.AsyncExitStack() as stack:
+                async with opening:
+                    node_stream = await stack.enter_async_context(self.open_stream(*end))
+                yield node_stream
+
     @contextlib.contextmanager
-    def _counted(self, node_uid: str, port: int) -> Iterator[asyncio.Semaphore]:
+    def _counted(self, node_uid: str, port: ShareKey) -> Iterator[asyncio.Semaphore]:
         """Count a connection through a node for the length of a block; yield what it holds while it opens."""
         shares = self.shares[node_uid]
         shares.add(port)

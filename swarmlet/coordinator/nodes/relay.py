@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from swarmlet import _native
-from swarmlet.coordinator.nodes.node_stream import QUIET_S, SILENT, NodeStream
 from swarmlet.errors import CATALOGUE, Code, SwarmletError
 from swarmlet.link.engine import WINDOW, first_window
 from swarmlet.link.events import Carried
+from swarmlet.link.node_stream import QUIET_S, SILENT, NodeStream
 from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen, StreamOpened
-from swarmlet.link.stream_targets import AnyTarget, ContentTarget, PortTarget
+from swarmlet.link.stream_targets import AnyTarget, ConnectionTarget, ContentTarget
 
 if TYPE_CHECKING:
     from swarmlet.coordinator.nodes.connections import Peer
@@ -180,7 +180,7 @@ class Relay:
         Raises:
             SwarmletError: The node cannot open the target, or cannot be reached.
         """
-        is_port = isinstance(end, PortTarget)
+        is_port = isinstance(end, ConnectionTarget)
         try:
             number = self._number(is_port=is_port)
         except BrokenStreamError as busy:

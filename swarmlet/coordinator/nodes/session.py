@@ -23,7 +23,7 @@ import enum
 from typing import NamedTuple
 
 from swarmlet.link import messages as m
-from swarmlet.link import stream_messages
+from swarmlet.link import network_messages, stream_messages
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import NodeRecord
 
@@ -68,6 +68,9 @@ TABLE: dict[Phase, dict[type[m.Message], Phase]] = {
         stream_messages.SecretWant: Phase.MEMBER,
         stream_messages.StreamOpened: Phase.MEMBER,
         stream_messages.StreamClose: Phase.MEMBER,
+        network_messages.NetworkHello: Phase.MEMBER,
+        network_messages.NetworkReport: Phase.MEMBER,
+        network_messages.ConnectWant: Phase.MEMBER,
         m.Problem: Phase.MEMBER,
         m.MeshHello: Phase.MEMBER,
         m.MeshBody: Phase.MEMBER,

@@ -14,12 +14,12 @@ from typing import Any, get_args
 from swarmlet.clock import Clock
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.nodes.connections import Handler, Peer
-from swarmlet.coordinator.nodes.node_stream import NodeStream
 from swarmlet.coordinator.nodes.relay import BrokenStreamError, Relay, Stream
 from swarmlet.coordinator.nodes.session import Phase
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.events import Carried
+from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_messages import ContentNone, ContentWant, LogsOpen, StreamClose, StreamOpened
 from swarmlet.link.stream_targets import (
     AnyTarget,

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from typing import Final, NoReturn
 
 from swarmlet.clock import Clock
-from swarmlet.coordinator.host.published_sockets import listen_tcp
+from swarmlet.link.published_sockets import listen_tcp
 from swarmlet.link.tls import NODES, asks_for
 from swarmlet.model.address import Address
 

@@ -16,12 +16,6 @@ from typing import TYPE_CHECKING, Final, NoReturn
 
 from swarmlet import _native
 from swarmlet.coordinator.host.local_agent import LocalAgent
-from swarmlet.coordinator.host.published_sockets import (
-    Acceptor,
-    is_broken,
-    open_port,
-    prepare,
-)
 from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.port_proxy import PublishedPort, forwarded_ports, is_taken_tcp, why_closed
 from swarmlet.coordinator.store import queries
@@ -29,9 +23,16 @@ from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import SwarmletError
 from swarmlet.link.engine import MOST_CONNECTIONS
 from swarmlet.link.interfaces import own_addresses
+from swarmlet.link.published_sockets import (
+    Acceptor,
+    is_broken,
+    open_port,
+    prepare,
+)
 from swarmlet.model.address import ANY_IPV4, is_loopback, parse_address
 from swarmlet.model.coordinators import CoordinatorRecord
 from swarmlet.system.open_files import most_connections
+from swarmlet.system.port_holders import Use, mark
 
 if TYPE_CHECKING:
     from swarmlet.coordinator.peers.group import Group
@@ -74,7 +75,9 @@ class Forwarding:
         self._store = store
         self._group = group
         self._bind = bind
-        self._acceptor = Acceptor(min(MOST_CONNECTIONS, most_connections() // 2))  # each has two sockets
+        self._acceptor = Acceptor(
+            min(MOST_CONNECTIONS, most_connections() // 2), logger
+        )  # each has two sockets
         self._seen_record = -1
         self._ports: frozenset[tuple[PublishedPort, bool]] = frozenset()
 
@@ -124,8 +127,13 @@ class Forwarding:
                 await asyncio.sleep(_LOOK_S)
 
     async def _accept(self, port: int, address: str, tasks: asyncio.TaskGroup) -> NoReturn:
-        with open_port(self._bind, port, address) as server:
-            await self._acceptor.run(server, lambda client: tasks.create_task(self._forward(client, port)))
+        with (
+            open_port(self._bind, port, address) as server,
+            mark(server.getsockname()[0], port, Use.PUBLISHED),
+        ):
+            await self._acceptor.run(
+                server, port, lambda client: tasks.create_task(self._forward(client, port))
+            )
 
     async def _pass_datagrams(self, port: int, address: str) -> NoReturn:
         """Pass datagrams to the same port of each leader in turn, and its answers back."""

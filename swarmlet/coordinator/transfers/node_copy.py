@@ -9,8 +9,8 @@ from contextlib import AbstractAsyncContextManager
 from typing import Final
 
 from swarmlet.clock import Clock
-from swarmlet.coordinator.nodes.node_stream import Carrier
 from swarmlet.errors import SwarmletError
+from swarmlet.link.node_stream import Carrier
 from swarmlet.model.backups import INTERRUPTED
 
 #: Seconds between two tries to copy.

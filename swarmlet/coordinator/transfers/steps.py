@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from swarmlet.clock import Clock
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.nodes.members import Members
-from swarmlet.coordinator.nodes.node_stream import read_answer
 from swarmlet.coordinator.nodes.volume_records import volumes_command
 from swarmlet.coordinator.scheduling.updates.update_window import begin
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -26,6 +25,7 @@ from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignme
 from swarmlet.coordinator.transfers import node_copy
 from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.errors import Code, error
+from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import AnyTarget, Installed, ReceiveTarget
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.rollout import Moved

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from swarmlet.coordinator.nodes.members import Members
-from swarmlet.coordinator.nodes.node_stream import AT_ONCE
 from swarmlet.coordinator.updating.waves import UpdateRequest
 from swarmlet.errors import Code, SwarmletError
+from swarmlet.link.node_stream import AT_ONCE
 from swarmlet.link.stream_targets import UpdateTarget
 
 #: Errors that pass by themselves: the connection broke, or another update is on trial there.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
@@ -9,13 +10,16 @@ from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import parts_of, text_of
+from swarmlet.model.names import to_node_name
+from swarmlet.model.spec import SERVICE_NAME
+from swarmlet.model.workload import MOST_NAMES
 
 
 def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:
     """Return whether the services spread over nodes; ``lost`` gets what becomes of their networks."""
     choice = top.get("x-together")
     if choice is not None and text_of(choice).lower() == "false":
-        text = "spreads the services over nodes, where they do not find each other by name yet"
+        text = "spreads the services over nodes, where their names lead to TCP ports alone"
         lost.append(choice.fault(text))
         return True
     networks = [value for name, value in parts_of(top.get("networks")).items() if name != "default"]
@@ -47,10 +51,7 @@ def connected(
     for service in services.values():
         for name in service.optional - services.keys():
             del service.after[name]
-    names: defaultdict[str, dict[str, None]] = defaultdict(dict)
-    for service in services.values():
-        for other, given in service.names.items():
-            names[other] |= dict.fromkeys(given)
+    names = _further_names(services)
     known = {name: {name, *names[name]} for name in services}
     for name, service in services.items():
         if service.network_of is not None:
@@ -61,6 +62,29 @@ def connected(
         name: workload if _is_daemon(workload) else _placed(workload, (name, *names[name]), services[name])
         for name, workload in workloads.items()
     }
+
+
+def _further_names(services: Mapping[str, Service]) -> Mapping[str, Mapping[str, None]]:
+    names: defaultdict[str, dict[str, None]] = defaultdict(dict)
+    for service in services.values():
+        for other, given in service.names.items():
+            names[other] |= dict.fromkeys(given)
+    return names
+
+
+def with_names(workloads: Mapping[str, Value], services: Mapping[str, Service], app: str) -> dict[str, Value]:
+    """Return workloads with the ``names`` by which other nodes and other applications find them."""
+    further, named = _further_names(services), dict(workloads)
+    for name, workload in workloads.items():
+        fields = parts_of(workload)
+        is_found = "together" not in fields and text_of(fields.get("network")) != "none"
+        names = [one for one in (name, *further[name]) if is_found and one != to_node_name(name)]
+        for network, aliases in services[name].shared.items():
+            names += (f"{network}/{one}" for one in (name, *aliases, f"{app}-{name}-1"))
+        valid = [one for one in dict.fromkeys(names) if re.match(SERVICE_NAME, one)][:MOST_NAMES]
+        if listed := [workload._replace(content=one, quoted=True) for one in valid]:
+            named[name] = workload._replace(content={**fields, "names": workload._replace(content=listed)})
+    return named
 
 
 def _follow_links(services: Mapping[str, Service], workloads: Mapping[str, Value]) -> None:

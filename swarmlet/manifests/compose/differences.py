@@ -37,8 +37,8 @@ class Difference(enum.Enum):
     # ---- every service
 
     CLIENTS = "", "", (
-        "A program sees all clients of a published port under one address, that of its own network. Login"
-        " limits that judge clients by address notice"
+        "A program sees the clients of a published port under one address of its own network, unless they"
+        " come by TCP and IPv4 and its node allows  ports,  as that of  stratoswarm up  does"
     )
     OWN_FILES = "", "", (
         "What a program writes outside its volumes is gone as soon as its container begins anew, also after"
@@ -185,11 +185,15 @@ class Difference(enum.Enum):
     LAN = "networks.driver", "macvlan or ipvlan", (
         _NOT + "services get no address in your LAN; publish their ports"
     )
-    EXTERNAL = "external_links networks.external", "", _NOT + "other applications reach only published ports"
+    EXTERNAL = "networks.external", "", (
+        "leads to the TCP ports of the cluster's other applications that name this network, as  external  or"
+        " by  name,  and not to containers that Docker runs without the cluster"
+    )
+    EXTERNAL_LINKS = "external_links", "", _NOT + "put both services into one  external  network"
     PORT_CHOICE = "ports", "with a range for one port", "is published at the first port of its range"
     MAIL = "ports", "with port 25", (
-        "shows all senders under one address of its own network: a mail server must not trust that network,"
-        " and cannot check SPF. It sees their addresses with  network_mode: host"
+        "may show senders under one address of its own network: a mail server must not trust that network,"
+        " and then cannot check SPF. It sees all addresses with  network_mode: host"
     )
     # fmt: on
 

@@ -15,9 +15,27 @@ _BINDING: Final = "com.docker.network.bridge.host_binding_ipv4"
 
 def networks_of(service: Mapping[str, Value], networks: Mapping[str, Value]) -> list[Value | None]:
     """Return the networks that a service joins; ``None`` for one that the file does not describe."""
+    return [networks.get(key) for key in _keys(service)]
+
+
+def _keys(service: Mapping[str, Value]) -> list[str]:
     joined = service.get("networks")
-    names = [*parts_of(joined)] or [text_of(entry) for entry in items_of(joined)]
-    return [networks.get(name) for name in names or ["default"]]
+    return [*parts_of(joined)] or [text_of(entry) for entry in items_of(joined)] or ["default"]
+
+
+def shared(service: Mapping[str, Value], networks: Mapping[str, Value]) -> dict[str, list[str]]:
+    """Return the networks of a service that other projects can join, each with its further names there.
+
+    Those are the external ones, and those to which the file gives a name.
+    """
+    found = {}
+    for key in [] if "network_mode" in service else _keys(service):
+        parts = parts_of(networks.get(key))
+        name = text_of(parts.get("name")) or text_of(parts_of(parts.get("external")).get("name"))
+        if name or is_external(networks.get(key)):
+            aliases = items_of(parts_of(parts_of(service.get("networks")).get(key)).get("aliases"))
+            found[name or key] = [*map(text_of, (service.get("container_name"), *aliases))]
+    return found
 
 
 def is_internal(network: Value | None) -> bool:

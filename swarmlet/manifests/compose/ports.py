@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.short_forms import published
@@ -97,6 +97,32 @@ def at_address(entries: Iterable[Value], address: str) -> list[Value]:
         entry._replace(content=f"{address}:{entry.content}") if str(entry.content).count(":") == 1 else entry
         for entry in entries
     ]
+
+
+def with_proxy_protocol(workload: Value, targets: Collection[Value], faults: list[Fault]) -> Value:
+    """Return a workload whose published TCP ports have ``proxy_protocol`` if they lead to ``targets``."""
+    fields = parts_of(workload)
+    entries = dict(enumerate(items_of(fields.get("ports"))))
+    ports = {
+        position: published(text_of(entry))
+        for position, entry in entries.items()
+        if targets and _place(entry)
+    }
+    for target in targets:
+        found = [at for at, port in ports.items() if str(port.port) == text_of(target) and not port.is_udp]
+        if not found:
+            faults.append(
+                target.fault("it may be a port of the container that  ports  publishes, such as 80")
+            )
+        for position in found:
+            given = asdict(ports[position]) | {"proxy_protocol": "true"}
+            parts = {name: target._replace(content=str(value)) for name, value in given.items() if value}
+            entries[position] = entries[position]._replace(content=parts)
+    if not ports:
+        return workload
+    return workload._replace(
+        content={**fields, "ports": fields["ports"]._replace(content=[*entries.values()])}
+    )
 
 
 def _place(entry: Value) -> tuple[int, bool] | None:

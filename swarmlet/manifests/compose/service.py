@@ -87,6 +87,10 @@ class Service(Placement):
         self._scratch_sizes: list[float] = []
         #: Further names under which services find each other, by service.
         self.names: defaultdict[str, list[str]] = defaultdict(list)
+        #: The networks that it shares with other applications, each with its further names there.
+        self.shared: dict[str, list[str]] = {}
+        #: Its ports whose connections begin with a header of the PROXY protocol.
+        self.proxied: list[Value] = []
         #: The services that have to come first, each with how far.
         self.after: dict[str, Value] = {}
         #: Those of them that may be missing.
@@ -139,6 +143,8 @@ class Service(Placement):
         """Publish ports only where Docker would, and warn of what its networks would do besides."""
         networks = [] if "network_mode" in keys else compose_networks.networks_of(keys, self._networks)
         self._lost += compose_networks.unkept(keys, networks)
+        self.shared = compose_networks.shared(keys, self._networks)
+        self.proxied = items_of(keys.get("x-proxy_protocol"))
         why = ""
         if text_of(self._fields.get("network")) == "host":
             why = "with the host's network it has all ports of its device"

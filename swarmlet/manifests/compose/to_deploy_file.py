@@ -13,11 +13,11 @@ from typing import Final, NamedTuple
 
 from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.compose.build import Build, build_of
-from swarmlet.manifests.compose.colocation import connected, is_spread, unordered
+from swarmlet.manifests.compose.colocation import connected, is_spread, unordered, with_names
 from swarmlet.manifests.compose.fields import Ask, ProjectContext
 from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.compose.keys import misspelt
-from swarmlet.manifests.compose.ports import Taken, with_free_ports
+from swarmlet.manifests.compose.ports import Taken, with_free_ports, with_proxy_protocol
 from swarmlet.manifests.compose.secrets import keep_secrets
 from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.compose.storage.mounts import NO_PATHS, Paths
@@ -132,7 +132,10 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         lost += unordered(readers)
     else:
         workloads = connected(workloads, readers, faults)
-    workloads = {to_node_name(name) or name: workload for name, workload in workloads.items()}
+    workloads = {
+        to_node_name(name) or name: with_proxy_protocol(workload, readers[name].proxied, faults)
+        for name, workload in with_names(workloads, readers, text_of(app)).items()
+    }
     volumes = parts_of(fill(top.get("volumes", app), variables, Missing([], []), budget))
     workloads, not_kept, refused, named, spare = placed(workloads, volumes, paths, text_of(app))
     lost += not_kept

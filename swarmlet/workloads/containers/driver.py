@@ -43,6 +43,10 @@ from swarmlet.workloads.logs.output import LogBuffer
 from swarmlet.workloads.resources.grants import Grant, ResourceProviders
 from swarmlet.workloads.resources.volumes import Volumes
 
+#: The id of a new container, and the engine's warnings.
+Created = tuple[str, tuple[str, ...]]
+CreateMember = Callable[[Assignment, dict[str, Any], str], Awaitable[Created | None]]
+
 
 class ContainerDriver:
     """Runs assignments as containers of one engine."""
@@ -75,7 +79,7 @@ class ContainerDriver:
         self._ends = EndWatcher(engine, node, spawn, self._link, self._connected, self._record_trouble)
         #: Divides what the node lends.
         self.sharing = Sharing(engine)
-        self._networks = ApplicationNetworks(engine, node)
+        self.networks = ApplicationNetworks(engine, node)
         self._strict = StrictNetworks(engine, node)
         self._scratch = SharedScratch(engine, node)
         self._trouble: str | None = None
@@ -91,6 +95,8 @@ class ContainerDriver:
         self.host_ports: tuple[tuple[int, int], ...] = ()
         #: Returns the login for the registry of a job's image.
         self.login: Callable[[Job], Awaitable[str | None]] | None = None
+        #: Creates a container that has service addresses, under a name; returns ``None`` for any other.
+        self.create_member: CreateMember | None = None
 
     async def begin(self) -> None:
         """Do nothing: containers outlive an agent on purpose, and this node may have none."""
@@ -246,19 +252,21 @@ class ContainerDriver:
             grant = grant.plus(await self._filling.mounts(assignment, image, places.owner, grant))
         return places, grant
 
-    async def _create(self, assignment: Assignment, body: dict[str, Any]) -> tuple[str, tuple[str, ...]]:
+    async def _create(self, assignment: Assignment, body: dict[str, Any]) -> Created:
         """Create a container, in the network that its isolation or its application needs."""
         name, spec = identity.name_of(assignment, self._node), assignment.spec
         if needs_network_apart(spec) and (await self._engine.connect()).bridge:
             async with self._strict.joined() as apart:
                 body["HostConfig"]["NetworkMode"] = apart
                 return await self._engine.create(body, name)
+        if self.create_member is not None and (created := await self.create_member(assignment, body, name)):
+            return created
         if not spec.together or spec.network is not Network.DEFAULT:
             return await self._engine.create(body, name)
         if spec.together.network_of or spec.sidecar_of:
             return await self._engine.create(await self._in_network_of(assignment, body), name)
-        async with self._networks.joined(assignment, spec.together) as network:
-            body["HostConfig"]["NetworkMode"] = self._networks.name_of(spec.app)
+        async with self.networks.joined(assignment, spec.together) as network:
+            body["HostConfig"]["NetworkMode"] = self.networks.name_of(spec.app)
             return await self._engine.create(body | {"NetworkingConfig": network}, name)
 
     async def _in_network_of(self, assignment: Assignment, body: dict[str, Any]) -> dict[str, Any]:
@@ -266,7 +274,7 @@ class ContainerDriver:
         spec = assignment.spec
         other = spec.sidecar_of or (spec.together and spec.together.network_of) or ""
         replica = assignment.replica if spec.sidecar_of else None
-        container_id = await self._networks.container_of(spec.app, other, replica)
+        container_id = await self.networks.container_of(spec.app, other, replica)
         if container_id is None:
             raise NotYetError(
                 error(Code.ENGINE_REFUSED, detail=f"it has the network of {other}, which does not run now")
@@ -407,17 +415,19 @@ class ContainerDriver:
             self._filling.forget(assignment.assignment_id)
         if not self._engine.has_answered:
             return
+        app = assignment.spec.app if assignment.spec.together else ""
         try:
             for container in await self._engine.containers(assignment.assignment_id):
                 if container.epoch == str(assignment.epoch):
+                    app = container.labels.get(identity.LABEL_APP, app)
                     await self._engine.remove(container.container_id)
             has_mounts = any(file.access for file in assignment.spec.files)
             if has_mounts or disk_scratch(assignment.spec):
                 await self._scratch.remove(lambda other: other == assignment.assignment_id)
             if assignment.spec.files and self._filling is not None:
                 await self._filling.tidy()
-            if assignment.spec.together:
-                await self._networks.tidy([assignment.spec.app])
+            if app:
+                await self.networks.tidy([app])
         except SwarmletError as failure:
             self._trouble = str(failure)
 
@@ -440,8 +450,8 @@ class ContainerDriver:
                 if not is_wanted and container.container_id not in self._ends.runs:
                     await self._engine.remove(container.container_id)
             await self._scratch.remove(lambda other: all(kept.assignment_id != other for kept in keep()))
-            if apps := await self._networks.known():
-                await self._networks.tidy(apps - {assignment.spec.app for assignment in keep()})
+            if apps := await self.networks.known():
+                await self.networks.tidy(apps - {assignment.spec.app for assignment in keep()})
         except SwarmletError as failure:
             self._trouble = str(failure)
 

@@ -29,7 +29,13 @@ from swarmlet.workloads.containers.blocking_calls import Calls, handshake
 from swarmlet.workloads.containers.docker_sdk import has_logins, login_for, mapped, open_client
 from swarmlet.workloads.containers.engine_errors import GoneError, UnderWayError, answered
 from swarmlet.workloads.containers.features import EngineFeatures
-from swarmlet.workloads.containers.identity import LABEL_ASSIGNMENT, LABEL_NODE, Found, read_found
+from swarmlet.workloads.containers.identity import (
+    LABEL_ASSIGNMENT,
+    LABEL_NODE,
+    Found,
+    helper_names,
+    read_found,
+)
 from swarmlet.workloads.containers.images.inspection import look_into, program_of
 from swarmlet.workloads.containers.images.user_and_paths import Image, Places, read_image, unseen
 from swarmlet.workloads.containers.pull_progress import watch_pull
@@ -319,6 +325,15 @@ class Engine:
         Raises:
             SwarmletError: ``SWL-507``: the engine cannot remove it, or needs minutes for it.
         """
+        try:
+            await self._remove(container_id)
+        except SwarmletError as refusal:
+            if "dependent containers" not in str(refusal):  # Podman, of those that have its network
+                raise
+            for name in (*helper_names(container_id), container_id):
+                await self._remove(name)
+
+    async def _remove(self, container_id: str) -> None:
         try:
             # On a thread, so that an agent that ends waits for it.
             await self._blocking(lambda calls: calls.remove(container_id))

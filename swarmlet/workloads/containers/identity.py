@@ -38,6 +38,8 @@ LABEL_BASE = "stratoswarm.base"
 LABEL_APP = "stratoswarm.app"
 LABEL_NAMES = "stratoswarm.names"
 LABEL_NETWORK_OF = "stratoswarm.network-of"
+#: On a socket helper: the uid of its node.
+LABEL_HELPER = "stratoswarm.socket-helper"
 #: ``stop`` on containers that may run only under the lease (``native/host/src/guard/engine.rs``).
 LABEL_ON_PARTITION = "stratoswarm.on-partition"
 
@@ -130,6 +132,11 @@ def name_of(assignment: Assignment, node: Node) -> str:
     readable = _NOT_IN_NAMES.sub("-", assignment.spec.name).strip("-.")[:40] or "workload"
     unique = sha256_hex(f"{node.node_uid}/{assignment.assignment_id}".encode())[:8]
     return f"swarmlet-{readable}-{assignment.replica}-e{assignment.epoch}-{unique}"
+
+
+def helper_names(container_id: str) -> tuple[str, str]:
+    """Return the names of the socket helpers in a container's network: for a look, and for visitors."""
+    return f"swarmlet-sockets-{container_id[:12]}", f"swarmlet-visitors-{container_id[:12]}"
 
 
 def hostname_of(assignment: Assignment) -> str | None:

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections import defaultdict
-from collections.abc import AsyncIterator, Collection, Iterable, Mapping
+from collections import defaultdict, deque
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
@@ -27,6 +27,7 @@ from swarmlet.workloads.containers.identity import (
     LABEL_APP,
     LABEL_ASSIGNMENT,
     LABEL_CLUSTER,
+    LABEL_HELPER,
     LABEL_NAMES,
     LABEL_NODE,
     aliases_of,
@@ -37,6 +38,8 @@ from swarmlet.workloads.driver_protocol import Node
 LABEL_RANGE: Final = "stratoswarm.range"
 #: The length of a network's prefix: 510 addresses, more than a node has replicas.
 PREFIX: Final = 23
+#: More containers than start at the same time.
+_RECENT: Final = 48
 
 
 class ApplicationNetworks:
@@ -47,7 +50,11 @@ class ApplicationNetworks:
         self._engine = engine
         self._node = node
         #: A network is not removed while a container is created in it.
-        self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self.locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        #: The last addresses that were given, each with its replica: Podman lists none before a start.
+        self._recent: defaultdict[str, deque[tuple[str, str]]] = defaultdict(lambda: deque(maxlen=_RECENT))
+        #: Returns the service addresses in the network of an application.
+        self.reserved: Callable[[str], Collection[str]] = lambda _app: ()
 
     def name_of(self, app: str) -> str:
         """Return the name of an application's network, which no other agent of this engine uses."""
@@ -58,25 +65,35 @@ class ApplicationNetworks:
     async def joined(self, assignment: Assignment, together: Together) -> AsyncIterator[dict[str, Any]]:
         """Yield the fields that put a container into its application's network, while it is created.
 
-        The containers of a replica get the same address one after the other: programs such as nginx look up
-        the names of others only once.
+        Raises:
+            SwarmletError: As :meth:`held`.
+        """
+        app = assignment.spec.app
+        async with self.held(app):
+            address = await self.address(app, assignment)
+            yield self.endpoint(app, address, aliases_of(assignment, together.names))
+
+    @contextlib.asynccontextmanager
+    async def held(self, app: str) -> AsyncIterator[None]:
+        """Have the network of an application during a block, in which nobody else adds to it or removes it.
 
         Raises:
             SwarmletError: ``SWL-503``, or ``SWL-507`` when the engine cannot create the network.
         """
-        app = assignment.spec.app
-        name = self.name_of(app)
         labels = {LABEL_CLUSTER: self._node.cluster_id, LABEL_NODE: self._node.node_uid, LABEL_APP: app}
-        async with self._locks[app]:
+        async with self.locks[app]:
             if not (await self._engine.connect()).bridge:
                 raise error(
                     Code.ENGINE_REFUSED,
                     detail=f"the application {app} needs a network, and this engine has none",
                 )
-            await self._make(name, labels)
-            address = await self._address(name, assignment)
-            fixed = {"IPAMConfig": {"IPv4Address": address}} if address else {}
-            yield {"EndpointsConfig": {name: {"Aliases": aliases_of(assignment, together.names), **fixed}}}
+            await self._make(self.name_of(app), labels)
+            yield
+
+    def endpoint(self, app: str, address: str | None, aliases: Sequence[str] = ()) -> dict[str, Any]:
+        """Return the ``NetworkingConfig`` of a container in the network of an application."""
+        fixed = {"IPAMConfig": {"IPv4Address": address}} if address else {}
+        return {"EndpointsConfig": {self.name_of(app): {"Aliases": list(aliases), **fixed}}}
 
     async def container_of(self, app: str, name: str, replica: int | None = None) -> str | None:
         """Return the id of a running container that has a name in an application; by default any replica."""
@@ -87,12 +104,16 @@ class ApplicationNetworks:
         return next((str(one["Id"]) for one in named if replica in {None, _replica_of(one["Labels"])}), None)
 
     async def tidy(self, apps: Iterable[str]) -> None:
-        """Remove the networks of these applications, where no container is in them."""
+        """Remove the networks of these applications, where no container but a socket helper is in them."""
         for app in apps:
-            async with self._locks[app]:
+            async with self.locks[app]:
                 with contextlib.suppress(SwarmletError, GoneError):  # a container uses it, or it is gone
                     name = self.name_of(app)
-                    if not await containers_in(self._engine, name):
+                    present = await containers_in(self._engine, name)
+                    if all(LABEL_HELPER in (container["Labels"] or {}) for container in present):
+                        for helper in present:
+                            await self._engine.remove(helper["Id"])
+                        self._recent.pop(app, None)
                         await self._engine.ask(f"/networks/{name}", "DELETE")
 
     async def known(self) -> frozenset[str]:
@@ -103,22 +124,42 @@ class ApplicationNetworks:
             network["Labels"][LABEL_APP] for network in networks if LABEL_APP in network["Labels"]
         )
 
-    async def _address(self, name: str, assignment: Assignment) -> str | None:
-        """Return the address of a replica in a network; ``None`` where the engine has to choose it."""
-        network = await self._engine.ask(f"/networks/{name}")
-        if LABEL_RANGE not in (network["Labels"] or {}):
-            return None  # Docker fixes no addresses where it chose the subnet
-        containers = await containers_in(self._engine, name)
+    async def address(self, app: str, assignment: Assignment | None) -> str | None:
+        """Return the address of a replica, or of the socket helper; ``None`` where the engine chooses it.
+
+        The containers of a replica get the same address one after the other: programs such as nginx look up
+        the names of others only once.
+        """
+        network, reserved = await self._engine.ask(f"/networks/{self.name_of(app)}"), self.reserved(app)
+        # Docker fixes no addresses where it chose the subnet, and takes the lowest. Podman goes round.
+        if LABEL_RANGE not in (network["Labels"] or {}) and not (self._engine.podman and reserved):
+            return None
+        replica = "" if assignment is None else f"{assignment.spec.name}/{assignment.replica}"
+        taken = await self.taken(app, assignment, replica)
+        address = address_of(replica, _subnets([network])[0], {*taken, *reserved})
+        if address and self._engine.podman:
+            self._recent[app].append((address, replica))
+        return address
+
+    async def subnet(self, app: str) -> str:
+        """Return the IPv4 subnet of an application's network."""
+        subnets = _subnets([await self._engine.ask(f"/networks/{self.name_of(app)}")])
+        return next(subnet for subnet in subnets if ":" not in subnet)
+
+    async def taken(self, app: str, own: Assignment | None = None, replica: str = "") -> set[str | None]:
+        """Return the addresses of the containers in a network, except those of one replica."""
+        name = self.name_of(app)
         endpoints = [
             container["NetworkSettings"]["Networks"].get(name) or {}
-            for container in containers
+            for container in await containers_in(self._engine, name)
             # Docker lists the last container of this replica as running for a moment after its end.
-            if container["State"] not in ENDED and not _is_of(container["Labels"] or {}, assignment)
+            if container["State"] not in ENDED and not (own and _is_of(container["Labels"] or {}, own))
         ]
-        taken = {endpoint.get("IPAddress") for endpoint in endpoints} | {
-            (endpoint.get("IPAMConfig") or {}).get("IPv4Address") for endpoint in endpoints
+        return {
+            *(endpoint.get("IPAddress") for endpoint in endpoints),
+            *((endpoint.get("IPAMConfig") or {}).get("IPv4Address") for endpoint in endpoints),
+            *(address for address, holder in self._recent.get(app, ()) if holder != replica),
         }
-        return address_of(f"{assignment.spec.name}/{assignment.replica}", _subnets([network])[0], taken)
 
     async def _make(self, name: str, labels: Mapping[str, str]) -> None:
         """Create a network unless it exists."""

@@ -138,3 +138,8 @@ def _has_started(replica: Replica) -> bool:
 def _is_healthy(replica: Replica) -> bool:
     has_check = replica.assignment.spec.health is not None or replica.reason.startswith(CHECK_PENDING)
     return _is_up(replica) and (replica.healthy_ms is not None or not has_check)
+
+
+def is_ready(replica: Replica) -> bool:
+    """Return whether a replica may get connections."""
+    return _is_live(replica) and not replica.step and _is_healthy(replica)

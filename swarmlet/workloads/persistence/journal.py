@@ -40,12 +40,14 @@ class JournalState(msgspec.Struct, frozen=True, dict=True):
         generation: The newest desired state that was applied.
         replicas: Every accepted assignment that was not removed, ended ones included.
         fences: The newest accepted epoch of each replica of a workload.
+        network: The names and ports of the node (``network/table.py``), if it has any.
     """
 
     version: int = VERSION
     generation: int = 0
     replicas: tuple[Replica, ...] = ()
     fences: dict[str, int] = msgspec.field(default_factory=dict)
+    network: bytes | msgspec.UnsetType = msgspec.UNSET
 
     @cached_property
     def keys(self) -> frozenset[Key]:

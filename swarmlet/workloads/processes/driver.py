@@ -89,7 +89,7 @@ class ProcessDriver:
         self._environments: dict[str, Environment] = {}
         self._full: str | None = None
         #: The user id of each assignment whose directory was created.
-        self._uids: dict[str, int | None] = {}
+        self.uids: dict[str, int | None] = {}
         self._lack = lack_of()
         self._ports = Ports()
         self._user_names = UserNames()
@@ -133,7 +133,7 @@ class ProcessDriver:
             if files and self._work.path(name).exists():  # the files are there since its first run
                 files = ()
             contents = {file: await self._contents.get(file.digest, file.size) for file in files}
-            self._uids.pop(name, None)
+            self.uids.pop(name, None)
             self._cleaned.pop(name, None)
             if contents or assignment.spec.secrets or assignment.spec.volumes or assignment.spec.packages:
                 await self._starters.do(self._make, name, contents)
@@ -155,7 +155,7 @@ class ProcessDriver:
     def _make(self, name: str, files: Mapping[File, Path] | None = None) -> int | None:
         """Create a private directory; return the user id of its workload. Blocks on the disk."""
         try:
-            uid = self._uids[name] = self._work.make(name, files)
+            uid = self.uids[name] = self._work.make(name, files)
         except OSError as failure:
             raise self._unwritable(name, failure) from failure
         return uid
@@ -174,7 +174,7 @@ class ProcessDriver:
         env |= variables_of(assignment.spec, python, env["PATH"])
         command = command_of(assignment.spec, python)
         try:
-            grant = await self._providers.grant(job._replace(uid=self._uids.get(name)))
+            grant = await self._providers.grant(job._replace(uid=self.uids.get(name)))
             await self._furnish(name, directory, grant)
             env = {**env, **grant.secret_env, **grant.env, **variables(assignment, self._node)}
             extra_paths = [place.source for place in grant.places if not place.writable]
@@ -194,7 +194,7 @@ class ProcessDriver:
         self.running[process.pid] = job
         self.changed()
         run.ended.add_done_callback(lambda _: self._ended(name, process.pid))
-        if not run.ended.done() and (uid := self._uids.get(name)) is not None:
+        if not run.ended.done() and (uid := self.uids.get(name)) is not None:
             naming = asyncio.get_running_loop().call_later(NAMED_S, self._user_names.add, uid, directory)
             run.ended.add_done_callback(lambda _: naming.cancel())
         return run
@@ -211,7 +211,7 @@ class ProcessDriver:
         from swarmlet.workloads.processes import granted_links  # noqa: PLC0415 - few replicas have any
 
         try:
-            await self._starters.do(granted_links.furnish, directory, grant.places, self._uids.get(name))
+            await self._starters.do(granted_links.furnish, directory, grant.places, self.uids.get(name))
         except granted_links.OccupiedError as occupied:
             why = f"its own directory has something else at {occupied}, where it is to find a volume"
             raise error(Code.COMMAND_FORBIDDEN, node=self._node.name, detail=why) from None
@@ -222,7 +222,7 @@ class ProcessDriver:
 
     def _bounds(self, job: Job) -> dict[str, Any]:
         name, disk_gb = job.assignment.assignment_id, self._limits.storage_gb
-        uid = self._uids.get(name)
+        uid = self.uids.get(name)
         return {
             "memory_bytes": _megabytes(job.bounds.memory_mb),
             "cpu_cores": job.bounds.cpu,
@@ -242,7 +242,7 @@ class ProcessDriver:
         self, name: str, command: list[str], env: dict[str, str], directory: str, *more: Any, **bounds: Any
     ) -> tuple[_native.Process, Hint | None, _Spawn]:
         """Start a command as :meth:`_spawn`, in its directory, which is created if it is missing."""
-        if name not in self._uids:
+        if name not in self.uids:
             bounds["uid"] = bounds["gid"] = self._make(name)
         return self._spawn(command, env, directory, *more, **bounds)
 
@@ -340,7 +340,7 @@ class ProcessDriver:
 
     async def _remove(self, name: str) -> bool:
         """Free all that an assignment had; return whether its files are gone."""
-        self._uids.pop(name, None)
+        self.uids.pop(name, None)
         self._user_names.remove(self._work.text_of(name))
         self._environments.pop(name, None)
         self._packages.leave(name)

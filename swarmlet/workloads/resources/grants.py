@@ -118,6 +118,10 @@ class ResourceProviders:
     def __init__(self, providers: Sequence[ResourceProvider] = ()) -> None:
         self._providers = tuple(providers)
 
+    def add(self, provider: ResourceProvider) -> None:
+        """Ask one more provider from now on."""
+        self._providers += (provider,)
+
     async def grant(self, job: Job) -> Grant:
         """Return all grants of a job together; free all of them when one fails.
 

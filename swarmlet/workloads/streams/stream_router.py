@@ -8,7 +8,7 @@ import errno
 import os
 import socket
 import sys
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 
 from swarmlet import _native
 from swarmlet.errors import Code, SwarmletError, error
@@ -26,22 +26,22 @@ _CONNECT_S = 5.0
 #: Errors of a connection that one side has closed for good.
 _HUNG_UP = frozenset({0, errno.EPIPE, errno.ECONNRESET, errno.ECANCELED})
 
+Dial = Callable[[Run, PortTarget], Awaitable[socket.socket | None]]
+
 
 @contextlib.asynccontextmanager
 async def joined(
     run: Run,
-    target: PortTarget | DatagramsTarget | CommandTarget | FilesTarget,
+    target: DatagramsTarget | CommandTarget | FilesTarget,
     spec: WorkloadSpec,
     is_ending: Callable[[], bool],
 ) -> AsyncIterator[StreamDescriptors]:
-    """Open a port, a command or files of ``run``; ``is_ending`` says whether ``run`` was asked to end.
+    """Open a UDP port, a command or files of ``run``; ``is_ending`` says whether it was asked to end.
 
     Raises:
         SwarmletError: The target cannot be opened.
     """
-    if isinstance(target, PortTarget):
-        stream = port_of(run, target.port, spec)
-    elif isinstance(target, DatagramsTarget):
+    if isinstance(target, DatagramsTarget):
         stream = _datagrams_of(run, target.port, spec)
     else:
         from swarmlet.workloads import exec_session  # noqa: PLC0415 - rarely needed
@@ -70,31 +70,45 @@ async def _files(run: Run, target: FilesTarget, spec: WorkloadSpec) -> ExecSessi
     return await run.exec_session(last, None)
 
 
-@contextlib.asynccontextmanager
-async def port_of(run: Run, port: int | None, spec: WorkloadSpec) -> AsyncIterator[StreamDescriptors]:
-    """Connect to a port of a replica, by default its own port.
+async def connection_to(run: Run, target: PortTarget, spec: WorkloadSpec, dial: Dial | None) -> socket.socket:
+    """Connect to a port of a replica, by default its own port; from within its network if ``dial`` does.
 
     A process shares the network of its node; the cluster must not reach the node's other ports.
 
     Raises:
         SwarmletError: ``SWL-519``: the replica does not accept the connection.
     """
-    name = spec.name
-    address, port = await _place_of(run, port, spec), port or run.port
-    connection = socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET, socket.SOCK_STREAM)
-    with connection:
-        connection.setblocking(False)  # noqa: FBT003 - the parameter has no name
-        try:
+    port = None if target.by_name and not spec.kind.has_own_network else target.port
+    try:
+        if dial is not None and (connection := await dial(run, target)):
+            return connection
+        address = await _place_of(run, port, spec)
+        family = socket.AF_INET6 if ":" in address[0] else socket.AF_INET
+        return await connected(socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK), address)
+    except TimeoutError:
+        why = f"it did not answer within {_CONNECT_S:g} s"
+    except OSError as failure:
+        why = os.strerror(failure.errno or errno.EIO).lower()
+    raise error(Code.PORT_CLOSED, workload=spec.name, port=str(port or run.port), detail=why)
+
+
+async def connected(connection: socket.socket, address: tuple[str, int]) -> socket.socket:
+    """Connect a socket that does not block to an address of this machine; close it if that fails."""
+    try:
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        # Within a machine the handshake is mostly over when the first call returns.
+        failure = connection.connect_ex(address)
+        if failure == errno.EINPROGRESS:
+            failure = connection.connect_ex(address)
+        if failure == errno.EALREADY:
             async with asyncio.timeout(_CONNECT_S):
                 await asyncio.get_running_loop().sock_connect(connection, address)
-        except TimeoutError:
-            why = f"it did not answer within {_CONNECT_S:g} s"
-            raise error(Code.PORT_CLOSED, workload=name, port=str(port), detail=why) from None
-        except OSError as failure:
-            why = os.strerror(failure.errno or errno.EIO).lower()
-            raise error(Code.PORT_CLOSED, workload=name, port=str(port), detail=why) from None
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        yield StreamDescriptors(connection.fileno(), connection.fileno(), _closed, copied=connection.close)
+        elif failure:
+            raise OSError(failure, os.strerror(failure))  # noqa: TRY301 - as the other branch does
+    except BaseException:
+        connection.close()
+        raise
+    return connection
 
 
 @contextlib.asynccontextmanager
@@ -109,7 +123,7 @@ async def _datagrams_of(run: Run, port: int | None, spec: WorkloadSpec) -> Async
     with here:
         with there:
             _native.connect_datagrams(there.fileno(), host, port)
-        yield StreamDescriptors(here.fileno(), here.fileno(), _closed)
+        yield StreamDescriptors(here.fileno(), here.fileno(), hung_up)
 
 
 async def _place_of(run: Run, port: int | None, spec: WorkloadSpec, *, udp: bool = False) -> tuple[str, int]:
@@ -136,7 +150,7 @@ async def _place_of(run: Run, port: int | None, spec: WorkloadSpec, *, udp: bool
     return address
 
 
-async def _closed(carried: Carried) -> None:
+async def hung_up(carried: Carried) -> None:
     """Accept the end of a connection whichever side closed it; raise other errors."""
     if carried.errno not in _HUNG_UP:
         raise error(Code.INTERNAL, detail=os.strerror(carried.errno))

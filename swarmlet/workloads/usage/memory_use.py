@@ -13,6 +13,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
+from swarmlet.system.port_holders import holds
 from swarmlet.workloads.usage.measurement import read_text
 
 _MARK: Final = re.compile(r"^Max file locks +(\d+ +\d+)", re.MULTILINE)
@@ -61,6 +62,13 @@ def unnamed_bytes(leaders: Mapping[str, int], disk: int) -> dict[str, int]:
         name: _held_open((pid for pid, member in members.items() if member.workload == name), "/", disk)
         for name in leaders
     }
+
+
+def holds_socket(leaders: Mapping[str, int], inode: int) -> bool:
+    """Return whether a process of these workloads has a socket open."""
+    links = {f"socket:[{inode}]"}
+    is_of_leader = any(holds(str(pid), links) for pid in leaders.values())  # which saves the search
+    return is_of_leader or any(holds(str(pid), links) for pid in _members(leaders))
 
 
 def _held_open(pids: Iterable[int], beginning: str, disk: int | None = None) -> int:

@@ -11,12 +11,13 @@ import pytest
 
 from swarmlet.coordinator.feasibility.facts import Usage, demand_of, facts_of
 from swarmlet.coordinator.feasibility.filters import refuse
-from swarmlet.coordinator.host.port_shares import PortShares
 from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.nodes import port_connections
 from swarmlet.coordinator.port_proxy import PortProxy
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
+from swarmlet.link import happy_eyeballs
+from swarmlet.link.port_shares import PortShares
 from swarmlet.model.features import names
 from swarmlet.model.membership import NodeState
 from swarmlet.model.spec import Mode, Port, PortProtocol
@@ -35,7 +36,9 @@ def publishing(*nodes) -> PortProxy:
     for one in nodes:
         cluster.put_features(one.node_uid, names())
 
-    return PortProxy(cluster, nobody_connects, "127.0.0.1", asyncio.TaskGroup())
+    return PortProxy(
+        cluster, port_connections.PortConnections(nobody_connects), "127.0.0.1", asyncio.TaskGroup()
+    )
 
 
 def nobody_connects(*_):
@@ -85,7 +88,7 @@ def test_a_workload_that_has_ended_gives_its_port_away(state: AssignmentState) -
         async with asyncio.TaskGroup() as tasks:
             cluster = ClusterState(CLUSTER)
             cluster.load([HERE], [old], [assignment("old", node_uid=HERE.node_uid, state=state)])
-            ports = PortProxy(cluster, nobody_connects, "127.0.0.1", tasks)
+            ports = PortProxy(cluster, port_connections.PortConnections(nobody_connects), "127.0.0.1", tasks)
             ports.begin()
             if state is AssignmentState.RUNNING:
                 with pytest.raises(SwarmletError, match="leads to old already"):
@@ -126,7 +129,7 @@ def test_each_port_leaves_a_ninth_of_the_room_to_the_others() -> None:
 
 
 async def test_a_connection_that_a_silent_node_never_takes_ends_and_gives_up_its_place(monkeypatch) -> None:
-    monkeypatch.setattr(port_connections, "_PATIENCE_S", 0.01)
+    monkeypatch.setattr(happy_eyeballs, "_PATIENCE_S", 0.01)
 
     @contextlib.asynccontextmanager
     async def silent(*_):
@@ -142,8 +145,7 @@ async def test_past_its_share_of_a_node_a_port_takes_the_next_node_and_then_refu
     async def holding(*_):
         yield SimpleNamespace(take_over=lambda _: asyncio.Event().wait())
 
-    connections = port_connections.PortConnections(holding)
-    connections.limit_of = {"pi": 9, "desk": 18}.get
+    connections = port_connections.PortConnections(holding, {"pi": 9, "desk": 18}.get)
     backends = [port_connections.Backend(name, None) for name in ("pi", "desk")]
     ports = [80] * 25 + [81]
     tasks = [asyncio.create_task(connections.forward(socket.socket(), port, backends.copy)) for port in ports]

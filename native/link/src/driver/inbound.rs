@@ -154,6 +154,8 @@ impl Driver {
             }
             conn.node = peer.node;
             conn.serial = Some(peer.serial.as_slice().into());
+        } else if let Some(neighbour) = peer.as_deref().and_then(|peer| peer.node) {
+            (conn.node, conn.is_to_node) = (Some(neighbour), true);
         }
         let exporter = conn
             .tls

@@ -116,7 +116,7 @@ impl Driver {
         let acked = self
             .keepers
             .acked(&uid, conn.id, ack.seq, self.now, boot_us());
-        if let Some(at) = acked.lapses_at {
+        if let Some(at) = acked.lapses_at.filter(|_| !conn.is_to_node) {
             tenancy::extend(at);
         }
         if let Some(round_us) = acked.round_us {

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from swarmlet.cli.numbers import whole
 from swarmlet.cli.output import legends, tables
@@ -15,7 +15,9 @@ from swarmlet.client.api import Api
 from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.errors import Exit, SwarmletError
 from swarmlet.model.engines import untested
-from swarmlet.model.views import PlacementView, ScoreView, WorkloadView
+from swarmlet.model.names import few
+from swarmlet.model.unserved_ports import on_nodes
+from swarmlet.model.views import NetworkView, PlacementView, ScoreView, WorkloadView
 
 #: Replicas that are explained one by one.
 _ONE_BY_ONE = 4
@@ -35,6 +37,23 @@ def _show_state(item: WorkloadView, render: Renderer) -> None:
     render.out(f"{item.name} is {item.state}" + (f": {item.reason}" if item.reason else ""))
     if item.reached and item.running:
         render.out(f"it can be reached at {item.reached}")
+    for line in about_network(item.network) if item.network else ():
+        render.out(line)
+
+
+def about_network(network: NetworkView) -> Iterator[str]:
+    """Yield the sentences about the names of a workload, and about its ports on nodes."""
+    if network.node_ports:
+        yield f"it is open on its nodes too: {on_nodes(network)}"
+    for app, names in network.reached_by.items():
+        yield f"the workloads of {app} find it as {', '.join(names)}"
+    for reach in network.reaches:
+        other = reach.workload + ("" if reach.names == (reach.workload,) else f" as {', '.join(reach.names)}")
+        ports = f"port{'s' * (len(reach.ports) > 1)} {few([*map(str, reach.ports)], 10)}"
+        yield f"it does not reach {other}: {reach.why}" if reach.why else f"it reaches {other} at {ports}"
+    if network.reaches:
+        yield "  other ports refuse it, and other workloads need a name such as  /db  to be found"
+    yield from network.problems
 
 
 def why(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:

@@ -9,12 +9,15 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from swarmlet.coordinator.control.access.references import Class, Reference
 from swarmlet.coordinator.feasibility.user_scopes import contradiction, has_workload
 from swarmlet.coordinator.state.backup_folders import leads_to
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.names import to_node_name
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.workload import WorkloadSpec
 
 #: The id of an image or its beginning, and the names that agents give to images in their engines.
 _OF_ENGINE: Final = re.compile(
@@ -52,6 +55,12 @@ class Part:
         """Return whether a workload is outside the part."""
         return row.workload_id not in self.section.workloads
 
+    def without_hidden_names(self, spec: WorkloadSpec) -> WorkloadSpec:
+        """Return a workload that finds no names, if its application has hidden workloads."""
+        whole = self.section.whole
+        rows = (whole.workloads[item] for item in whole.names.of_app(spec.app)) if spec.app else ()
+        return replace(spec, names=()) if any(self.hides(row) and not row.stopping for row in rows) else spec
+
 
 def _application(part: Part, reference: Reference) -> Objection | None:
     """Refuse to join an application with hidden workloads, or to enter their network.
@@ -74,7 +83,10 @@ def _application(part: Part, reference: Reference) -> Objection | None:
 
 
 def _neighbour(part: Part, reference: Reference) -> Objection | None:
-    """Refuse a name in an application that has hidden workloads: it leads to no other application."""
+    """Refuse a name in an application that has hidden workloads, and one for all applications."""
+    if reference.spec is not None and reference.name.startswith("/"):
+        hint = f"a name such as  garden{reference.name}  is for your applications with names in  garden/"
+        return Objection(f"takes the name {reference.name} in the whole cluster", hint)
     return None if reference.spec is None else _application(part, reference)
 
 

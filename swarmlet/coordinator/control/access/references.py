@@ -65,6 +65,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
         "app": Class.APPLICATION,
         "name": Class.OWN_NAME,
         "service": Class.NEIGHBOUR,
+        "names": Class.NEIGHBOUR,
         "image": Class.IMAGE,
         "constraints": Class.CONSTRAINT,
         "devices": Class.LENT,

@@ -28,7 +28,7 @@ from swarmlet.model.names import few
 from swarmlet.model.workload import WorkloadSpec
 
 _SPREAD: Final = (
-    "ask for less, or let it spread over nodes, where they do not find each other:  x-together: false"
+    "ask for less, or let it spread over nodes:  x-together: false"
     "  (for manifests:  --without limits  or  --spread)"
 )
 

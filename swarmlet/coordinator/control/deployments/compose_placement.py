@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.coordinator.control.deployments import host_names
 from swarmlet.coordinator.control.deployments.compose_releases import (
     Kept,
     for_first_agents,
@@ -62,7 +62,8 @@ def fitted(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], placi
         if nodes.all_fit(app, spread):
             others = spread
             warnings.append(
-                f"{app} is spread over nodes, where its services {_APART}. No node can run all of it:"
+                f"{app} is spread over nodes, where  depends_on  is not kept and names lead to TCP ports"
+                f" alone. No node can run all of it:"
                 f" {reason}.  x-together: false  at the top of the file says that this is meant"
             )
     others = [spec if spec.together else nodes.for_agents(spec) for spec in others]
@@ -99,7 +100,7 @@ class _Nodes:
 
     def spread(self, specs: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
         """Return workloads that run on any nodes."""
-        return [self.for_agents(replace(with_restarts(spec), together=UNSET)) for spec in specs]
+        return [self.for_agents(host_names.spread(with_restarts(spec))) for spec in specs]
 
     def _pool(self) -> NodePool:
         return NodePool(self._groups, self._cluster.nodes, self._cluster.loads, (), self._cluster.conditions)

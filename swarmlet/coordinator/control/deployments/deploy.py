@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control.access.name_checks import permitted
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments import file_volumes, idle, volume_users
+from swarmlet.coordinator.control.deployments import file_volumes, host_names, idle, volume_users
 from swarmlet.coordinator.control.deployments.applications import (
     in_application,
     limited_neighbours,
@@ -138,6 +138,7 @@ async def planned(
     completed, warnings = await _completed(context, request, requested, replicas, is_trial=request.dry_run)
     warnings += await unsealed_warnings(context.services, completed)
     warnings += tuple(dict.fromkeys(in_place_warnings(cluster, request.app, completed)))
+    warnings += tuple(host_names.doubled(request.app, completed))
     specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
     diffs = differences(cluster, request.app, idle.kept(cluster, request, specs), prune=request.prune)
     diffs = tuple(with_dependents(cluster, request.app, diffs))
@@ -268,15 +269,17 @@ async def _completed(
     )
     renewed, now_ms = request.new_secrets or () if is_trial else (), context.services.clock.wall_ms()
     specs = [await with_secrets(reader, await with_image(reader, spec), renewed, now_ms) for spec in allowed]
-    # Those that end with this deployment give up their ports.
+    # Those that end with this deployment give up their ports and names.
     diffs = differences(context.services.cluster, request.app, specs, prune=True) if request.prune else ()
-    ending = [replace(diff.spec, ports=()) for diff in diffs if diff.change is Change.REMOVE]
+    ending = [replace(diff.spec, ports=(), names=UNSET) for diff in diffs if diff.change is Change.REMOVE]
     publishing.refuse_taken([*specs, *ending])
     publishing.refuse_shared(specs)
+    host_names.refuse_taken(context.services.cluster, [*specs, *ending])
     specs = list(pull_rules.carried(context.services.cluster, request.app, specs, _every(request)))
     if request.compose and request.app:
         specs, warnings = settled(context.services.cluster, request, specs, has_old_coordinator=is_mixed)
         specs, more = fitted(context.services.cluster, request.app, specs, request.compose)
+        specs = [replace(spec, names=UNSET) for spec in specs] if is_mixed else specs
         return Fitted(specs, (*warnings, *more))
     return Fitted(specs)
 

@@ -6,6 +6,7 @@ import logging
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.context import Services
@@ -56,11 +57,12 @@ async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Seale
     """Return the sealer for some workloads; it sets no marks while another coordinator is older.
 
     Raises:
-        SwarmletError: ``SWL-736``: such a coordinator lacks outputs, leases or an option of containers.
+        SwarmletError: ``SWL-736``: such a coordinator lacks a field that they have.
     """
     specs = list(specs)
     is_newer = any(getattr(spec.container, name, None) for spec in specs for name in _NEWER_OPTIONS)
-    is_newer = is_newer or any(spec.outputs or spec.lease_s for spec in specs)
+    is_newer = is_newer or any(spec.outputs or spec.lease_s or spec.names is not UNSET for spec in specs)
+    is_newer = is_newer or any(port.proxy_protocol is not UNSET for spec in specs for port in spec.ports)
     if services.group is not None and is_newer and await older_coordinator(services):
         await services.group.prepare(copied_values.FORM, ())
     older = await older_coordinator(services) if _with_copies(services, specs) else ""

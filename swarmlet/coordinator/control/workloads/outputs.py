@@ -8,10 +8,10 @@ from contextlib import asynccontextmanager
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.workloads.streams import Upgrade, record_entry
-from swarmlet.coordinator.nodes.node_stream import Carrier
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.link.node_stream import Carrier
 from swarmlet.link.stream_targets import OutputsTarget
 from swarmlet.model.membership import PAST
 from swarmlet.model.outputs import is_output, keep_s, undeclared

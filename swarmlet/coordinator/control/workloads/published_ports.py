@@ -1,4 +1,4 @@
-"""Adds to a workload where its published ports are, and which of them do not lead to it."""
+"""Adds to a workload its published ports and its names, and which of them do not lead to it."""
 
 from __future__ import annotations
 
@@ -9,12 +9,13 @@ from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.port_proxy import forwarded_ports, place_of
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
+from swarmlet.coordinator.views.network import network_view
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Port
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.unserved_ports import reached_at, unserved_ports
-from swarmlet.model.views import WorkloadView
+from swarmlet.model.views import NetworkView, WorkloadView
 
 
 def status_of(services: Services, row: WorkloadRecord) -> WorkloadStatus:
@@ -40,3 +41,10 @@ def with_ports(services: Services, row: WorkloadRecord, view: WorkloadView) -> W
     reached = reached_at(row.spec.ports, unserved, hosts, remark) if is_open else ""
     moved_to = services.publishing.agent_moved_to(row)
     return replace(view, unserved=unserved, reached=reached or UNSET, agent_moved_to=moved_to or UNSET)
+
+
+def with_network(services: Services, row: WorkloadRecord, view: WorkloadView) -> WorkloadView:
+    """Return a view with the names of its workload and its ports on nodes, if there is anything to tell."""
+    network = network_view(services.cluster, services.network, row)
+    network = replace(network, problems=(*services.publishing.full(row), *network.problems))
+    return view if network == NetworkView() else replace(view, network=network)

@@ -14,7 +14,7 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.images.pushed import with_other_tags
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.control.paging import RequestedPage
-from swarmlet.coordinator.control.workloads.published_ports import status_of, with_ports
+from swarmlet.coordinator.control.workloads.published_ports import status_of, with_network, with_ports
 from swarmlet.coordinator.feasibility.facts import Demand, demand_of
 from swarmlet.coordinator.scheduling.pending_reasons import Prospect, prospect_of
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
@@ -69,6 +69,8 @@ def show_workload(context: Context, row: WorkloadRecord) -> WorkloadView:
         view = with_left_out(view, cluster, row)
     if context.role >= Role.ADMIN:
         view = replace(view, spec=cluster.whole_spec(row.workload_id, view.version))
+    if (row.spec.app or row.spec.ports) and not row.stopping:
+        view = with_network(services, row, view)
     return with_ports(services, row, view) if row.spec.ports else view
 
 

@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.nodes.node_stream import Carrier
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_well
 from swarmlet.coordinator.store.work_commands import EnterReplica
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.link.node_stream import Carrier
 from swarmlet.link.stream_targets import CommandTarget, FilesTarget, PortTarget, ReplicaTarget
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.requests import AttachRequest, ExecRequest, FilesRequest

@@ -10,8 +10,8 @@ import msgspec
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.nodes.node_stream import read_answer
 from swarmlet.errors import SwarmletError
+from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import UsageTarget
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.states import AssignmentState

@@ -25,8 +25,10 @@ from swarmlet.coordinator.http.call import Nothing
 from swarmlet.coordinator.joining.pairing import PairingService
 from swarmlet.coordinator.joining.pairings import Pairings
 from swarmlet.coordinator.nodes.dispatcher import wanted
+from swarmlet.coordinator.nodes.port_connections import PortConnections
 from swarmlet.coordinator.nodes.relay import BrokenStreamError, Stream
 from swarmlet.coordinator.port_proxy import PortProxy
+from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.transfers.schedule import Transfers
 from swarmlet.coordinator.transfers.steps import Steps
@@ -128,7 +130,8 @@ def services_of(parts, nodes: Nodes, mesh: QuietMesh) -> Services:
         pairing=pairing,
         keys=parts.keys,
         keep_keys=lambda _: None,
-        publishing=PortProxy(parts.cluster, nodes.open_stream, "127.0.0.1", parts.tasks),
+        publishing=PortProxy(parts.cluster, PortConnections(nodes.open_stream), "127.0.0.1", parts.tasks),
+        network=NetworkState(parts.cluster),
         stopping=asyncio.Event(),
         content=content,
         transfers=Transfers(steps, parts.tasks),

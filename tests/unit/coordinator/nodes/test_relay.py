@@ -255,7 +255,7 @@ async def refuse_the_unknown(relay: Relay, channel: Channel) -> None:
 @pytest.fixture
 def hasty(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("swarmlet.coordinator.nodes.relay.QUIET_S", 0.01)
-    monkeypatch.setattr("swarmlet.coordinator.nodes.node_stream.QUIET_S", 0.01)
+    monkeypatch.setattr("swarmlet.link.node_stream.QUIET_S", 0.01)
 
 
 @pytest.mark.usefixtures("hasty")

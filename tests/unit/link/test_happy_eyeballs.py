@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 
-from swarmlet.coordinator.host.happy_eyeballs import stagger
+from swarmlet.link.happy_eyeballs import stagger
 
 
 def winners(script: str) -> tuple[bool, list[int]]:

@@ -10,14 +10,11 @@ import struct
 from collections.abc import Callable, Iterator
 from typing import Final, NoReturn
 
-from swarmlet.coordinator.host.port_shares import PortShares
+from swarmlet.link.port_shares import PortShares, ShareKey
 from swarmlet.model.address import ANY_IPV4
-from swarmlet.system.port_holders import Use, mark
-
-logger = logging.getLogger("swarmlet.coordinator.publishing")
 
 #: Most connections that wait in the kernel.
-_BACKLOG: Final = 4096
+BACKLOG: Final = 4096
 #: Python has this option of ip(7) from 3.12 on.
 _IP_PKTINFO: Final = 8
 #: Idle seconds before the first keepalive probe of a peer, and seconds between probes. A peer that answers
@@ -43,51 +40,56 @@ def is_broken(connection: socket.socket) -> bool:
     return bool(connection.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))
 
 
+def reset(connection: socket.socket) -> None:
+    """Close a connection so that its peer sees a failure, not an empty answer."""
+    with connection, contextlib.suppress(OSError):
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+
+
 class LimitWarnings:
     """Logs that a limit of connections is near or reached, once a minute for each port."""
 
-    def __init__(self) -> None:
-        self._quiet_until: dict[tuple[str, int], float] = {}
+    def __init__(self, logger: logging.Logger) -> None:
+        self._logger = logger
+        self._quiet_until: dict[tuple[str, ShareKey], float] = {}
 
-    def warn(self, text: str, port: int, **fields: object) -> None:
+    def warn(self, text: str, port: ShareKey, **fields: object) -> None:
         """Log a warning about a port, unless that was done lately."""
         now = asyncio.get_running_loop().time()
         if now >= self._quiet_until.get((text, port), now):
             self._quiet_until[text, port] = now + _WARN_S
-            logger.warning(text, extra={"port": port, **fields})
+            self._logger.warning(text, extra={"port": port, **fields})
 
-    def refuse(self, client: socket.socket, port: int, holder: str) -> None:
+    def refuse(self, client: socket.socket, port: ShareKey, holder: str) -> None:
         """Reset a connection to a port that has its share of ``holder``, and warn of that."""
-        with client:
-            client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        reset(client)
         self.warn("a published port refuses connections", port, why=f"it has its share of {holder}")
 
 
 class Acceptor:
-    """Accepts up to ``limit`` connections for all published ports of this machine together."""
+    """Accepts up to ``limit`` connections for all ports of this program together; ``holder`` is its name."""
 
-    def __init__(self, limit: int) -> None:
+    def __init__(self, limit: int, logger: logging.Logger, holder: str = "this coordinator") -> None:
         self.limit = limit
         self.shares = PortShares()
-        self._warnings = LimitWarnings()
+        self._holder = holder
+        self._warnings = LimitWarnings(logger)
 
     async def run(
-        self, server: socket.socket, serve: Callable[[socket.socket], asyncio.Task[None]]
+        self, server: socket.socket, port: ShareKey, serve: Callable[[socket.socket], asyncio.Task[None]]
     ) -> NoReturn:
         """Let ``serve`` start a task for each connection within the port's share, until cancelled."""
-        address, port = server.getsockname()[:2]
-        with mark(address, port, Use.PUBLISHED):
-            while True:
-                client, _ = await asyncio.get_running_loop().sock_accept(server)
-                if self.shares.is_nearly_full(self.limit):
-                    text = "a published port has nearly as many connections as it can"
-                    self._warnings.warn(text, port, open=self.shares.total, most=self.limit)
-                if self.shares.has_room(port, self.limit):
-                    self.shares.add(port)
-                    serve(client).add_done_callback(lambda _: self.shares.remove(port))
-                else:
-                    self._warnings.refuse(client, port, "this coordinator")
-                    await asyncio.sleep(0)
+        while True:
+            client, _ = await asyncio.get_running_loop().sock_accept(server)
+            if self.shares.is_nearly_full(self.limit):
+                text = "a published port has nearly as many connections as it can"
+                self._warnings.warn(text, port, open=self.shares.total, most=self.limit)
+            if self.shares.has_room(port, self.limit):
+                self.shares.add(port)
+                serve(client).add_done_callback(lambda _: self.shares.remove(port))
+            else:
+                self._warnings.refuse(client, port, self._holder)
+                await asyncio.sleep(0)
 
 
 def open_port(bind: str, port: int, address: str = "", *, is_udp: bool = False) -> socket.socket:
@@ -109,7 +111,7 @@ def listen_tcp(address: str, port: int) -> socket.socket:
     with _opening(address, socket.SOCK_STREAM) as server:
         server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         server.bind((address, port))
-        server.listen(_BACKLOG)
+        server.listen(BACKLOG)
         return server
 
 

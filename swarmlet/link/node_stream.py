@@ -7,16 +7,12 @@ import contextlib
 import errno
 import socket
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
-from swarmlet._native import NativeError
-from swarmlet.coordinator.host.tasks import cancel_all
+from swarmlet._native import KIND_DATA, NativeError
 from swarmlet.errors import SwarmletError, retold
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_messages import StreamClose, StreamOpened
-
-if TYPE_CHECKING:
-    from swarmlet.coordinator.nodes.connections import Peer
 
 #: Seconds of silence after which to check whether a node answers at all.
 QUIET_S = 3.0
@@ -34,6 +30,19 @@ class Carrier(Protocol):
         ...
 
 
+class Peer(Protocol):
+    """A connection to a node."""
+
+    def carry(self, stream: int, source: int | None, sink: int | None, **options: Any) -> bool:
+        """Start carrying bytes as ``Engine.carry`` does; return false when there is no connection."""
+
+    def drop_stream(self, stream: int, *, gently: bool) -> None:
+        """Stop carrying; ``gently`` still writes the bytes that arrived."""
+
+    def send_frame(self, kind: int, stream: int, payload: bytes) -> bool:
+        """Queue a frame; return false when there is no room or no connection."""
+
+
 class NodeStream:
     """One stream from the request to its end; fed by the connection, used by one task."""
 
@@ -48,6 +57,7 @@ class NodeStream:
         self._carried: asyncio.Future[Carried] = loop.create_future()
         self._closed: asyncio.Future[StreamClose] = loop.create_future()
         self._is_carrying = False
+        self._sent_ahead = 0
 
     async def opened(self, answers: Callable[[], Awaitable[bool]] | None = None) -> None:
         """Wait until the node has opened the stream.
@@ -78,14 +88,21 @@ class NodeStream:
         self._begin(source, sink)
         return await self._end()
 
+    def send_ahead(self, header: bytes) -> bool:
+        """Send a few bytes before those that will be carried; return false when there is no room."""
+        self._sent_ahead = len(header)
+        return self._peer.send_frame(KIND_DATA, self._number, header)
+
     async def take_over(self, connection: socket.socket) -> None:
         """Carry a connection until it ends or fails, and close it here at once; raises as :meth:`carry`."""
+        if self._closed.done():  # while its user waited for another stream
+            raise _refusal(self._closed.result()) or self._broken(AT_ONCE)
         with connection:
             self._begin(connection.fileno(), connection.fileno(), ends_with_error=True)
         await self._end()
 
     def _begin(self, source: int | None, sink: int | None, **options: bool) -> None:
-        credit = self._opened.result()
+        credit = max(0, self._opened.result() - self._sent_ahead)
         try:
             self._is_carrying = self._peer.carry(
                 self._number, source, sink, credit=credit, window=self._window, **options
@@ -166,7 +183,9 @@ async def read_answer(node_stream: NodeStream) -> bytes:
                     remote.shutdown(socket.SHUT_WR)
             return await reading
         finally:
-            await cancel_all((reading, carrying))
+            reading.cancel()
+            carrying.cancel()
+            await asyncio.gather(reading, carrying, return_exceptions=True)
 
 
 def _refusal(closed: StreamClose) -> SwarmletError | None:

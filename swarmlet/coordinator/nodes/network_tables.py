@@ -1,0 +1,116 @@
+"""Sends each node the changes of its table of names and ports, and takes its reports."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+from swarmlet.coordinator.nodes.connections import Handler, Peer
+from swarmlet.coordinator.nodes.session import Phase
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.network_state import NetworkState
+from swarmlet.link.network_messages import MOST_NEIGHBOURS, NetworkHello, NetworkReport, NetworkRows, Row
+from swarmlet.model.assignment_size import PART_BYTES
+from swarmlet.model.features import NETWORK
+
+#: Changes are collected for this many times the time that the last round over all nodes took.
+_REST: Final = 10
+_MOST_REST_S: Final = 1.0
+
+
+class _Sent:
+    """The table that a node has from one connection; a row of ``None`` has an unknown content."""
+
+    def __init__(self) -> None:
+        self.rows: dict[str, Row | None] = {}
+        self.version = -1
+        self.is_begun = self.is_whole = False
+
+    def next_message(self, table: Mapping[str, Row]) -> NetworkRows | None:
+        """Return the next changes towards a table that fit into one message, if there are any."""
+        changes: dict[str, Row | None] = dict.fromkeys(self.rows.keys() - table.keys())
+        changes |= {key: row for key, row in table.items() if self.rows.get(key) != row}
+        if self.is_whole and not changes:
+            return None
+        part: dict[str, Row | None] = {}
+        room = PART_BYTES
+        for key, row in changes.items():
+            room -= len(msgspec.msgpack.encode((key, row)))
+            if room < 0 and part:
+                break
+            part[key] = row
+        return NetworkRows(part, anew=not self.is_begun, more=len(part) < len(changes))
+
+    def note(self, message: NetworkRows) -> None:
+        """Record a message that was sent."""
+        self.is_begun, self.is_whole = True, not message.more
+        for key, row in message.rows.items():
+            if row is None:
+                del self.rows[key]
+            else:
+                self.rows[key] = row
+
+
+class NetworkTables:
+    """The tables of the nodes in ``peers``, which has the current connection of each."""
+
+    def __init__(self, peers: Mapping[str, Peer], cluster: ClusterState) -> None:
+        self._peers = peers
+        self._cluster = cluster
+        self.state = NetworkState(cluster)
+        self._sent: dict[Peer, _Sent] = {}
+        self._is_due = False
+        self._rest_s = 0.0
+
+    @property
+    def handlers(self) -> Mapping[type, Handler]:
+        """Return the handler of each message about tables."""
+        return {NetworkHello: self._hello, NetworkReport: self._report}
+
+    def send(self, peer: Peer) -> bool:
+        """Send a member what it lacks of its table; return false when its connection has no room for all."""
+        sent = self._sent.get(peer)
+        if sent is not None and sent.version == self.state.version:
+            return True
+        table = self.state.table_of(peer.node_uid)
+        if sent is None:
+            if not table or NETWORK not in self._cluster.features.get(peer.node_uid, ()):
+                return True
+            sent = self._sent[peer] = _Sent()
+        while (message := sent.next_message(table)) is not None:
+            if not peer.send(message):
+                return False
+            sent.note(message)
+        sent.version = self.state.version
+        return True
+
+    def send_soon(self) -> None:
+        """Send all nodes their changes, together with those of the next moment."""
+        if not self._is_due:
+            self._is_due = True
+            asyncio.get_running_loop().call_later(self._rest_s, self._send_all)
+
+    def closed(self, peer: Peer) -> None:
+        """Forget a connection that ended."""
+        self._sent.pop(peer, None)
+
+    def _send_all(self) -> None:
+        self._is_due, loop = False, asyncio.get_running_loop()
+        began = loop.time()
+        for peer in {*self._sent, *map(self._peers.get, self.state.nodes())}:
+            if peer is not None and peer.welcomed and peer.phase is Phase.MEMBER:
+                self.send(peer)
+        self._rest_s = min(_MOST_REST_S, _REST * (loop.time() - began))
+
+    async def _hello(self, peer: Peer, hello: NetworkHello) -> None:
+        sent = self._sent.setdefault(peer, _Sent())
+        sent.rows = dict.fromkeys(uid[:64] for uid in hello.neighbours[:MOST_NEIGHBOURS]) | sent.rows
+        self.state.put_hello(peer.node_uid, hello)
+        self.send_soon()
+
+    async def _report(self, peer: Peer, report: NetworkReport) -> None:
+        self.state.put_report(peer.node_uid, report)
+        self.send_soon()

@@ -1,0 +1,62 @@
+"""Connects a workload on one node with a replica on another, after checking that it may reach that one."""
+
+from __future__ import annotations
+
+import logging
+
+from swarmlet.coordinator.nodes.connections import Peer
+from swarmlet.coordinator.nodes.network_tables import NetworkTables
+from swarmlet.coordinator.nodes.port_connections import Backend
+from swarmlet.coordinator.port_proxy import PortProxy
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.link.network_messages import ConnectRefused, ConnectWant
+from swarmlet.link.published_sockets import LimitWarnings
+from swarmlet.link.stream_targets import CallerTarget, PortTarget
+
+logger = logging.getLogger(__name__)
+
+
+class ServiceRelay:
+    """Answers the requests of nodes; their connections share the limits of the published ``ports``."""
+
+    def __init__(self, cluster: ClusterState, tables: NetworkTables, ports: PortProxy) -> None:
+        self._cluster = cluster
+        self._tables = tables
+        self._ports = ports
+        self._warnings = LimitWarnings(logger)
+
+    async def connect(self, peer: Peer, want: ConnectWant) -> None:
+        """Begin to carry a connection, or refuse it."""
+        state, record = self._tables.state, self._cluster.assignments.get(want.assignment_id)
+        if record is None or want.port not in (state.ports_of(record) or ()):
+            peer.send(ConnectRefused(want.ticket))
+        elif not state.may_connect(peer.node_uid, want.app, record):
+            text, node = (
+                "a node asked for a workload that it may not reach",
+                self._cluster.called(peer.node_uid),
+            )
+            self._warnings.warn(text, want.port, node=node, workload=self._cluster.called(record.workload_id))
+            peer.send(ConnectRefused(want.ticket))
+        else:
+            if state.introduce(peer.node_uid, record.node_uid):
+                self._tables.send_soon()
+            replica = Backend(record.node_uid, PortTarget(record.assignment_id, want.port, by_name=True))
+            self._ports.spawn(
+                self._carry(peer, want.ticket, self._cluster.called(record.workload_id), replica)
+            )
+
+    async def _carry(self, peer: Peer, ticket: int, service: str, replica: Backend) -> None:
+        connections, acceptor = self._ports.connections, self._ports.acceptor
+        ends = Backend(peer.node_uid, CallerTarget(ticket)), replica
+        has_room = all(connections.has_room(end.node_uid, service) for end in ends)
+        if not (has_room and acceptor.shares.has_room(service, acceptor.limit)):
+            peer.send(ConnectRefused(ticket, is_full=True))
+            return
+        for _ in ends:  # each has a socket here
+            acceptor.shares.add(service)
+        try:
+            if not await connections.join(service, *ends):
+                peer.send(ConnectRefused(ticket))
+        finally:
+            for _ in ends:
+                acceptor.shares.remove(service)

@@ -1,0 +1,257 @@
+"""Keeps what nodes report of their names and ports, and makes the table of each node from it. Pure.
+
+Nothing of it is stored: nodes report it again to each coordinator.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import islice
+from typing import Final
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.replicas import HEARD_OF
+from swarmlet.coordinator.state.service_directory import ServiceDirectory, Target, acting_scopes, app_of
+from swarmlet.coordinator.store.results import Result
+from swarmlet.link import network_messages as net
+from swarmlet.model.address import ANY_IPV4, Address, is_ip, is_loopback
+from swarmlet.model.features import NETWORK
+from swarmlet.model.membership import PAST
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.text import printable
+from swarmlet.model.workload import MOST_PORTS, main_port
+
+_PORTS: Final = range(1, 65536)
+
+
+def opens_ports(cluster: ClusterState, node_uid: str) -> bool:
+    """Return whether a node's owner allows published ports there, and its agent knows them."""
+    node = cluster.nodes.get(node_uid)
+    return node is not None and "ports" in node.capabilities and NETWORK in cluster.features.get(node_uid, ())
+
+
+class NetworkState:
+    """The names and ports of a cluster; ``version`` grows whenever the table of a node may have changed."""
+
+    def __init__(self, cluster: ClusterState) -> None:
+        self._cluster = cluster
+        self.version = 0
+        #: The workloads that have names or ports, until their last replica has stopped.
+        self._workloads: dict[str, WorkloadRecord] = {}
+        self._directory: ServiceDirectory | None = None
+        self._endpoints: dict[str, list[net.Endpoint]] = {}
+        self._reports: dict[str, dict[str, net.NetworkReport]] = {}
+        self._addresses: dict[str, tuple[str, ...]] = {}
+        self._neighbours: dict[str, set[str]] = {}
+        for workload_id in cluster.workloads:
+            self._put_workload(workload_id)
+
+    @property
+    def directory(self) -> ServiceDirectory:
+        """Who reaches whom."""
+        if self._directory is None:
+            scopes = acting_scopes(self._cluster.people.everybody())
+            self._directory = ServiceDirectory(self._workloads.values(), scopes)
+        return self._directory
+
+    # ---- changes
+
+    def follow(self, result: Result) -> bool:
+        """Apply the changes of a command; return whether they may concern a table."""
+        if not (self._workloads or result.workloads):
+            return False
+        records = filter(None, map(self._cluster.assignments.get, result.assignments))
+        changed = {*result.workloads, *result.gone_workloads, *(record.workload_id for record in records)}
+        concerned = [workload_id for workload_id in changed if self._put_workload(workload_id)]
+        if result.people:
+            self._directory = None
+        has_node = any(uid in self._addresses or self._running_on(uid) for uid in result.nodes)
+        if is_news := bool(concerned or result.people or has_node):
+            self._outdate()
+        return is_news
+
+    def _put_workload(self, workload_id: str) -> bool:
+        """Follow a workload; return whether it has names or ports, or had them."""
+        before, row = self._workloads.pop(workload_id, None), self._cluster.workloads.get(workload_id)
+        if row is not None and (row.spec.ports or app_of(row.spec)):
+            homes = self._cluster.replicas(workload_id).homes
+            if homes or not row.stopping:
+                self._workloads[workload_id] = row
+                reports = self._reports.setdefault(workload_id, {})
+                for node_uid in reports.keys() - self._nodes_of(row):
+                    del reports[node_uid]
+                if before is None or (before.spec, before.stopping) != (row.spec, row.stopping):
+                    self._directory = None
+                return True
+        if before is not None:
+            self._directory = None
+            del self._reports[workload_id]
+        return before is not None
+
+    def put_report(self, node_uid: str, report: net.NetworkReport) -> None:
+        """Keep a node's report within its limits, if the node has that workload."""
+        row = self._workloads.get(report.workload_id)
+        if row is None or node_uid not in self._nodes_of(row):
+            return
+        ready = {name: _ports(ports) for name, ports in islice(report.ready.items(), net.MOST_ENDPOINTS)}
+        problems = tuple(printable(text, net.MOST_TEXT) for text in report.problems[: net.MOST_PROBLEMS])
+        kept = replace(report, ready=ready, opened=_ports(report.opened), problems=problems)
+        self._reports[row.workload_id][node_uid] = kept
+        self._outdate()
+
+    def put_hello(self, node_uid: str, hello: net.NetworkHello) -> None:
+        """Keep where a node listens for others, and whom it knows."""
+        hosts = (*hello.hosts[: net.MOST_ADDRESSES - 1], self._cluster.nodes[node_uid].seen)
+        usable = dict.fromkeys(filter(is_ip, hosts)) if hello.port in _PORTS else ()
+        self._addresses[node_uid] = tuple(str(Address(host, hello.port)) for host in usable)
+        self._neighbours.setdefault(node_uid, set()).clear()
+        self._neighbours[node_uid].update(hello.neighbours[: net.MOST_NEIGHBOURS])
+        self._outdate()
+
+    def introduce(self, one: str, other: str) -> bool:
+        """Let two nodes connect directly, if one listens for that; return whether that is news."""
+        if not (self._addresses.get(one) or self._addresses.get(other)):
+            return False
+        of_one, of_other = (self._neighbours.setdefault(uid, set()) for uid in (one, other))
+        if (other in of_one and one in of_other) or max(len(of_one), len(of_other)) >= net.MOST_NEIGHBOURS:
+            return False
+        of_one.add(other)
+        of_other.add(one)
+        self._outdate()
+        return True
+
+    def _outdate(self) -> None:
+        self.version += 1
+        self._endpoints.clear()
+
+    # ---- questions
+
+    def reports_of(self, workload_id: str) -> Mapping[str, net.NetworkReport]:
+        """Return the reports about a workload, by the uids of its nodes."""
+        return self._reports.get(workload_id, {})
+
+    def ports_of(self, record: AssignmentRecord) -> tuple[int, ...] | None:
+        """Return the ports at which a replica takes connections; ``None`` until its node has reported."""
+        node = self._cluster.nodes.get(record.node_uid)
+        if (
+            record.stop
+            or record.state is not AssignmentState.RUNNING
+            or not node
+            or node.state not in HEARD_OF
+        ):
+            return ()
+        report = self.reports_of(record.workload_id).get(record.node_uid)
+        return None if report is None else report.ready.get(record.assignment_id, ())
+
+    def may_connect(self, node_uid: str, app: str, record: AssignmentRecord) -> bool:
+        """Return whether a node runs a workload of an application that finds this replica."""
+        is_found = app in self.directory.callers.get(record.workload_id, ())
+        return is_found and record.node_uid != node_uid and app in self._apps_on(node_uid)
+
+    def nodes(self) -> set[str]:
+        """Return the nodes that may need a table."""
+        return set[str]().union(*map(self._nodes_of, self._workloads.values()))
+
+    def _nodes_of(self, row: WorkloadRecord) -> set[str]:
+        return {*self._cluster.replicas(row.workload_id).homes, *row.rollout.reserved.values()}
+
+    def _running_on(self, node_uid: str) -> list[WorkloadRecord]:
+        """Return the workloads with names or ports on a node, also between two copies of a replica."""
+        if not self._workloads:
+            return []
+        cluster = self._cluster
+        ids = {record.workload_id for record in cluster.live_on(node_uid)}
+        ids |= {
+            key for key in cluster.rolling if node_uid in cluster.workloads[key].rollout.reserved.values()
+        }
+        return [self._workloads[key] for key in sorted(ids) if key in self._workloads]
+
+    def _apps_on(self, node_uid: str) -> set[str]:
+        return {app_of(row.spec) for row in self._running_on(node_uid)}
+
+    # ---- tables
+
+    def table_of(self, node_uid: str) -> dict[str, net.Row]:
+        """Return the rows for a node, by key; forget its neighbours with which it has nothing to do now."""
+        table: dict[str, net.Row] = {}
+        running = self._running_on(node_uid)
+        members = [row for row in running if self.directory.is_member(row)]
+        for row in members:
+            serves = row.workload_id in self.directory.callers
+            table[row.workload_id] = net.Member(row.workload_id, app_of(row.spec), serves)
+        for app in {app_of(row.spec) for row in members}:
+            for target in self.directory.reach_of(app).targets.values():
+                table[f"{app}/{target.row.spec.name}"] = self._route(app, target, node_uid)
+        if running and opens_ports(self._cluster, node_uid):
+            for one in self._node_ports(node_uid, running):
+                table[f"{one.workload_id}:{one.port.publish}{'/udp' * one.port.is_udp}"] = one
+        for other in list(self._neighbours.get(node_uid, ())):
+            if neighbour := self._neighbour(node_uid, other):
+                table[other] = neighbour
+            else:
+                self._neighbours[node_uid].remove(other)
+        return table
+
+    def _route(self, app: str, target: Target, node_uid: str) -> net.Route:
+        workload_id, spec = target.row.workload_id, target.row.spec
+        if workload_id not in self._endpoints:
+            records = self._cluster.latest(workload_id).values()
+            every = (net.Endpoint(one.assignment_id, one.node_uid, self.ports_of(one)) for one in records)
+            self._endpoints[workload_id] = [endpoint for endpoint in every if endpoint.ports != ()]
+        declared = {spec.port, *(port.port for port in spec.ports if not port.is_udp)}
+        return net.Route(
+            app,
+            spec.name,
+            workload_id,
+            target.names,
+            target.of_engine,
+            main_port(spec),
+            tuple(sorted(filter(None, declared))),
+            _share_of(self._endpoints[workload_id], node_uid),
+        )
+
+    def _node_ports(self, node_uid: str, running: Iterable[WorkloadRecord]) -> Iterator[net.NodePort]:
+        """Yield the published ports that a node opens: none that the coordinator or a replica has there."""
+        member = self._cluster.groups.find(node_uid)
+        if member is None or member[1].facts.here:
+            return
+        needed = self._cluster.usage(node_uid).ports
+        for row in running:
+            for port in () if row.stopping else row.spec.ports:
+                is_anywhere = (
+                    not port.address or port.address in {ANY_IPV4, "::"} or is_loopback(port.address)
+                )
+                if port.publish and port.publish not in needed and is_anywhere:
+                    target = port.port if row.spec.kind.has_own_network else None
+                    yield net.NodePort(row.workload_id, replace(port, port=target, mdns="", host=None))
+
+    def _neighbour(self, node_uid: str, other: str) -> net.Neighbour | None:
+        node = self._cluster.nodes.get(other)
+        if node is None or node.state in PAST or other == node_uid:
+            return None
+        reached = self._reached(other, node_uid)
+        if not (reached or self._reached(node_uid, other)):
+            return None
+        serials = tuple(serial.lower().lstrip("0") for serial in (node.serial, node.next_serial) if serial)
+        return net.Neighbour(other, serials, self._addresses.get(other, ()), reached)
+
+    def _reached(self, caller_uid: str, node_uid: str) -> tuple[str, ...]:
+        """Return the workloads on a node that those of another node find, as many as a message holds."""
+        apps, callers = self._apps_on(caller_uid), self.directory.callers
+        ids = (row.workload_id for row in self._running_on(node_uid))
+        return tuple(islice((key for key in ids if not apps.isdisjoint(callers.get(key, ()))), 2000))
+
+
+def _share_of(endpoints: list[net.Endpoint], node_uid: str) -> tuple[net.Endpoint, ...]:
+    """Return the replicas elsewhere that a node uses; of many, each node gets other ones."""
+    first, count = zlib.crc32(node_uid.encode()), len(endpoints)
+    turned = (endpoints[(first + step) % count] for step in range(count))
+    return tuple(islice((one for one in turned if one.node_uid != node_uid), net.MOST_ENDPOINTS))
+
+
+def _ports(numbers: tuple[int, ...]) -> tuple[int, ...]:
+    return tuple(number for number in numbers[:MOST_PORTS] if number in _PORTS)

@@ -1,0 +1,85 @@
+"""Shows whom a workload reaches by name, who reaches it, and why not. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final
+
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.network_state import NetworkState
+from swarmlet.coordinator.state.replicas import is_well
+from swarmlet.coordinator.state.service_directory import Missed, Target, app_of, finds_names, needs
+from swarmlet.model.features import NETWORK
+from swarmlet.model.names import few
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.views import NetworkView, ReachView
+
+#: The most entries of each list.
+_MOST: Final = 100
+_BORDER: Final = "a limited person may change one of the two applications, and does not see the other"
+
+
+def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> NetworkView:
+    """Return the names and ports of a workload, without the workloads and nodes that ``cluster`` hides."""
+    directory, app = network.directory, app_of(row.spec)
+    reach = directory.reach_of(app if finds_names(row.spec) else "")
+    targets = (one for key, one in reach.targets.items() if key in cluster.workloads and needs(row, one))
+    reaches = [_reached(cluster, network, target) for target in islice(targets, _MOST)]
+    reaches += [
+        _missed(cluster, one) for one in reach.missed[:_MOST] if one.row.workload_id in cluster.workloads
+    ]
+    callers = [one for one in sorted(directory.callers.get(row.workload_id, ())) if cluster.names.of_app(one)]
+    reports = network.reports_of(row.workload_id).items()
+    opened = (
+        (cluster.called(uid), one.opened) for uid, one in reports if one.opened and uid in cluster.nodes
+    )
+    return NetworkView(
+        tuple(reaches),
+        {caller: directory.reach_of(caller).targets[row.workload_id].names for caller in callers[:_MOST]},
+        dict(sorted(opened)[:_MOST]),
+        tuple(islice(_problems(cluster, network, row), _MOST)),
+    )
+
+
+def _reached(cluster: ClusterState, network: NetworkState, target: Target) -> ReachView:
+    whole, spec = cluster.whole, target.row.spec
+    records = whole.latest(target.row.workload_id).values()
+    ports = sorted({port for record in records for port in network.ports_of(record) or ()})
+    well = [record for record in records if is_well(record, spec, whole.nodes.get(record.node_uid))]
+    if ports or not well:
+        why = "" if ports else "no replica is ready"
+    elif not any(NETWORK in whole.features.get(record.node_uid, ()) for record in well):
+        why = "the agents of its nodes are too old for names"
+    else:
+        why = (
+            "it listens on no TCP port that others reach"
+            if spec.kind.needs_engine
+            else "it does not listen on $SWARM_PORT"
+        )
+    return ReachView(shown_name(cluster, spec), target.names, tuple(ports), why)
+
+
+def _missed(cluster: ClusterState, missed: Missed) -> ReachView:
+    why, rival = _BORDER, missed.rival
+    if rival is not None:
+        holder = (
+            shown_name(cluster, rival.spec) if rival.workload_id in cluster.workloads else "another workload"
+        )
+        why = f"that name leads to {holder}"
+    return ReachView(shown_name(cluster, missed.row.spec), (missed.name,), why=why)
+
+
+def _problems(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> Iterator[str]:
+    """Yield what the nodes of a workload report, each sentence once."""
+    nodes, reports = defaultdict[str, list[str]](list), network.reports_of(row.workload_id)
+    is_member = network.directory.is_member(row)
+    for node_uid in cluster.replicas(row.workload_id).homes.keys() & cluster.nodes.keys():
+        texts = reports[node_uid].problems if node_uid in reports else ()
+        if is_member and NETWORK not in cluster.features.get(node_uid, (NETWORK,)):
+            texts = ("no names lead to or from other nodes: the agent is too old",)
+        for text in texts:
+            nodes[text].append(cluster.called(node_uid))
+    yield from (f"on {few(sorted(names), 4)} {text}" for text, names in sorted(nodes.items()))

@@ -1,0 +1,52 @@
+"""Makes the messages of rtnetlink(7) with which a socket helper sets up its network. Values only."""
+
+from __future__ import annotations
+
+import socket
+import struct
+from typing import Final
+
+from swarmlet.link.metadata_block import NEW_RULE, attribute, request
+
+_SET_LINK, _NEW_ADDRESS, _NEW_ROUTE = 19, 20, 24
+_LOOPBACK: Final = 1
+#: The kernel's table of local routes, and one that programs are unlikely to use.
+_LOCAL_TABLE, _OWN_TABLE = 255, 247
+
+
+def hardware_address(interface: int, address: bytes) -> bytes:
+    """Return ``ip link set INTERFACE address ADDRESS``."""
+    return request(_SET_LINK, struct.pack("=4xi8x", interface) + attribute(1, address))
+
+
+def further_address(interface: int, address: str) -> bytes:
+    """Return ``ip address add ADDRESS/32 dev INTERFACE``."""
+    return request(
+        _NEW_ADDRESS,
+        struct.pack("=BB2xI", socket.AF_INET, 32, interface) + attribute(2, socket.inet_aton(address)),
+    )
+
+
+def answers_stay_here(address: str) -> tuple[bytes, ...]:
+    """Return the messages that make an address local, and keep all packets from it on this host.
+
+    ::
+
+        ip route add local ADDRESS dev lo
+        ip route add local default dev lo table 247
+        ip rule add from ADDRESS lookup 247
+    """
+    packed = socket.inet_aton(address)
+    rule = struct.pack("=8BI", socket.AF_INET, 0, 32, 0, _OWN_TABLE, 0, 0, 1, 0) + attribute(2, packed)
+    priority = attribute(6, struct.pack("=I", _OWN_TABLE))
+    return (
+        _local_route(packed, 32, _LOCAL_TABLE),
+        _local_route(bytes(4), 0, _OWN_TABLE),
+        request(NEW_RULE, rule + priority),
+    )
+
+
+def _local_route(destination: bytes, length: int, table: int) -> bytes:
+    static, host, local = 4, 254, 2
+    head = struct.pack("=8BI", socket.AF_INET, length, 0, 0, table, static, host, local, 0)
+    return request(_NEW_ROUTE, head + attribute(1, destination) + attribute(4, struct.pack("=I", _LOOPBACK)))

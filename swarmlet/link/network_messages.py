@@ -1,0 +1,148 @@
+"""Control messages about names and ports on nodes, for agents with the feature ``network`` (ADR 43).
+
+The coordinator keeps a table of rows on each node that needs one, and the node reports what listens there.
+"""
+
+from typing import Final
+
+import msgspec
+
+from swarmlet.link.stream_messages import Message
+from swarmlet.model.spec import Port
+
+#: The most replicas in a route, and in a report.
+MOST_ENDPOINTS: Final = 16
+#: The most nodes to which one node connects directly, and the most addresses of each.
+MOST_NEIGHBOURS: Final = 256
+MOST_ADDRESSES: Final = 4
+#: The most sentences in a report, and their characters.
+MOST_PROBLEMS: Final = 8
+MOST_TEXT: Final = 400
+
+
+class _Row(msgspec.Struct, frozen=True, tag_field="k", omit_defaults=True):
+    """Base of the rows of a node's table."""
+
+
+class Member(_Row, frozen=True, tag="member"):
+    """A workload on this node that has the routes of ``app``; with ``serves`` others have a route to it."""
+
+    workload_id: str
+    app: str
+    serves: bool = False
+
+
+class Endpoint(msgspec.Struct, frozen=True):
+    """A replica on another node, and the ports at which it is ready; ``None`` leaves them as they were."""
+
+    assignment_id: str
+    node_uid: str
+    ports: tuple[int, ...] | None
+
+
+class Route(_Row, frozen=True, tag="route"):
+    """A workload that an application reaches by name.
+
+    Attributes:
+        app: The application of the callers.
+        service: The workload's name in the cluster, to which its address belongs.
+        workload_id: The workload.
+        names: Its host names.
+        of_engine: Those of them that containers which run together get from their engine.
+        port: Its main port; 0 for the lowest at which it listens.
+        declared: The ports that its specification names.
+        endpoints: Some of its replicas on other nodes.
+    """
+
+    app: str
+    service: str
+    workload_id: str
+    names: tuple[str, ...]
+    of_engine: tuple[str, ...] = ()
+    port: int = 0
+    declared: tuple[int, ...] = ()
+    endpoints: tuple[Endpoint, ...] = ()
+
+
+class NodePort(_Row, frozen=True, tag="port"):
+    """A published port that the node opens for its own replicas of a workload."""
+
+    workload_id: str
+    port: Port
+
+
+class Neighbour(_Row, frozen=True, tag="neighbour"):
+    """A node with which this one may connect directly; its key in the table is its uid.
+
+    Attributes:
+        node_uid: The node.
+        serials: Those of its valid certificates, hex without leading zeros.
+        addresses: Where it listens, as ``ip:port``.
+        workloads: The ids of the workloads that it may reach on this node.
+    """
+
+    node_uid: str
+    serials: tuple[str, ...]
+    addresses: tuple[str, ...] = ()
+    workloads: tuple[str, ...] = ()
+
+
+Row = Member | Route | NodePort | Neighbour
+
+
+class NetworkRows(Message, frozen=True, tag="network-rows"):
+    """Coordinator to node: changes of its table by key, where ``None`` removes a row.
+
+    They hold from the next message without ``more``. With ``anew`` the table keeps only its neighbours.
+    """
+
+    rows: dict[str, Row | None]
+    anew: bool = False
+    more: bool = False
+
+
+class NetworkHello(Message, frozen=True, tag="network-hello"):
+    """Node to coordinator: it has a table with these neighbours, and listens for such at ``port``."""
+
+    neighbours: tuple[str, ...] = ()
+    port: int = 0
+    hosts: tuple[str, ...] = ()
+
+
+class NetworkReport(Message, frozen=True, tag="network-report"):
+    """Node to coordinator: the state of one workload there.
+
+    Attributes:
+        workload_id: The workload.
+        ready: The ports at which each ready replica listens, by its assignment's id.
+        opened: Its published ports that are open on the node.
+        problems: Sentences for people.
+    """
+
+    workload_id: str
+    ready: dict[str, tuple[int, ...]] = msgspec.field(default_factory=dict)
+    opened: tuple[int, ...] = ()
+    problems: tuple[str, ...] = ()
+
+
+class ConnectWant(Message, frozen=True, tag="connect-want"):
+    """Node to coordinator: a workload of ``app`` connects to a replica on another node.
+
+    The answer is a ``StreamOpen`` to a ``CallerTarget``, or :class:`ConnectRefused`.
+    """
+
+    ticket: int
+    app: str
+    assignment_id: str
+    port: int
+
+
+class ConnectRefused(Message, frozen=True, tag="connect-refused"):
+    """Coordinator to node: the replica does not get this connection; ``is_full`` if for lack of room."""
+
+    ticket: int
+    is_full: bool = False
+
+
+ToNode = NetworkRows | ConnectRefused
+ToCoordinator = NetworkHello | NetworkReport | ConnectWant

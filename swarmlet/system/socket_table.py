@@ -1,0 +1,74 @@
+"""Asks the kernel about the TCP sockets of one network, by sock_diag(7). That needs no rights."""
+
+from __future__ import annotations
+
+import errno
+import os
+import socket
+import struct
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+_SOCK_DIAG: Final = 4
+_BY_FAMILY, _ERROR, _DONE = 20, 2, 3
+_ONE, _ALL = 0x1, 0x301
+_LISTENING: Final = 1 << 10
+_HEADER: Final = struct.Struct("=IHHII")
+_MAPPED: Final = bytes(10) + b"\xff\xff"
+
+
+class Owner(NamedTuple):
+    """The user who made a socket, and the socket's inode."""
+
+    uid: int
+    inode: int
+
+
+class SocketTable:
+    """The sockets of the network in which ``kernel`` was made, by default this one. Methods raise OSError."""
+
+    def __init__(self, kernel: socket.socket | None = None) -> None:
+        self._kernel = kernel or socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG)
+
+    def listening(self, *, on_loopback: bool) -> set[int]:
+        """Return the ports that accept connections; those of loopback alone only if asked for."""
+        families = (socket.AF_INET, socket.AF_INET6)
+        entries = [entry for family in families for entry in self._ask(family, _ALL, _LISTENING, bytes(48))]
+        return {int.from_bytes(entry[4:6]) for entry in entries if on_loopback or not _is_loopback(entry)}
+
+    def owner_of_peer(self, connection: socket.socket) -> Owner | None:
+        """Return who has the other end of a connection within this network; ``None`` if that is closed."""
+        (source, source_port), (target, target_port) = connection.getpeername(), connection.getsockname()
+        ends = (source_port, target_port, socket.inet_aton(source), socket.inet_aton(target))
+        identity = struct.pack("!HH16s16s4xq", *ends, -1)
+        try:
+            (entry,) = self._ask(socket.AF_INET, _ONE, 0xFFFF, identity)
+        except FileNotFoundError:
+            return None
+        owner = Owner(*struct.unpack_from("=II", entry, 64))
+        return owner if owner.inode and entry[4:8] == identity[:4] else None
+
+    def close(self) -> None:
+        """Close the table, which keeps its network alive."""
+        self._kernel.close()
+
+    def _ask(self, family: int, flags: int, states: int, identity: bytes) -> Iterator[bytes]:
+        """Yield each ``inet_diag_msg`` of an answer, which the kernel makes during the calls."""
+        body = struct.pack("=BB2xI", family, socket.IPPROTO_TCP, states) + identity
+        self._kernel.send(_HEADER.pack(_HEADER.size + len(body), _BY_FAMILY, flags, 0, 0) + body)
+        while answer := self._kernel.recv(32768, socket.MSG_DONTWAIT):
+            while answer:
+                length, kind, *_ = _HEADER.unpack_from(answer)
+                entry, answer = answer[_HEADER.size : length], answer[length + -length % 4 :]
+                if kind not in {_ERROR, _DONE}:
+                    yield entry
+                elif failure := -struct.unpack_from("=i", entry)[0]:
+                    raise OSError(failure, os.strerror(failure))
+                if kind != _BY_FAMILY or flags == _ONE:
+                    return
+        raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+
+def _is_loopback(entry: bytes) -> bool:
+    address = entry[8:12] if entry[0] == socket.AF_INET else entry[8:24].removeprefix(_MAPPED)
+    return address[0] == 127 if len(address) == 4 else int.from_bytes(address) == 1

@@ -1,0 +1,57 @@
+"""Loads the service addresses and ports of this node (``network/``) when it first needs them."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from swarmlet.link.stream_targets import PortTarget
+    from swarmlet.model.workload import Assignment
+    from swarmlet.workloads.driver_protocol import Run, Settings
+    from swarmlet.workloads.drivers import Drivers, Spawn
+    from swarmlet.workloads.lifecycle.replica_index import Held
+    from swarmlet.workloads.network.node_network import NodeNetwork
+    from swarmlet.workloads.network.remote import Direct, Send
+    from swarmlet.workloads.runner import Runner
+
+
+class LazyNetwork:
+    """Stands in for the network of a node with these ``parts``; ``save`` has the journal written."""
+
+    def __init__(
+        self, parts: tuple[Settings, Held, Runner, Drivers, Spawn], save: Callable[[], None]
+    ) -> None:
+        self._parts = parts
+        self._save = save
+        self._send: Send | None = None
+        self.loaded: NodeNetwork | None = None
+        #: The table in the form of the journal.
+        self.stored = b""
+        #: Makes the connections to other nodes.
+        self.direct: Callable[[], Direct] | None = None
+
+    def get(self) -> NodeNetwork:
+        """Return the network."""
+        if self.loaded is None:
+            from swarmlet.workloads.network.node_network import NodeNetwork, NodeParts  # noqa: PLC0415 - its job
+
+            self.loaded = NodeNetwork(NodeParts(*self._parts, self._store, self.direct), self.stored)
+            self.loaded.connected(self._send)
+        return self.loaded
+
+    def connected(self, send: Send | None) -> None:
+        """Use a new connection to the coordinator, or none."""
+        self._send = send
+        if self.loaded is not None:
+            self.loaded.connected(send)
+
+    async def dial(self, assignment: Assignment, run: Run, target: PortTarget) -> socket.socket | None:
+        """Return a connection to a replica from within its network, if the target asks for that."""
+        return await self.get().dial(assignment, run, target) if target.visitor or target.by_name else None
+
+    def _store(self, stored: bytes) -> None:
+        if stored != self.stored:
+            self.stored = stored
+            self._save()

@@ -1,0 +1,75 @@
+"""Chooses service addresses, says when their ports are open, and writes them into hosts files. Pure."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Collection, Iterable, Mapping
+from ipaddress import IPv4Address, IPv4Network
+from typing import Final, NamedTuple
+
+#: Seconds for which a port holds connections after its last replica went: the next one may be on its way.
+HOLD_S: Final = 5.0
+
+
+class ServicePort(NamedTuple):
+    """A port of a service, for the callers of one application."""
+
+    app: str
+    service: str
+    port: int
+
+
+class OpenPorts:
+    """The ports that accept connections; all others refuse them, as if nothing listened there."""
+
+    def __init__(self) -> None:
+        self._until: dict[ServicePort, float] = {}
+
+    def update(self, served: Iterable[ServicePort], now_s: float) -> None:
+        """Take the ports that a ready replica has now."""
+        held = {port: min(until, now_s + HOLD_S) for port, until in self._until.items() if until > now_s}
+        self._until = held | dict.fromkeys(served, math.inf)
+
+    def of(self, app: str, service: str | None = None) -> list[ServicePort]:
+        """Return the open ports of an application's services, or of one of them."""
+        return [port for port in self._until if port.app == app and service in {None, port.service}]
+
+
+def allocated(
+    known: Mapping[str, str], services: Collection[str], subnet: str, taken: Collection[str | None]
+) -> dict[str, str]:
+    """Return the address of each service, from the upper half of a subnet; those without one are left out.
+
+    A service keeps its ``known`` address, also while it is away, until another one finds no free address.
+    """
+    network = IPv4Network(subnet)
+    addresses = {name: one for name, one in known.items() if IPv4Address(one) in network and one not in taken}
+    used = {*addresses.values(), *taken}
+    upper = (str(network[-place]) for place in range(2, network.num_addresses // 2))
+    free = (address for address in upper if address not in used)
+    away = [name for name in addresses if name not in services]
+    for service in sorted(set(services) - addresses.keys()):
+        if address := next(free, None) or (away and addresses.pop(away.pop())):
+            addresses[service] = address
+    return addresses
+
+
+def with_names(hosts: str, names: Mapping[str, str], ours: Collection[str]) -> str:
+    """Return a hosts file in which the addresses in ``ours`` have just these names.
+
+    A name that the file has at another address stays there, such as the container's own.
+    """
+    lines, present = list[str](), set[str]()
+    for line in hosts.splitlines():
+        address, *given = line.partition("#")[0].split() or [""]
+        if address not in ours or all(names.get(name) == address for name in given):
+            lines.append(line)
+            present.update(name.lower() for name in given)
+    lines += (f"{address}\t{name}" for name, address in names.items() if name not in present)
+    return "".join(f"{line}\n" for line in lines)
+
+
+def variable_of(name: str, port: int = 0) -> str:
+    """Return the variable in which processes find a service, or one of its ports."""
+    return f"SWARM_SERVICE_{re.sub('[^A-Z0-9]', '_', name.upper())}{f'_{port}' if port else ''}"

@@ -1,0 +1,183 @@
+"""Keeps the service addresses in the network of one application: its socket helper, and their listeners."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import fcntl
+import socket
+import struct
+from collections.abc import Callable
+from functools import partial
+from ipaddress import IPv4Network
+from typing import Final, NamedTuple
+
+from swarmlet.link import netlink
+from swarmlet.link.published_sockets import BACKLOG, reset
+from swarmlet.model.digest import sha256
+from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.networks import ApplicationNetworks
+from swarmlet.workloads.containers.socket_helper import FAILURES, SocketHelper, SocketHelpers, reason_of
+from swarmlet.workloads.drivers import Spawn
+from swarmlet.workloads.network.addresses import OpenPorts, ServicePort, allocated
+from swarmlet.workloads.network.forwarder import Forwarder
+from swarmlet.workloads.network.table import Table
+
+#: The first and the longest pause after a failure, in seconds.
+RETRY_S: Final = (0.5, 60.0)
+_GET_INDEX: Final = 0x8933  # netdevice(7)
+
+
+class Parts(NamedTuple):
+    """What the service addresses of containers use; ``changed`` is called when there is news of them."""
+
+    engine: Engine
+    networks: ApplicationNetworks
+    helpers: SocketHelpers
+    table: Table
+    open_ports: OpenPorts
+    forwarder: Forwarder
+    spawn: Spawn
+    changed: Callable[[], None]
+
+
+class ApplicationAddresses:
+    """The service addresses of one application on this node."""
+
+    def __init__(self, app: str, parts: Parts) -> None:
+        self._app = app
+        self._parts = parts
+        self.helper: SocketHelper | None = None
+        #: Why its containers find no names; empty while they do.
+        self.trouble = ""
+        #: The services for which the helper was set up.
+        self._prepared: set[str] = set()
+        self._containers = range(0)
+        self._listeners: dict[ServicePort, asyncio.Task[None]] = {}
+        self._listening = asyncio.Lock()
+        self._repair: asyncio.Task[None] | None = None
+        self._pause_s = RETRY_S[0]
+        self._is_closed = False
+
+    @property
+    def addresses(self) -> dict[str, str]:
+        """The address of each service that has or had a route."""
+        return self._parts.table.addresses.get(self._app, {})
+
+    def names(self, *, is_together: bool) -> dict[str, str]:
+        """Return the host names of a container, each with its address."""
+        routes = self._parts.table.routes.get(self._app, {})
+        return {
+            name: self.addresses[service]
+            for service in sorted(routes.keys() & self.addresses.keys())
+            for name in routes[service].names
+            if not (is_together and name in routes[service].of_engine)
+        }
+
+    def follow(self) -> None:
+        """Bring helper and listeners up to date soon; call it while containers run in the network."""
+        is_due = not self._is_prepared or self._wanted() != self._listeners.keys()
+        if is_due and (self._repair is None or self._repair.done()):
+            self._repair = self._parts.spawn(self._catch_up())
+
+    async def prepare(self) -> None:
+        """Give each service an address, and listen there; the caller holds the network."""
+        parts, app = self._parts, self._app
+        if not self._is_prepared:
+            services, subnet = set(parts.table.routes.get(app, ())), await parts.networks.subnet(app)
+            parts.table.addresses[app] = allocated(
+                self.addresses, services, subnet, await parts.networks.taken(app)
+            )
+            parts.changed()
+            network = IPv4Network(subnet)
+            self._containers = range(int(network[2]), int(network[-1]))  # the first is the device's
+            await self._configure(await self._running_helper())
+            self._prepared = services
+            lacking = sorted(services - self.addresses.keys())
+            self.trouble = f"its network has no address left for {lacking[0]}" if lacking else ""
+        await self._listen()
+
+    def close(self) -> None:
+        """Stop listening; the helper keeps the addresses, so that connections are refused at once."""
+        self._is_closed = True
+        if self.helper is not None:
+            self.helper.close()
+
+    @property
+    def _is_prepared(self) -> bool:
+        return (
+            self.helper is not None and self._parts.table.routes.get(self._app, {}).keys() <= self._prepared
+        )
+
+    async def _catch_up(self) -> None:
+        try:
+            if self._is_prepared:
+                await self._listen()
+            else:
+                async with self._parts.networks.held(self._app):
+                    await self.prepare()
+            self._pause_s = RETRY_S[0]
+        except FAILURES as failure:
+            self.trouble, self._prepared = reason_of(failure), set()
+            self._parts.changed()
+            await asyncio.sleep(self._pause_s)
+            self._pause_s = min(2 * self._pause_s, RETRY_S[1])
+        self._parts.changed()
+
+    async def _running_helper(self) -> SocketHelper:
+        networks, helpers = self._parts.networks, self._parts.helpers
+        if self.helper is None:
+            name = networks.name_of(self._app)
+            endpoint = networks.endpoint(self._app, await networks.address(self._app, None))
+            self.helper = helpers.earlier(name) or await helpers.in_network(name, endpoint)
+            self.helper.ended.add_done_callback(self._lost)
+            if self._is_closed:
+                self.close()
+        return self.helper
+
+    def _lost(self, _ended: object) -> None:
+        self.helper, self._prepared = None, set()
+        while self._listeners:
+            self._listeners.popitem()[1].cancel()
+        self._parts.changed()
+
+    async def _configure(self, helper: SocketHelper) -> None:
+        with await helper.tcp_socket() as probe:
+            (interface,) = struct.unpack_from(
+                "=i", fcntl.ioctl(probe, _GET_INDEX, b"eth0".ljust(40, b"\0")), 16
+            )
+        # Containers remember the hardware address of the last helper for up to a minute.
+        hardware = b"\x06" + sha256(self._app.encode()).digest()[:5]
+        further = (netlink.further_address(interface, address) for address in self.addresses.values())
+        await helper.configure(netlink.hardware_address(interface, hardware), *further)
+
+    def _wanted(self) -> set[ServicePort]:
+        services = self._prepared & self.addresses.keys() & self._parts.table.routes.get(self._app, {}).keys()
+        return {port for port in self._parts.open_ports.of(self._app) if port.service in services}
+
+    async def _listen(self) -> None:
+        async with self._listening:
+            wanted = self._wanted()
+            for port in self._listeners.keys() - wanted:
+                self._listeners.pop(port).cancel()
+            for port in wanted - self._listeners.keys():
+                if (helper := self.helper) is not None:
+                    self._open(port, helper, await helper.tcp_socket())
+
+    def _open(self, port: ServicePort, helper: SocketHelper, server: socket.socket) -> None:
+        with contextlib.ExitStack() as unfinished:
+            unfinished.enter_context(server)
+            server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            server.bind((self.addresses[port.service], port.port))
+            server.listen(BACKLOG)
+            if helper is self.helper:
+                accepting = self._parts.forwarder.accept(server, port.service, partial(self._serve, port))
+                self._listeners[port] = self._parts.spawn(accepting)
+                self._listeners[port].add_done_callback(lambda _: server.close())
+                unfinished.pop_all()
+
+    async def _serve(self, port: ServicePort, client: socket.socket) -> None:
+        with contextlib.suppress(OSError):
+            if int.from_bytes(socket.inet_aton(client.getpeername()[0])) in self._containers:
+                return await self._parts.forwarder.to_service(client, port)
+        return reset(client)

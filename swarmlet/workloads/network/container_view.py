@@ -1,0 +1,143 @@
+"""Reaches into the network of one running container: its ports, its hosts file, and its visitors."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import socket
+from collections.abc import Collection, Mapping
+from typing import Final
+
+from swarmlet.link import netlink
+from swarmlet.system.socket_table import SocketTable
+from swarmlet.workloads.containers import socket_helper
+from swarmlet.workloads.containers.identity import helper_names
+from swarmlet.workloads.containers.run import ContainerRun
+from swarmlet.workloads.containers.socket_helper import FAILURES, SocketHelper, reason_of
+from swarmlet.workloads.network.addresses import with_names
+from swarmlet.workloads.network.application import RETRY_S, Parts
+
+#: The address at which a container sees visitors arrive, which no host has (RFC 7600).
+VISITED: Final = "192.0.0.8"
+#: Lets the kernel choose a port when it connects, so that it can use one again soon (ip(7)).
+_BIND_ADDRESS_NO_PORT: Final = 24
+#: The container can write to its hosts file; a larger one is left alone.
+_MOST_HOSTS: Final = 256 * 1024
+
+
+class ContainerView:
+    """What the agent has of a container's network, until :meth:`close`."""
+
+    def __init__(self, run: ContainerRun, parts: Parts) -> None:
+        self._run = run
+        self._parts = parts
+        self._holder = run.network_of or run.container_id
+        self._is_closed = False
+        #: The container's address in each network; ``None`` until that is known.
+        self.addresses: dict[str, str] | None = None
+        self.sockets: SocketTable | None = None
+        #: Why the agent cannot look into it, and why it does not see its visitors.
+        self.trouble = self.visitors_trouble = ""
+        self._hosts: int | None = None
+        self._written: Mapping[str, str] | None = None
+        self._looking: asyncio.Task[None] | None = None
+        self._visitors: SocketHelper | None = None
+        self._inviting: asyncio.Task[None] | None = None
+        self._invite_after = 0.0
+
+    def look(self, *, inside: bool) -> None:
+        """Begin to find its addresses; with ``inside`` also its sockets and its hosts file."""
+        is_due = self.addresses is None or (inside and self.sockets is None)
+        if is_due and (self._looking is None or self._looking.done()):
+            self._looking = self._parts.spawn(self._look(inside=inside))
+
+    def write_names(self, names: Mapping[str, str], ours: Collection[str]) -> None:
+        """Bring its hosts file up to date, in place: the engine has mounted that very file."""
+        if self._hosts is None or names == self._written:
+            return
+        with contextlib.suppress(OSError):  # a full disk; the next look tries again
+            before = os.pread(self._hosts, _MOST_HOSTS, 0)
+            after = with_names(before.decode("latin-1"), names, ours).encode("latin-1")
+            if after != before and len(before) < _MOST_HOSTS:
+                os.ftruncate(self._hosts, os.pwrite(self._hosts, after, 0))
+            self._written = names
+
+    async def visitor_socket(self, address: str) -> socket.socket | None:
+        """Return a socket in its network that has a visitor's address; the first call starts a helper."""
+        if self._visitors is None or self._visitors.ended.done():
+            if self._inviting is None or self._inviting.done():
+                if asyncio.get_running_loop().time() < self._invite_after:
+                    return None
+                self._inviting = self._parts.spawn(self._invite())
+            await asyncio.wait([self._inviting])
+        if self._visitors is None:
+            return None
+        with contextlib.ExitStack() as unfinished:
+            made = unfinished.enter_context(await self._visitors.tcp_socket(socket_helper.TRANSPARENT))
+            made.setsockopt(socket.IPPROTO_IP, _BIND_ADDRESS_NO_PORT, 1)
+            made.bind((address, 0))
+            unfinished.pop_all()
+        return made
+
+    def close(self) -> None:
+        """Let go of the network. A helper that is starting ends when it has started."""
+        self._is_closed = True
+        for held in (self.sockets, self._visitors):
+            if held is not None:
+                held.close()
+        if self._hosts is not None:
+            os.close(self._hosts)
+        self.sockets = self._visitors = self._hosts = None
+
+    async def _look(self, *, inside: bool) -> None:
+        pause_s = RETRY_S[0]
+        while not self._is_closed:
+            try:
+                inspected = await self._parts.engine.ask(f"/containers/{self._holder}/json")
+                networks = inspected["NetworkSettings"].get("Networks") or {}
+                self.addresses = {name: str(one.get("IPAddress") or "") for name, one in networks.items()}
+                self._parts.changed()
+                if inside:
+                    await self._look_inside()
+            except FAILURES as failure:
+                self.trouble = reason_of(failure) if pause_s > RETRY_S[0] else ""  # it may just have ended
+                await asyncio.wait([self._run.ended], timeout=pause_s)
+                pause_s = min(2 * pause_s, RETRY_S[1])
+            else:
+                self.trouble = ""
+                break
+        self._settle()
+
+    async def _look_inside(self) -> None:
+        name, _ = helper_names(self._run.container_id)
+        with contextlib.closing(
+            await self._parts.helpers.beside(self._holder, name, configures=False)
+        ) as helper:
+            (kernel,) = await helper.ask(socket_helper.DIAGNOSIS)
+            self.sockets = SocketTable(socket.socket(fileno=kernel))
+            if not self._run.network_of:
+                with contextlib.suppress(OSError):  # it keeps the names that it began with
+                    (self._hosts,) = await helper.ask(socket_helper.HOSTS)
+        await self._parts.engine.remove(name)
+        self._written = None  # Podman rewrites the file when a container leaves
+
+    async def _invite(self) -> None:
+        _, name = helper_names(self._run.container_id)
+        self._visitors = None
+        try:
+            with contextlib.ExitStack() as unfinished:
+                helper = await self._parts.helpers.beside(self._holder, name, configures=True)
+                unfinished.callback(helper.close)
+                await helper.configure(*netlink.answers_stay_here(VISITED))
+                unfinished.pop_all()
+            self._visitors, self.visitors_trouble = helper, ""
+        except FAILURES as failure:
+            self.visitors_trouble = reason_of(failure)
+            self._invite_after = asyncio.get_running_loop().time() + RETRY_S[1]
+        self._settle()
+
+    def _settle(self) -> None:
+        if self._is_closed:
+            self.close()
+        self._parts.changed()

@@ -1,0 +1,158 @@
+"""Gives containers the names of their application, and connects to them from within their networks."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from swarmlet.errors import Code, SwarmletError
+from swarmlet.link.network_messages import Member
+from swarmlet.link.stream_targets import PortTarget
+from swarmlet.model.spec import Isolation
+from swarmlet.model.workload import Assignment, WorkloadSpec
+from swarmlet.workloads.containers import identity
+from swarmlet.workloads.containers.driver import Created
+from swarmlet.workloads.containers.run import ContainerRun
+from swarmlet.workloads.containers.socket_helper import FAILURES, reason_of
+from swarmlet.workloads.driver_protocol import Run
+from swarmlet.workloads.network.application import ApplicationAddresses, Parts
+from swarmlet.workloads.network.container_view import VISITED, ContainerView
+from swarmlet.workloads.streams.stream_router import connected
+
+
+class ContainerAddresses:
+    """The service addresses of all containers of this node."""
+
+    def __init__(self, parts: Parts) -> None:
+        self._parts = parts
+        self._applications: dict[str, ApplicationAddresses] = {}
+        self._views: dict[Run, ContainerView] = {}
+
+    async def create(
+        self, member: Member, assignment: Assignment, body: dict[str, Any], name: str
+    ) -> Created | None:
+        """Create a container in the network of its application; return ``None`` if there can be none.
+
+        It starts without names if they cannot be set up: it may not need them.
+        """
+        spec, app, networks = assignment.spec, member.app, self._parts.networks
+        application = self._application(app)
+        async with contextlib.AsyncExitStack() as stack:
+            try:
+                await stack.enter_async_context(networks.held(app))
+            except SwarmletError as failure:
+                if failure.code != Code.ENGINE_REFUSED:
+                    raise
+                application.trouble = reason_of(failure)
+                return None
+            try:
+                await application.prepare()
+            except FAILURES as failure:
+                application.trouble = reason_of(failure)
+            address = await networks.address(app, assignment)
+            names = application.names(is_together=bool(spec.together))
+            if address and (own := self._parts.table.route(app, spec.name)):  # programs listen at their names
+                names |= dict.fromkeys(names.keys() & own.names, address)
+            given = {
+                one.lower()
+                for one in (body.get("Hostname", ""), *(spec.container.hosts if spec.container else ()))
+            }
+            hosts = body["HostConfig"].setdefault("ExtraHosts", [])
+            hosts += (f"{host}:{at}" for host, at in names.items() if host not in given)
+            body["HostConfig"]["NetworkMode"] = networks.name_of(app)
+            body["Labels"] = {identity.LABEL_APP: app, identity.LABEL_NAMES: ""} | body["Labels"]
+            aliases = identity.aliases_of(assignment, spec.together.names) if spec.together else ()
+            return await self._parts.engine.create(
+                body | {"NetworkingConfig": networks.endpoint(app, address, aliases)}, name
+            )
+
+    def follow(self, running: Iterable[tuple[Member, WorkloadSpec, Run, bool]]) -> None:
+        """Follow the table for the running containers; the last value says whether one runs for long."""
+        for member, spec, run, lasts in running:
+            view, application = self.view(run), self._application(member.app)
+            view.look(inside=lasts)
+            if self._address(member, view):
+                application.follow()
+                view.write_names(
+                    application.names(is_together=bool(spec.together)), application.addresses.values()
+                )
+        for app in self._applications.keys() - self._parts.table.routes.keys():
+            self._applications.pop(app).close()
+            self._parts.spawn(self._remove(app))
+
+    def view(self, run: Run) -> ContainerView:
+        """Return the view of a container, which closes with it."""
+        if run not in self._views:
+            assert isinstance(run, ContainerRun)  # noqa: S101 - callers look at the kind
+            self._views[run] = ContainerView(run, self._parts)
+            run.ended.add_done_callback(lambda _: self._views.pop(run).close())
+        return self._views[run]
+
+    def problems(self, member: Member | None, run: Run) -> Iterator[str]:
+        """Yield sentences about what a container lacks."""
+        view = self.view(run)
+        if view.visitors_trouble:
+            yield f"it sees all visitors under one address: {view.visitors_trouble}"
+        if member is None:
+            return
+        others = {one.workload_id for one in self._parts.table.routes[member.app].values()} - {
+            member.workload_id
+        }
+        if trouble := self._application(member.app).trouble:
+            yield f"it finds no names of other nodes and applications: {trouble}"
+        elif others and view.addresses is not None and not self._address(member, view):
+            yield "it began before it had names, and finds them after  stratoswarm restart"
+        if view.trouble and member.serves:
+            yield f"only the ports that it declares have its name: {view.trouble}"
+
+    async def dial(
+        self, member: Member | None, spec: WorkloadSpec, run: Run, target: PortTarget
+    ) -> socket.socket | None:
+        """Return a connection to a container by a socket helper; ``None`` if this node makes it itself.
+
+        Raises:
+            OSError: The container does not accept a connection by name.
+        """
+        view, port = self.view(run), target.port or run.port or 0
+        # A VPN has its own routes and filters, and nothing enters the network of a strict container.
+        is_plain = spec.isolation is Isolation.DEFAULT and not (spec.container and spec.container.net_admin)
+        if target.visitor and is_plain:
+            with contextlib.suppress(OSError):  # the program may listen at its own address alone
+                if visitor := await view.visitor_socket(target.visitor):
+                    return await connected(visitor, (VISITED, port))
+        if member is not None and target.by_name and (address := self._address(member, view)):
+            helper = self._application(member.app).helper
+            return None if helper is None else await connected(await helper.tcp_socket(), (address, port))
+        return None
+
+    def close(self) -> None:
+        """Close all sockets; the containers run on."""
+        for application in self._applications.values():
+            application.close()
+        for view in self._views.values():
+            view.close()
+
+    def _application(self, app: str) -> ApplicationAddresses:
+        if app not in self._applications:
+            self._applications[app] = ApplicationAddresses(app, self._parts)
+        return self._applications[app]
+
+    def _address(self, member: Member, view: ContainerView) -> str | None:
+        return (view.addresses or {}).get(self._parts.networks.name_of(member.app))
+
+    async def _remove(self, app: str) -> None:
+        """Remove what an application had here, unless it has come back meanwhile."""
+        networks = self._parts.networks
+        with contextlib.suppress(*FAILURES):
+            async with networks.locks[app]:
+                if app in self._applications:
+                    return
+                addresses = self._parts.table.addresses.pop(app, {})
+                for view in self._views.values():
+                    if networks.name_of(app) in (view.addresses or ()):
+                        view.write_names({}, addresses.values())
+                await self._parts.engine.remove(networks.name_of(app))
+                self._parts.helpers.forget(networks.name_of(app))
+            await networks.tidy([app])

@@ -1,0 +1,185 @@
+"""Accepts the connections of service addresses and of ports of this node, and passes each to a replica."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+import socket
+from collections import Counter
+from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence
+from contextlib import AbstractAsyncContextManager
+from functools import partial
+from itertools import islice
+from typing import Any, Final, TypeVar
+
+from swarmlet._native import NativeError
+from swarmlet.errors import SwarmletError
+from swarmlet.link.engine import MOST_CONNECTIONS
+from swarmlet.link.happy_eyeballs import PAUSE_S, TRIES, Attempt, in_rounds
+from swarmlet.link.network_messages import Endpoint, NodePort, Route
+from swarmlet.link.port_shares import ShareKey
+from swarmlet.link.proxy_protocol import header_of, visitor_of
+from swarmlet.link.published_sockets import Acceptor, prepare, reset
+from swarmlet.link.splice import Splices
+from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.link.stream_targets import PortTarget, ReplicaTarget
+from swarmlet.system.open_files import most_connections
+from swarmlet.workloads.drivers import Spawn
+from swarmlet.workloads.network.addresses import ServicePort
+from swarmlet.workloads.network.remote import Direct, Relayed
+from swarmlet.workloads.network.table import Table
+
+logger = logging.getLogger(__name__)
+
+#: Seconds for which a node is asked last after it was too slow: it may have lost power.
+_SHUNNED_S: Final = 15.0
+
+_T = TypeVar("_T")
+OpenTarget = Callable[[ReplicaTarget], AbstractAsyncContextManager[StreamDescriptors]]
+Serve = Callable[[socket.socket], Coroutine[Any, Any, None]]
+
+
+class Forwarder:
+    """Chooses replicas by a ``table``; ``open_target`` connects to those of this node."""
+
+    def __init__(self, table: Table, open_target: OpenTarget, spawn: Spawn) -> None:
+        self._table = table
+        self.open_target = open_target
+        self._spawn = spawn
+        #: The ready replicas of this node with their ports, by the ids of workload and assignment.
+        self.ready: dict[str, dict[str, tuple[int, ...]]] = {}
+        self.relayed = Relayed()
+        self.direct: Direct | None = None
+        self.splices = Splices()
+        limit = min(MOST_CONNECTIONS, most_connections() // 2)  # each may have two sockets
+        self._acceptor = Acceptor(limit, logger, "this node")
+        self._turns = Counter[Hashable]()
+        self._shunned_until: dict[str, float] = {}
+
+    async def accept(self, server: socket.socket, share: ShareKey, serve: Serve) -> None:
+        """Let ``serve`` handle each connection to a socket, until cancelled."""
+        prepare(server)  # its connections inherit that
+        while True:
+            try:
+                await self._acceptor.run(server, share, lambda client: self._spawn(serve(client)))
+            except OSError:  # no descriptor is left
+                await asyncio.sleep(PAUSE_S)
+
+    def is_full(self, share: ShareKey) -> bool:
+        """Return whether a service or a port has its share of this node's connections."""
+        return not self._acceptor.shares.has_room(share, self._acceptor.limit)
+
+    def served(self, route: Route) -> set[int]:
+        """Return the ports of a service at which this node reaches a ready replica."""
+        elsewhere = (one.ports or () for one in route.endpoints if self.relayed.send or self._is_direct(one))
+        return set[int]().union(*self.ready.get(route.workload_id, {}).values(), *elsewhere)
+
+    async def to_service(self, client: socket.socket, wanted: ServicePort) -> None:
+        """Pass a connection to a replica of a service: one of this node, else one of another node."""
+        full: set[str] = set()
+
+        def attempts() -> list[Attempt] | None:
+            route = self._table.route(wanted.app, wanted.service)
+            chosen = None if route is None else [*islice(self._ways(client, route, wanted.port, full), TRIES)]
+            return None if full and not chosen else chosen
+
+        await self._forward(client, attempts)
+
+    async def to_port(self, client: socket.socket, row: NodePort) -> None:
+        """Pass the connection of a visitor to a replica of this node."""
+
+        def attempts() -> list[Attempt]:
+            # A program that reads a header trusts it only from its own network.
+            header, visitor = (
+                (header_of(client), "") if row.port.proxy_protocol else (b"", visitor_of(client))
+            )
+            replicas = self._in_turn(row.port.publish, [*self.ready.get(row.workload_id, ())])[:TRIES]
+            return [
+                partial(self._here, client, PortTarget(one, row.port.port, visitor), header)
+                for one in replicas
+            ]
+
+        await self._forward(client, attempts)
+
+    async def _forward(self, client: socket.socket, attempts: Callable[[], Sequence[Attempt] | None]) -> None:
+        try:
+            await in_rounds(attempts)
+        except (OSError, NativeError) as failure:  # a timeout too
+            logger.debug("a connection was not passed on", extra={"why": str(failure)})
+        finally:
+            if client.fileno() >= 0:  # nobody has taken it
+                reset(client)
+
+    def _ways(self, client: socket.socket, route: Route, port: int, full: set[str]) -> Iterator[Attempt]:
+        here = [one for one, ports in self.ready.get(route.workload_id, {}).items() if port in ports]
+        for assignment_id in self._in_turn((route.service, port, "here"), here):
+            yield partial(self._here, client, PortTarget(assignment_id, port, by_name=True), b"")
+        now = asyncio.get_running_loop().time()
+        others = self._in_turn(
+            (route.service, port), [one for one in route.endpoints if port in (one.ports or ())]
+        )
+        for endpoint in sorted(others, key=lambda one: self._shunned_until.get(one.node_uid, 0.0) > now):
+            target = PortTarget(endpoint.assignment_id, port, by_name=True)
+            if self.direct is not None and self._is_direct(endpoint):
+                yield partial(self._directly, self.direct, client, endpoint.node_uid, target)
+            if self.relayed.send and endpoint.node_uid not in full:
+                yield partial(self._relayed, client, route.app, endpoint.node_uid, target, full)
+
+    def _in_turn(self, key: Hashable, replicas: list[_T]) -> list[_T]:
+        if len(replicas) < 2:
+            return replicas
+        first = self._turns[key] = (self._turns[key] + 1) % len(replicas)
+        return replicas[first:] + replicas[:first]
+
+    def _is_direct(self, endpoint: Endpoint) -> bool:
+        return self.direct is not None and self.direct.reaches(endpoint.node_uid)
+
+    # ---- attempts
+
+    async def _here(
+        self, client: socket.socket, target: PortTarget, header: bytes, accepted: Callable[[], None]
+    ) -> None:
+        with contextlib.suppress(SwarmletError):
+            async with self.open_target(target) as replica:
+                assert replica.sink is not None  # noqa: S101 - a port has a socket
+                accepted()
+                if header:
+                    os.write(replica.sink, header)
+                ended = self.splices.join(client.fileno(), replica.sink)
+                client.close()
+                replica.copied()
+                await ended
+
+    async def _directly(
+        self,
+        direct: Direct,
+        client: socket.socket,
+        node_uid: str,
+        target: PortTarget,
+        accepted: Callable[[], None],
+    ) -> None:
+        with contextlib.suppress(SwarmletError):
+            async with direct.open_stream(node_uid, target) as stream:
+                accepted()
+                await stream.take_over(client)
+
+    async def _relayed(  # noqa: PLR0913, PLR0917 - the parts of one attempt
+        self,
+        client: socket.socket,
+        app: str,
+        node_uid: str,
+        target: PortTarget,
+        full: set[str],
+        accepted: Callable[[], None],
+    ) -> None:
+        try:
+            refusal = await self.relayed.carry(client, app, target, accepted)
+        except asyncio.CancelledError:
+            now = asyncio.get_running_loop().time()
+            shunned = {uid: until for uid, until in self._shunned_until.items() if until > now}
+            self._shunned_until = shunned | {node_uid: now + _SHUNNED_S}
+            raise
+        if refusal is not None and refusal.is_full:
+            full.add(node_uid)

@@ -1,0 +1,297 @@
+"""Follows the table and the replicas of this node: opens and shuts addresses, and reports what listens."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import socket
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import cache
+from itertools import islice
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
+
+from msgspec.structs import replace
+
+from swarmlet.link import network_messages as net
+from swarmlet.link.stream_targets import PortTarget
+from swarmlet.model.spec import Network
+from swarmlet.model.workload import MOST_PORTS, Assignment, Kind, WorkloadSpec, ends_by_itself, main_port
+from swarmlet.workloads.driver_protocol import Run, Settings
+from swarmlet.workloads.drivers import Drivers, Spawn
+from swarmlet.workloads.lifecycle.order import is_ready
+from swarmlet.workloads.lifecycle.replica import Key, Replica
+from swarmlet.workloads.network.addresses import OpenPorts, ServicePort
+from swarmlet.workloads.network.forwarder import Forwarder
+from swarmlet.workloads.network.node_ports import NodePorts
+from swarmlet.workloads.network.processes import ProcessAddresses
+from swarmlet.workloads.network.remote import Direct, Send
+from swarmlet.workloads.network.table import Table
+from swarmlet.workloads.runner import Runner
+from swarmlet.workloads.tasks import guarded, lasting
+
+if TYPE_CHECKING:
+    from swarmlet.workloads.containers.driver import ContainerDriver, Created
+    from swarmlet.workloads.network.containers import ContainerAddresses
+    from swarmlet.workloads.processes.driver import ProcessDriver
+
+#: Seconds between two looks at what listens: for so long after a change of a replica, and later.
+_EAGER_S: Final = 30.0
+_LOOK_S: Final = (0.1, 1.0)
+#: Seconds without a coordinator after which a node ends its direct connections: the others may be removed.
+TRUST_S: Final = 24 * 3600.0
+
+
+class NodeParts(NamedTuple):
+    """What the network of a node uses.
+
+    Attributes:
+        settings: The node's settings.
+        replicas: Its replicas.
+        runner: Has their runs.
+        drivers: Start them.
+        spawn: Starts a task that ends with the supervisor.
+        store: Puts the table into the journal.
+        direct: Makes the connections to other nodes, where the agent has such.
+    """
+
+    settings: Settings
+    replicas: Mapping[Key, Replica]
+    runner: Runner
+    drivers: Drivers
+    spawn: Spawn
+    store: Callable[[bytes], None]
+    direct: Callable[[], Direct] | None
+
+
+class NodeNetwork:
+    """The service addresses and published ports of this node; ``stored`` is its table from the journal."""
+
+    def __init__(self, parts: NodeParts, stored: bytes) -> None:
+        self._parts = parts
+        self.table = Table(stored)
+        self._is_due, self._has_news = asyncio.Event(), asyncio.Event()
+        self._open_ports = OpenPorts()
+        self.forwarder = Forwarder(self.table, parts.runner.open_target, parts.spawn)
+        self._node_ports = NodePorts(self.forwarder, parts.spawn, self._is_due.set)
+        driver = cast("ProcessDriver", parts.drivers[Kind.PROCESS])
+        self._processes = ProcessAddresses(self.table, self._open_ports, self.forwarder, driver, parts.spawn)
+        self._containers: ContainerAddresses | None = None
+        #: The messages that the coordinator should have, and those that it has, by workload.
+        self._news: dict[str, net.ToCoordinator] = {}
+        self._sent: dict[str, net.ToCoordinator] = {}
+        self._now = asyncio.get_running_loop().time
+        self._changed_s = self._connected_s = self._now()
+        parts.drivers.providers.add(self._processes)
+        parts.drivers.create_member = self._create
+        parts.drivers.reserved = lambda app: self.table.addresses.get(app, {}).values()
+        parts.spawn(self._run())
+        parts.spawn(lasting(self._report))
+
+    # ---- events
+
+    def handle(self, message: net.ToNode) -> None:
+        """Take a message of the coordinator."""
+        if isinstance(message, net.ConnectRefused):
+            self.forwarder.relayed.refused(message)
+            return
+        # The coordinator drops the report about a workload that has left the node.
+        for key in message.rows.keys() & self._sent.keys():
+            del self._sent[key]
+        self.table.apply(message)
+        self._is_due.set()
+
+    def connected(self, send: Send | None) -> None:
+        """Use a new connection to the coordinator, or none."""
+        if send or self.forwarder.relayed.send:
+            self._connected_s = self._now()
+        self.forwarder.relayed.connected(send)
+        self._sent = {}
+        self._is_due.set()
+
+    def changed(self, workload_id: str) -> None:
+        """Look at the replicas of a workload soon."""
+        if workload_id in self._news:
+            self._changed_s = self._now()
+            self._is_due.set()
+
+    # ---- connections
+
+    def serves(self, workloads: Collection[str], target: PortTarget) -> bool:
+        """Return whether a target is a port of a ready replica of one of these workloads."""
+        ready = (self.forwarder.ready.get(key, {}).get(target.assignment_id, ()) for key in workloads)
+        return target.by_name and not target.visitor and any(target.port in ports for ports in ready)
+
+    async def dial(self, assignment: Assignment, run: Run, target: PortTarget) -> socket.socket | None:
+        """Return a connection to a replica from within its network, if it has one that a helper reaches."""
+        if not _has_own_network(assignment.spec):
+            return None
+        member = self.table.members.get(assignment.workload_id)
+        return await self._of_containers().dial(member, assignment.spec, run, target)
+
+    async def _create(self, assignment: Assignment, body: dict[str, Any], name: str) -> Created | None:
+        spec, member = assignment.spec, self.table.members.get(assignment.workload_id)
+        has_other_network = spec.sidecar_of or (spec.together and spec.together.network_of)
+        if member is None or has_other_network or not _has_own_network(spec):
+            return None
+        return await self._of_containers().create(member, assignment, body, name)
+
+    def _of_containers(self) -> ContainerAddresses:
+        if self._containers is None:
+            # ruff: noqa: PLC0415 - only for containers
+            from swarmlet.workloads.containers.socket_helper import SocketHelpers
+            from swarmlet.workloads.network.application import Parts
+            from swarmlet.workloads.network.containers import ContainerAddresses
+
+            parts, engine = self._parts, self._parts.drivers.engine()
+            networks = cast("ContainerDriver", parts.drivers[Kind.CONTAINER]).networks
+            helpers = SocketHelpers(engine, parts.settings.node, parts.settings.data_dir)
+            own = self.table, self._open_ports, self.forwarder, parts.spawn, self._is_due.set
+            self._containers = ContainerAddresses(Parts(engine, networks, helpers, *own))
+        return self._containers
+
+    # ---- looks
+
+    async def _run(self) -> None:
+        try:
+            while True:
+                self._is_due.clear()
+                await guarded(self._look())
+                pause_s = _LOOK_S[self._now() - self._changed_s > _EAGER_S]
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(
+                        pause_s if self.table.members or self.table.node_ports else None
+                    ):
+                        await self._is_due.wait()
+        finally:
+            self._processes.close()
+            self.forwarder.splices.close()
+            if self._containers is not None:
+                self._containers.close()
+
+    async def _look(self) -> None:
+        table, runs = self.table, self._parts.runner.runs()
+        running = [
+            (one, runs[key.assignment_id])
+            for key, one in self._parts.replicas.items()
+            if key.assignment_id in runs
+        ]
+        self._follow_neighbours()
+        self._follow_replicas(running)
+        self._node_ports.follow(table.node_ports if self._parts.settings.opens_ports else ())
+        self._processes.follow()
+        containers = [
+            (
+                member,
+                one.assignment.spec,
+                run,
+                not one.step and (member.serves or not ends_by_itself(one.assignment.spec)),
+            )
+            for one, run in running
+            if (member := table.members.get(one.assignment.workload_id))
+            and _has_own_network(one.assignment.spec)
+            and not run.ended.done()
+        ]
+        if containers or self._containers is not None:
+            self._of_containers().follow(containers)
+        self._parts.store(table.stored())
+        hello = net.NetworkHello() if self.forwarder.direct is None else self.forwarder.direct.hello()
+        self._news = {"": hello, **{report.workload_id: report for report in self._reports(running)}}
+        if self._news != self._sent:
+            self._has_news.set()
+
+    def _follow_neighbours(self) -> None:
+        forwarder, parts = self.forwarder, self._parts
+        is_needed = self.table.neighbours or (parts.settings.direct_port and self.table.members)
+        if forwarder.direct is None and parts.direct is not None and is_needed:
+            forwarder.direct = parts.direct()
+            parts.spawn(forwarder.direct.run())
+        if forwarder.direct is not None:
+            is_current = forwarder.relayed.send or self._now() - self._connected_s < TRUST_S
+            forwarder.direct.follow(self.table.neighbours if is_current else {})
+
+    def _follow_replicas(self, running: list[tuple[Replica, Run]]) -> None:
+        """Find the ports of the ready replicas, and with them the service ports that are open."""
+        of_device = cache(lambda: self._processes.sockets.listening(on_loopback=True))
+        ready = defaultdict[str, dict[str, tuple[int, ...]]](dict)
+        for replica, run in running:
+            assignment = replica.assignment
+            if is_ready(replica) and not run.ended.done():
+                member = self.table.members.get(assignment.workload_id)
+                ports = self._ports(assignment, run, of_device) if member and member.serves else ()
+                ready[assignment.workload_id][assignment.assignment_id] = tuple(sorted(ports)[:MOST_PORTS])
+        self.forwarder.ready = dict(ready)
+        routes = (route for of_app in self.table.routes.values() for route in of_app.values())
+        served = (
+            ServicePort(one.app, one.service, port) for one in routes for port in self.forwarder.served(one)
+        )
+        self._open_ports.update(served, self._now())
+
+    def _ports(self, assignment: Assignment, run: Run, of_device: Callable[[], set[int]]) -> Collection[int]:
+        """Return the ports at which a replica listens; its declared ones if the kernel does not tell."""
+        spec = assignment.spec
+        with contextlib.suppress(OSError):
+            if not _has_own_network(spec):
+                return [main_port(spec)] if run.port in of_device() else []
+            view = self._of_containers().view(run)
+            if view.sockets is not None:
+                return view.sockets.listening(on_loopback=False)
+            if not view.trouble:
+                return []
+        published = (port.port for port in assignment.published or () if not port.is_udp)
+        return set(filter(None, (main_port(spec), *published)))
+
+    # ---- reports
+
+    def _reports(self, running: list[tuple[Replica, Run]]) -> Iterator[net.NetworkReport]:
+        problems = {
+            key: list[str]()
+            for key in (*self.table.members, *(row.workload_id for row in self.table.node_ports))
+        }
+        for replica, run in running:
+            for text in () if replica.step or run.ended.done() else self._problems(replica.assignment, run):
+                problems.setdefault(replica.assignment.workload_id, []).append(text)
+        for key, texts in problems.items():
+            ready = (item for item in self.forwarder.ready.get(key, {}).items() if item[1])
+            distinct = dict.fromkeys(
+                text[: net.MOST_TEXT] for text in (*texts, *self._node_ports.problems(key))
+            )
+            some = dict(islice(ready, net.MOST_ENDPOINTS))
+            yield net.NetworkReport(
+                key, some, self._node_ports.opened(key), tuple(distinct)[: net.MOST_PROBLEMS]
+            )
+
+    def _problems(self, assignment: Assignment, run: Run) -> Iterator[str]:
+        member = self.table.members.get(assignment.workload_id)
+        if self._containers is not None and _has_own_network(assignment.spec):
+            yield from self._containers.problems(member, run)
+        if member is None:
+            return
+        if not assignment.spec.kind.needs_engine:
+            yield from self._processes.problems(member.app, assignment.assignment_id, member.workload_id)
+        for route in filter(
+            lambda route: self.forwarder.is_full(route.service), self.table.routes[member.app].values()
+        ):
+            yield f"{route.names[0]} has its share of the node's connections, and refuses more"
+        if self.forwarder.direct is not None:
+            yield from self.forwarder.direct.problems()
+
+    async def _report(self) -> None:
+        """Send the coordinator what it lacks; a connection without room must not delay the looks."""
+        while True:
+            await self._has_news.wait()
+            self._has_news.clear()
+            send, sent, news = self.forwarder.relayed.send, self._sent, self._news
+            if send is None:
+                continue
+            for key in sent.keys() - news.keys():
+                sent.pop(key, None)
+                await send(net.NetworkReport(key))
+            for key, message in news.items():
+                if sent.get(key) != message:
+                    sent[key] = message
+                    await send(message if key else replace(message, neighbours=tuple(self.table.neighbours)))
+
+
+def _has_own_network(spec: WorkloadSpec) -> bool:
+    return spec.kind.has_own_network and spec.network is Network.DEFAULT

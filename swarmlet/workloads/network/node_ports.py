@@ -1,0 +1,108 @@
+"""Opens published ports on this node, for the replicas that run here."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import errno
+import os
+import socket
+from collections.abc import Callable, Collection, Iterator
+from functools import partial
+from typing import Final
+
+from swarmlet import _native
+from swarmlet.errors import SwarmletError
+from swarmlet.link.happy_eyeballs import PAUSE_S
+from swarmlet.link.network_messages import NodePort
+from swarmlet.link.published_sockets import open_port
+from swarmlet.link.stream_targets import DatagramsTarget
+from swarmlet.model.address import ANY_IPV4
+from swarmlet.system.port_holders import Use, holder_of, mark
+from swarmlet.workloads.drivers import Spawn
+from swarmlet.workloads.network.forwarder import Forwarder
+
+#: Seconds until a port that could not be opened is tried again, after a first try that comes sooner.
+_RETRY_S: Final = 5.0
+
+
+class NodePorts:
+    """The ports of this node; ``changed`` is called when one opens or fails."""
+
+    def __init__(self, forwarder: Forwarder, spawn: Spawn, changed: Callable[[], None]) -> None:
+        self._forwarder = forwarder
+        self._spawn = spawn
+        self._changed = changed
+        self._servers: dict[NodePort, asyncio.Task[None]] = {}
+        #: Why each port that was tried is not open; empty if it is.
+        self._states: dict[NodePort, str] = {}
+
+    def follow(self, wanted: Collection[NodePort]) -> None:
+        """Have these ports, and no others."""
+        for row in self._servers.keys() - wanted:
+            self._servers.pop(row).cancel()
+            self._states.pop(row, None)
+        for row in wanted - self._servers.keys():
+            self._servers[row] = self._spawn(self._serve(row))
+
+    def opened(self, workload_id: str) -> tuple[int, ...]:
+        """Return the open ports of a workload."""
+        rows = (row for row, why in self._states.items() if row.workload_id == workload_id and not why)
+        return tuple(sorted({row.port.publish or 0 for row in rows}))
+
+    def problems(self, workload_id: str) -> Iterator[str]:
+        """Yield a sentence for each port of a workload that takes no connections."""
+        for row, why in self._states.items():
+            if row.workload_id == workload_id and why:
+                yield f"port {row.port.publish} is {why}; that of the coordinator is not affected"
+            elif row.workload_id == workload_id and self._forwarder.is_full(row.port.publish or 0):
+                yield f"port {row.port.publish} has its share of the node's connections, and refuses more"
+
+    async def _serve(self, row: NodePort) -> None:
+        number, port = row.port.publish or 0, row.port
+        while True:
+            try:
+                with open_port(ANY_IPV4, number, port.address or "", is_udp=port.is_udp) as server:
+                    self._note(row, "")
+                    if port.is_udp:
+                        await self._pass_datagrams(server, row)
+                    with mark(server.getsockname()[0], number, Use.NODE_PORT):
+                        await self._forwarder.accept(
+                            server, number, partial(self._forwarder.to_port, row=row)
+                        )
+            except OSError as failure:
+                pause_s = _RETRY_S if row in self._states else PAUSE_S
+                self._note(row, await asyncio.to_thread(_why_closed, row, failure))
+                await asyncio.sleep(pause_s)
+
+    def _note(self, row: NodePort, why: str) -> None:
+        self._states[row] = why
+        self._changed()
+
+    async def _pass_datagrams(self, server: socket.socket, row: NodePort) -> None:
+        """Pass datagrams to one replica while that is ready, and then to the next, until cancelled."""
+        while True:
+            for assignment_id in [*self._forwarder.ready.get(row.workload_id, ())]:
+                with contextlib.suppress(SwarmletError, _native.NativeError):
+                    await self._pass_to(server, row, assignment_id)
+            await asyncio.sleep(PAUSE_S)
+
+    async def _pass_to(self, server: socket.socket, row: NodePort, assignment_id: str) -> None:
+        async with self._forwarder.open_target(DatagramsTarget(assignment_id, row.port.port)) as replica:
+            assert replica.sink is not None  # noqa: S101 - a port has a socket
+            with socket.socket(fileno=os.dup(replica.sink)) as stream:
+                try:
+                    _native.listen_datagrams(stream.fileno(), server.fileno())
+                    while assignment_id in self._forwarder.ready.get(row.workload_id, ()):  # noqa: ASYNC110 - a restart takes longer
+                        await asyncio.sleep(PAUSE_S)
+                finally:
+                    stream.shutdown(socket.SHUT_RDWR)  # which ends both native threads
+
+
+def _why_closed(row: NodePort, failure: OSError) -> str:
+    if failure.errno == errno.EADDRINUSE:
+        return "taken" + holder_of(row.port.publish or 0, row.port.address or "::", udp=row.port.is_udp)
+    if failure.errno == errno.EACCES:
+        setting = f"net.ipv4.ip_unprivileged_port_start={row.port.publish}"
+        return f"closed to the agent's user, until  sysctl {setting}"
+    return f"closed ({os.strerror(failure.errno or errno.EIO).lower()})"

@@ -1,0 +1,171 @@
+"""Gives processes the services of their application, at ports of 127.0.0.1 that only they may use."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import socket
+from collections.abc import Iterator, Mapping
+from functools import cached_property, partial
+from typing import Final
+
+from swarmlet.link.published_sockets import BACKLOG, reset
+from swarmlet.system.socket_table import SocketTable
+from swarmlet.workloads.driver_protocol import Job
+from swarmlet.workloads.drivers import Spawn
+from swarmlet.workloads.network.addresses import OpenPorts, ServicePort, variable_of
+from swarmlet.workloads.network.forwarder import Forwarder
+from swarmlet.workloads.network.table import Table
+from swarmlet.workloads.processes.driver import ProcessDriver
+from swarmlet.workloads.resources.grants import Grant
+
+_LOOPBACK: Final = "127.0.0.1"
+
+
+class _Address:
+    """A port that stays ours, and refuses connections while it does not listen."""
+
+    def __init__(self) -> None:
+        self.socket = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        self.accepting: asyncio.Task[None] | None = None
+        # The kernel takes back a port that it has chosen itself when its socket stops listening.
+        with socket.socket() as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe.bind((_LOOPBACK, 0))
+            self._share(may=True)
+            self.socket.bind(probe.getsockname())
+        self._share(may=False)
+
+    def open(self) -> None:
+        self._share(may=True)  # with its earlier connections
+        self.socket.listen(BACKLOG)
+
+    def shut(self) -> None:
+        if self.accepting is not None:
+            asyncio.get_running_loop().remove_reader(self.socket)
+            self.accepting.cancel()
+            self.accepting = None
+            self._share(may=False)
+            self.socket.shutdown(socket.SHUT_RD)
+
+    def _share(self, *, may: bool) -> None:
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, may)
+
+
+class ProcessAddresses:
+    """Provides ``$SWARM_SERVICE_NAME`` (:class:`~swarmlet.workloads.resources.grants.ResourceProvider`)."""
+
+    def __init__(
+        self, table: Table, open_ports: OpenPorts, forwarder: Forwarder, driver: ProcessDriver, spawn: Spawn
+    ) -> None:
+        self._table = table
+        self._open_ports = open_ports
+        self._forwarder = forwarder
+        self._driver = driver
+        self._spawn = spawn
+        #: The application of each assignment, and the names that it got at its start.
+        self._callers: dict[str, tuple[str, frozenset[str]]] = {}
+        #: Port 0 stands for the main port of a service.
+        self._addresses: dict[ServicePort, _Address] = {}
+        self._troubles: dict[str, str] = {}
+
+    @cached_property
+    def sockets(self) -> SocketTable:
+        """The sockets of this node's own network."""
+        return SocketTable()
+
+    async def grant(self, job: Job) -> Grant:
+        """Return the variables for the services that a process finds."""
+        spec, member = job.assignment.spec, self._table.members.get(job.assignment.workload_id)
+        if member is None or spec.kind.needs_engine:
+            return Grant()
+        env, routes = dict[str, str](), self._table.routes[member.app].values()
+        for route in routes:
+            for port in {0, *route.declared, *self._forwarder.served(route)}:
+                key = ServicePort(member.app, route.service, port)
+                address = self._addresses[key] = self._addresses.get(key) or _Address()
+                value = f"{_LOOPBACK}:{address.socket.getsockname()[1]}"
+                env |= {variable_of(name, port): value for name in route.names}
+        names = frozenset(name for route in routes for name in route.names)
+        self._callers[job.assignment.assignment_id] = member.app, names
+        self._troubles.pop(member.app, None)
+        self.follow()
+        return Grant({name: value for name, value in env.items() if name not in spec.env})
+
+    async def recall(self, job: Job, labels: Mapping[str, str]) -> None:
+        """Do nothing: no process outlives its agent."""
+
+    async def take_back(self, assignment_id: str) -> None:
+        """Close the addresses of an application with its last process."""
+        if self._callers.pop(assignment_id, None):
+            self._close_unused()
+
+    def follow(self) -> None:
+        """Let the addresses of open ports listen, and shut the others."""
+        for key, address in self._addresses.items():
+            if self._target(key) is None:
+                address.shut()
+            elif address.accepting is None:
+                address.open()
+                accepting = self._forwarder.accept(address.socket, key.service, partial(self._serve, key))
+                address.accepting = self._spawn(accepting)
+
+    def problems(self, app: str, assignment_id: str, own_id: str) -> Iterator[str]:
+        """Yield why a process of the workload ``own_id`` does not reach the services of its application."""
+        _, known = self._callers.get(assignment_id, (app, frozenset()))
+        others = (route for route in self._table.routes[app].values() if route.workload_id != own_id)
+        if missing := sorted({name for route in others for name in route.names} - known):
+            yield f"it began before there was ${variable_of(missing[0])}, and gets that at its next start"
+        if app in self._troubles:
+            yield self._troubles[app]
+
+    def close(self) -> None:
+        """Close all sockets."""
+        self._callers.clear()
+        self._close_unused()
+        if "sockets" in vars(self):
+            self.sockets.close()
+
+    def _close_unused(self) -> None:
+        apps = {app for app, _ in self._callers.values()}
+        for key in [key for key in self._addresses if key.app not in apps]:
+            self._addresses[key].shut()
+            self._addresses.pop(key).socket.close()
+
+    def _target(self, key: ServicePort) -> ServicePort | None:
+        """Return the open port to which an address leads."""
+        route = self._table.route(key.app, key.service)
+        if route is None:
+            return None
+        wanted, ports = key.port or route.port, self._open_ports.of(key.app, key.service)
+        return min((one for one in ports if wanted in {0, one.port}), default=None)
+
+    async def _serve(self, key: ServicePort, client: socket.socket) -> None:
+        with client:
+            with contextlib.suppress(OSError):
+                if await self._is_of(key.app, client) and (target := self._target(key)):
+                    await self._forwarder.to_service(client, target)
+            reset(client)
+
+    async def _is_of(self, app: str, client: socket.socket) -> bool:
+        """Return whether a connection comes from a process of an application."""
+        owner, users = self.sockets.owner_of_peer(client), self._driver.uids
+        own = {name for name, (its_app, _) in self._callers.items() if its_app == app}
+        if owner is None:  # it can read no answer any more
+            if users.keys() <= own:
+                return True
+            self._troubles[app] = (
+                "a connection was dropped whose program had closed it at once: beside other applications the"
+                " node cannot tell whose it was. Let the program wait for an answer, or for the end"
+            )
+            return False
+        suspects = {name for name, uid in users.items() if (uid or os.geteuid()) == owner.uid}
+        if suspects <= own or suspects.isdisjoint(own):
+            return not suspects.isdisjoint(own)
+        from swarmlet.workloads.usage.memory_use import holds_socket  # noqa: PLC0415 - only where users are shared
+
+        leaders = {job.assignment.assignment_id: pid for pid, job in self._driver.running.items()}
+        return await asyncio.to_thread(
+            holds_socket, {name: leaders[name] for name in own & leaders.keys()}, owner.inode
+        )

@@ -1,0 +1,74 @@
+"""The rows that the coordinator has sent this node, and the form in which the journal keeps them. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+from msgspec.structs import replace
+
+from swarmlet.link.network_messages import Member, Neighbour, NetworkRows, NodePort, Route, Row
+
+
+class _Stored(msgspec.Struct):
+    rows: dict[str, Row] = {}
+    addresses: dict[str, dict[str, str]] = {}
+
+
+class Table:
+    """The rows by their kinds; ``stored`` is an earlier result of :meth:`stored`."""
+
+    def __init__(self, stored: bytes = b"") -> None:
+        try:
+            earlier = msgspec.msgpack.decode(stored, type=_Stored)
+        except msgspec.DecodeError:  # there is none, or a later version wrote it
+            earlier = _Stored()
+        #: The address of each service in the network of each application.
+        self.addresses = earlier.addresses
+        self._coming = dict(earlier.rows)
+        self._use(earlier.rows)
+
+    def apply(self, message: NetworkRows) -> None:
+        """Take the changes of a message."""
+        if message.anew:
+            self._coming = dict(self.neighbours)
+        for key, row in message.rows.items():
+            if row is None:
+                self._coming.pop(key, None)
+            else:
+                self._coming[key] = (
+                    _with_known_ports(row, self._rows.get(key)) if isinstance(row, Route) else row
+                )
+        if not message.more:
+            self._use(self._coming)
+
+    def _use(self, rows: Mapping[str, Row]) -> None:
+        self._rows = dict(rows)
+        self.members = {row.workload_id: row for row in rows.values() if isinstance(row, Member)}
+        self.node_ports = [row for row in rows.values() if isinstance(row, NodePort)]
+        self.neighbours = {row.node_uid: row for row in rows.values() if isinstance(row, Neighbour)}
+        #: The routes of each application that has members here, by their services.
+        self.routes: dict[str, dict[str, Route]] = {member.app: {} for member in self.members.values()}
+        for row in rows.values():
+            if isinstance(row, Route):
+                self.routes.setdefault(row.app, {})[row.service] = row
+
+    def route(self, app: str, service: str) -> Route | None:
+        """Return the route of an application to a service."""
+        return self.routes.get(app, {}).get(service)
+
+    def stored(self) -> bytes:
+        """Return what a node needs without a coordinator; other nodes change too often for an SD card."""
+        rows: dict[str, Row] = {
+            key: replace(row, endpoints=()) if isinstance(row, Route) else row
+            for key, row in self._rows.items()
+            if not isinstance(row, Neighbour)
+        }
+        return msgspec.msgpack.encode(_Stored(rows, self.addresses), order="deterministic") if rows else b""
+
+
+def _with_known_ports(route: Route, before: Row | None) -> Route:
+    """Return a route whose replicas keep their ports while a new coordinator has not heard of them."""
+    known = {one.assignment_id: one.ports for one in before.endpoints} if isinstance(before, Route) else {}
+    endpoints = (replace(one, ports=one.ports or known.get(one.assignment_id)) for one in route.endpoints)
+    return replace(route, endpoints=tuple(endpoints))

@@ -1,0 +1,176 @@
+"""Containers find each other by name on two nodes behind routers: one with Docker, one with rootless Podman.
+
+Neither agent is in the network of its engine. The tests go on with one cluster, in their order.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from collections.abc import Iterator
+
+import docker
+import pytest
+
+from swarmlet.workloads.containers.identity import LABEL_HELPER, LABEL_NODE
+from tests.fakes.images import shell_image
+from tests.integration import own_engines as own
+from tests.integration.harness import eventually
+from tests.integration.home import Home, home_in
+from tests.integration.hostile import as_stranger
+
+pytestmark = [pytest.mark.docker, pytest.mark.netns, pytest.mark.timeout(300)]
+
+#: Answers ``/`` with its name and node, and ``/cgi-bin/who`` with the address of the client.
+SERVER = """
+mkdir -p /tmp/w/cgi-bin; cd /tmp/w; echo -n {name} $$SWARM_NODE_NAME >index.html
+printf '#!/bin/sh\\necho; echo $$REMOTE_ADDR' >cgi-bin/who; chmod +x cgi-bin/who
+httpd -p 0.0.0.0:{port}; httpd -p 127.0.0.1:99; trap exit TERM; sleep 999 & wait
+"""
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory) -> Iterator[Home]:
+    own.lacking("podman", "busybox", "catatonit", "nft", "newuidmap")
+    with own.cell() as cell, shell_image() as image, home_in(tmp_path_factory.mktemp("names")) as home:
+        podman = own.podman(cell, rootless=True)
+        home.start_cluster()
+        home.images, allow = {"left": image, "right": own.with_shell(cell, podman)}, "docker,exec,ports"
+        home.left = home.device("left", token=home.token("--allow", allow), host=home.behind_router("left"))
+        (token := cell.place / "home/token").write_text(home.token("--allow", allow))
+        token.chmod(0o600)
+        os.chown(token, own.UID, own.UID)
+        join = [
+            *home.of_devices.swarmlet,
+            "join",
+            "--token-file",
+            str(token),
+            "--data-dir",
+            f"{cell.place}/home/a",
+        ]
+        settings = {"SWARM_NODE_NAME": "right", "SWARM_DOCKER_HOST": str(podman)}
+        home.start(as_stranger(join, own.UID), "right.log", home.behind_router("right"), **settings)
+        for name in home.images:
+            home.wait_state(name, "ready")
+        try:
+            home.said = home.deploy(shop(home))
+            yield home
+        finally:
+            home.swarmlet("leave", "--force", "--data-dir", str(home.directory / "left"))
+
+
+def service(home: Home, name: str, node: str, port: int = 80, **keys: object) -> dict[str, object]:
+    placed = {"placement": {"constraints": [f"node.hostname=={node}"]}, "update_config": {"monitor": "1s"}}
+    command = ["sh", "-c", SERVER.format(name=name, port=port)]
+    return {name: {"image": home.images[node], "command": command, "deploy": placed, **keys}}
+
+
+def shop(home: Home, db_on: str = "right", **more: object) -> dict[str, object]:
+    services = {
+        **service(home, "web", "left", ports=["8081:80", "8080:80"]),
+        **service(home, "api", "right", ports=["8082:80"], networks=["default", "proxy"]),
+        **service(home, "db", db_on, 5432, container_name="shop_db"),
+    }
+    networks = {"proxy": {"external": True}}
+    return {"name": "shop", "x-together": False, "services": services | more, "networks": networks}
+
+
+def inside(home: Home, name: str, script: str) -> str:
+    done = home.stratoswarm("exec", name, "--", "sh", "-c", script)
+    return (done.stdout + done.stderr).strip()
+
+
+def until_answer(home: Home, name: str, address: str, answer: str) -> None:
+    fetch = f"wget -qO- {address} 2>&1"
+    script = f"for _ in $(seq 100); do {fetch} | grep '{answer}' && exit; sleep .2; done; {fetch}"
+    assert answer in inside(home, name, script), home.stratoswarm("why", name).stdout
+
+
+def address_of(home: Home, name: str, other: str) -> str:
+    return re.search(rf"^(\S+)\s+{other}$", inside(home, name, "cat /etc/hosts"), re.MULTILINE)[1]
+
+
+def test_names_lead_both_ways_and_two_services_may_have_one_port(cluster: Home) -> None:
+    for caller, address, answer in (
+        ("web", "db:5432", "db right"),
+        ("web", "shop_db:5432", "db right"),
+        ("web", "api", "api right"),
+        ("api", "web", "web left"),
+        ("api", "db:5432", "db right"),
+        ("api", "api", "api right"),
+    ):
+        until_answer(cluster, caller, address, answer)
+    assert "it reaches db as db, shop_db at port 5432\n" in cluster.until_why("web", "reaches api at port 80")
+    assert inside(cluster, "web", "wget db:5433; wget db:99").count("Connection refused") == 2
+    assert "127.0.0.1" not in inside(cluster, "web", "wget -qO- db:5432/cgi-bin/who")  # which databases trust
+
+
+def test_a_program_of_the_device_is_not_passed_on(cluster: Home) -> None:
+    assert cluster.get(None, address_of(cluster, "web", "db"), 5432) == ""
+
+
+def test_a_container_sees_its_visitors_at_its_node_and_at_the_coordinator(cluster: Home) -> None:
+    for node, port in (("left", 8081), ("right", 8082)):
+        router, visitor = cluster.host(f"r{node}"), cluster.host("visitor")
+        assert cluster.get(router, cluster.host(node).address, port, "/cgi-bin/who") == "192.168.7.1\n"
+        assert cluster.get(visitor, cluster.desk.address, port, "/cgi-bin/who") == f"{visitor.address}\n"
+    assert "web is open on its nodes too: left:8081" in cluster.said
+    assert "on left port 8080 is taken by Swarmlet's agent" in cluster.said
+
+
+def test_an_address_stays_through_a_move_and_a_new_name_reaches_running_containers(cluster: Home) -> None:
+    before = [address_of(cluster, name, "db") for name in ("web", "api")]
+    check = {"test": ["CMD", "test", "!", "-e", "/tmp/ill"], "interval": "1s", "retries": 1}
+    cluster.deploy(shop(cluster, "left", **service(cluster, "cache", "left", healthcheck=check)))
+    for name, address in zip(("web", "api"), before, strict=True):
+        until_answer(cluster, name, f"{address}:5432", "db left")
+        until_answer(cluster, name, "cache", "cache left")
+    inside(cluster, "cache", "touch /tmp/ill")
+    cluster.until_why("api", "it does not reach cache: no replica is ready")
+    for name in ("web", "api"):
+        until_answer(cluster, name, "cache", "Connection refused")
+
+
+def test_another_application_finds_what_is_in_their_external_network_and_nothing_else(cluster: Home) -> None:
+    networks = {"default": {"name": "proxy"}}
+    cluster.deploy({"name": "edge", "services": service(cluster, "gate", "left"), "networks": networks})
+    until_answer(cluster, "gate", "api", "api right")
+    until_answer(cluster, "api", "edge-gate-1", "gate left")
+    assert not re.search(r"\b(db|web)\b", inside(cluster, "gate", "cat /etc/hosts"))
+    cluster.until_why("api", "the workloads of edge find it as api, shop-api-1")
+
+
+def test_a_node_serves_without_its_coordinator_also_after_its_agent_and_helper_were_killed(
+    cluster: Home, engine: docker.APIClient
+) -> None:
+    uid = cluster.node("left")["node_uid"]
+    (web,) = engine.containers(filters={"label": f"{LABEL_NODE}={uid}", "name": "swarmlet-web"})
+
+    def asked(address: str) -> str:
+        return engine.exec_start(engine.exec_create(web, ["timeout", "3", "wget", "-qO-", address])).decode()
+
+    cluster.coordinator.kill()
+    assert asked("db:5432") == "db left"
+    cluster.left.kill()
+    assert "Connection refused" in asked("db:5432")
+    cluster.device("left")
+    eventually(lambda: asked("db:5432") == "db left", "the name")
+    assert cluster.get(cluster.host("rleft"), cluster.host("left").address, 8081) == "web left"
+    assert "Connection refused" in asked("api")
+    for helper in engine.containers(filters={"label": f"{LABEL_HELPER}={uid}"}):
+        with contextlib.suppress(docker.errors.APIError):
+            engine.kill(helper)
+    eventually(lambda: asked("db:5432") == "db left", "a new helper")
+    cluster.start_cluster()
+    eventually(lambda: asked("api") == "api right", "the other node")
+
+
+def test_nothing_stays_of_applications_that_were_stopped(cluster: Home, engine: docker.APIClient) -> None:
+    uid = cluster.node("left")["node_uid"]
+    cluster.stratoswarm_ok("stop", "web", "api", "db", "cache", "gate")
+    eventually(lambda: not engine.networks(filters={"label": f"{LABEL_NODE}={uid}"}), "no networks")
+    eventually(
+        lambda: not engine.containers(all=True, filters={"label": f"{LABEL_HELPER}={uid}"}), "no helpers"
+    )
+    eventually(lambda: not any((cluster.directory / "left/sockets").iterdir()), "no folders")
