@@ -252,11 +252,15 @@ class Outranked(Message, frozen=True, tag="outranked"):
 
 
 class Welcome(Message, frozen=True, tag="welcome"):
-    """The coordinator accepted the member's :class:`Hello`; heartbeats may start, desired state follows."""
+    """The coordinator accepted the member's :class:`Hello`; heartbeats may start, desired state follows.
+
+    ``network`` says that it knows the messages of ``network_messages.py``; those up to ``32b09f17`` do not.
+    """
 
     name: str
     settings: Settings
     time_ms: int
+    network: bool = False
 
 
 class Desired(Message, frozen=True, tag="desired"):

@@ -25,11 +25,19 @@ class _Row(msgspec.Struct, frozen=True, tag_field="k", omit_defaults=True):
 
 
 class Member(_Row, frozen=True, tag="member"):
-    """A workload on this node that has the routes of ``app``; with ``serves`` others have a route to it."""
+    """A workload on this node that has the routes of an application.
+
+    Attributes:
+        workload_id: The workload.
+        app: The application.
+        serves: Whether others have a route to it.
+        barred: The ids of the workloads whose routes it may not use.
+    """
 
     workload_id: str
     app: str
     serves: bool = False
+    barred: tuple[str, ...] = ()
 
 
 class Endpoint(msgspec.Struct, frozen=True):

@@ -18,7 +18,7 @@ _MAPPED: Final = bytes(10) + b"\xff\xff"
 
 
 class Owner(NamedTuple):
-    """The user who made a socket, and the socket's inode."""
+    """The user who made a socket, and the socket's inode, which is 0 once its program has closed it."""
 
     uid: int
     inode: int
@@ -37,7 +37,7 @@ class SocketTable:
         return {int.from_bytes(entry[4:6]) for entry in entries if on_loopback or not _is_loopback(entry)}
 
     def owner_of_peer(self, connection: socket.socket) -> Owner | None:
-        """Return who has the other end of a connection within this network; ``None`` if that is closed."""
+        """Return who made the other end of a connection within this network, unless the kernel forgot it."""
         (source, source_port), (target, target_port) = connection.getpeername(), connection.getsockname()
         ends = (source_port, target_port, socket.inet_aton(source), socket.inet_aton(target))
         identity = struct.pack("!HH16s16s4xq", *ends, -1)
@@ -46,7 +46,7 @@ class SocketTable:
         except FileNotFoundError:
             return None
         owner = Owner(*struct.unpack_from("=II", entry, 64))
-        return owner if owner.inode and entry[4:8] == identity[:4] else None
+        return owner if any(owner) and entry[4:8] == identity[:4] else None
 
     def close(self) -> None:
         """Close the table, which keeps its network alive."""

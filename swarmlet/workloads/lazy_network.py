@@ -26,7 +26,7 @@ class LazyNetwork:
         self._parts = parts
         self._save = save
         self._send: Send | None = None
-        self.loaded: NodeNetwork | None = None
+        self._loaded: NodeNetwork | None = None
         #: The table in the form of the journal.
         self.stored = b""
         #: Makes the connections to other nodes.
@@ -34,18 +34,28 @@ class LazyNetwork:
 
     def get(self) -> NodeNetwork:
         """Return the network."""
-        if self.loaded is None:
+        if self._loaded is None:
             from swarmlet.workloads.network.node_network import NodeNetwork, NodeParts  # noqa: PLC0415 - its job
 
-            self.loaded = NodeNetwork(NodeParts(*self._parts, self._store, self.direct), self.stored)
-            self.loaded.connected(self._send)
-        return self.loaded
+            self._loaded = NodeNetwork(NodeParts(*self._parts, self._store, self.direct), self.stored)
+            self._loaded.connected(self._send)
+        return self._loaded
 
     def connected(self, send: Send | None) -> None:
         """Use a new connection to the coordinator, or none."""
         self._send = send
-        if self.loaded is not None:
-            self.loaded.connected(send)
+        if self._loaded is not None:
+            self._loaded.connected(send)
+
+    def changed(self, workload_id: str) -> None:
+        """Look at the replicas of a workload soon."""
+        if self._loaded is not None:
+            self._loaded.changed(workload_id)
+
+    def clear(self) -> None:
+        """End all names, ports and direct connections."""
+        if self._loaded is not None:
+            self._loaded.clear()
 
     async def dial(self, assignment: Assignment, run: Run, target: PortTarget) -> socket.socket | None:
         """Return a connection to a replica from within its network, if the target asks for that."""

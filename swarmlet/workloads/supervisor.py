@@ -20,7 +20,6 @@ from msgspec import UNSET
 from swarmlet.clock import Clock
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Desired
-from swarmlet.link.network_messages import NetworkRows
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import CallerTarget, ContentTarget, WorkTarget
 from swarmlet.model.log_lines import Range
@@ -309,10 +308,7 @@ class Supervisor:
         for key in list(self._replicas):
             self._drop(key)
         self._fences, self._applied = {}, 0
-        if self.network.loaded is not None:
-            self.network.loaded.handle(
-                NetworkRows(dict.fromkeys(self.network.loaded.table.neighbours), anew=True)
-            )
+        self.network.clear()
         try:
             await self._committer.flush()
         except SwarmletError as failure:
@@ -413,8 +409,7 @@ class Supervisor:
         has_moved = (after.phase, after.rota.due) != (before.phase, before.rota.due)
         if has_moved or isinstance(event, ev.Healthy | ev.Unhealthy):
             self._admit_soon()
-            if self.network.loaded is not None:
-                self.network.loaded.changed(after.assignment.workload_id)
+            self.network.changed(after.assignment.workload_id)
         self._news.notify()
 
     def _perform(self, replica: Replica, actions: tuple[ev.Action, ...]) -> None:

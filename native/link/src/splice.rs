@@ -1,6 +1,7 @@
 //! Copies bytes between pairs of sockets of this machine, both ways, on one thread.
 //!
 //! An idle pair holds no buffer. Only what a socket does not take at once is kept, and its source is not read meanwhile.
+//! The failure of one socket resets the other one, so that its program does not take a part for the whole.
 
 use std::collections::{HashMap, VecDeque};
 use std::io::{self, ErrorKind, Read, Write};
@@ -12,6 +13,7 @@ use std::time::Duration;
 use mio::event::Event;
 use mio::net::{TcpStream, UnixStream};
 use mio::{Events, Interest, Poll, Token, Waker};
+use socket2::SockRef;
 
 /// The most bytes that one read takes, and so the most that a stalled direction holds.
 const CHUNK: usize = 64 * 1024;
@@ -103,6 +105,7 @@ struct Side {
     unwritten: Vec<u8>,
     /// Whether nothing more is written to it.
     is_done: bool,
+    has_failed: bool,
 }
 
 impl Side {
@@ -113,14 +116,21 @@ impl Side {
             has_end: false,
             unwritten: Vec::new(),
             is_done: false,
+            has_failed: false,
         }
     }
 
     fn note(&mut self, event: &Event) {
         self.has_end |= event.is_read_closed() || event.is_error();
         self.is_readable |= event.is_readable() || self.has_end;
-        // What a failed socket has received is still passed on.
-        self.is_done |= event.is_error();
+        if event.is_error() {
+            self.fail();
+        }
+    }
+
+    /// Stops writing to this socket; what it has received is still passed on.
+    fn fail(&mut self) {
+        (self.is_done, self.has_failed) = (true, true);
     }
 
     /// Copies one chunk from `source`; returns whether more may follow without an event.
@@ -135,10 +145,15 @@ impl Side {
                 return self.write(buffer.get(..count).unwrap_or_default()) && source.is_readable;
             }
             Err(cause) if cause.kind() == ErrorKind::WouldBlock => source.is_readable = false,
-            end => {
-                source.is_done |= end.is_err();
+            Ok(_) if !source.has_failed => {
                 self.is_done = true;
                 let _: io::Result<()> = self.socket.shutdown(Shutdown::Write);
+            }
+            _ => {
+                source.fail();
+                self.is_done = true;
+                let socket = SockRef::from(&self.socket);
+                let _: io::Result<()> = socket.set_linger(Some(Duration::ZERO));
             }
         }
         false
@@ -153,7 +168,7 @@ impl Side {
                     self.unwritten = bytes.to_vec();
                     return false;
                 }
-                Err(_) => self.is_done = true,
+                Err(_) => self.fail(),
             }
         }
         !self.is_done

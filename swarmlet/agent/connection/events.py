@@ -170,6 +170,7 @@ class Ready(msgspec.Struct, frozen=True):
 
     name: str
     settings: Settings
+    has_network: bool = False
 
 
 class Settle(msgspec.Struct, frozen=True):

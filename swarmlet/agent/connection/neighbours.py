@@ -31,7 +31,7 @@ logger = logging.getLogger(__name__)
 
 _CONNECT_S: Final = 3.0
 #: The first and the longest pause between two rounds over the addresses of a node, in seconds.
-_RETRY_S: Final = (0.5, 300.0)
+_RETRY_S: Final = (0.5, 60.0)
 #: Seconds between two looks at this node's own port, certificate and addresses.
 _LOOK_S: Final = 5.0
 
@@ -48,7 +48,7 @@ class Neighbours:
         self._rows: Mapping[str, Neighbour] = {}
         self._is_due = asyncio.Event()
         self._links: dict[int, NeighbourLink] = {}
-        self._dialling: dict[tuple[str, tuple[str, ...]], asyncio.Task[None]] = {}
+        self._dialling: dict[Neighbour, asyncio.Task[None]] = {}
         self._listener: int | None = None
         self._serial = b""
         self._hello = NetworkHello()
@@ -120,7 +120,9 @@ class Neighbours:
             return
         self._serial = identity.serial
         self._troubles.pop("", None)
-        hosts = [own.address for own in own_addresses() if not own.inner and ":" not in own.address]
+        hosts: list[str] = []
+        with contextlib.suppress(OSError):  # the coordinator adds the address from which it sees this node
+            hosts = [own.address for own in own_addresses() if not own.inner and ":" not in own.address]
         self._hello = NetworkHello(port=self._port, hosts=tuple(hosts[:MOST_ADDRESSES]))
 
     def _on_event(self, event: ev.Event) -> None:
@@ -158,12 +160,13 @@ class Neighbours:
     # ---- as a client
 
     def _dial_all(self) -> None:
-        wanted = {(uid, row.addresses) for uid, row in self._rows.items() if row.addresses}
-        for key in self._dialling.keys() - wanted:
-            self._dialling.pop(key).cancel()
-            self._troubles.pop(key[0], None)
-        for key in wanted - self._dialling.keys():
-            self._dialling[key] = begun(self._group, self._keep_dialling(*key))
+        """Dial each neighbour that listens, and begin anew after any news of it."""
+        wanted = {row for row in self._rows.values() if row.addresses}
+        for row in self._dialling.keys() - wanted:
+            self._dialling.pop(row).cancel()
+            self._troubles.pop(row.node_uid, None)
+        for row in wanted - self._dialling.keys():
+            self._dialling[row] = begun(self._group, self._keep_dialling(row.node_uid, row.addresses))
 
     async def _keep_dialling(self, node_uid: str, addresses: tuple[str, ...]) -> None:
         pause_s = _RETRY_S[0]

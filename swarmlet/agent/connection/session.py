@@ -283,7 +283,7 @@ class Session:
         actions: list[ev.Action] = [
             ev.SetTimer(None),
             ev.Learn(message.time_ms),
-            ev.Ready(message.name, message.settings),
+            ev.Ready(message.name, message.settings, message.network),
             ev.Flush(),
         ]
         return actions + (self._say_leave() if self._leaving else [])

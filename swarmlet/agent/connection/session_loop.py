@@ -197,14 +197,12 @@ class Conversation:
                 self._deadline = None if seconds is None else asyncio.get_running_loop().time() + seconds
             case ev.Learn(time_ms):
                 self._node.learn(time_ms)
-            case ev.Ready(name, settings):
+            case ev.Ready(name, settings, has_network):
                 if self.replaces is not None:
                     self.replaces.close()
                 self._node.welcomed(name, settings)
                 self._greet_mesh()
-                self._workloads.network.connected(
-                    lambda message: self._send_frame(KIND_CONTROL, 0, encode(message))
-                )
+                self._greet_network(is_known=has_network)
             case ev.MeshTold() | ev.NetworkTold():
                 self._pass_on(action)
             case ev.Flush():
@@ -221,6 +219,14 @@ class Conversation:
             self._node.handle_mesh_message(told.message)
         elif self.takes_work:
             self._workloads.network.get().handle(told.message)
+
+    def _greet_network(self, *, is_known: bool) -> None:
+        if is_known:
+            self._workloads.network.connected(
+                lambda message: self._send_frame(KIND_CONTROL, 0, encode(message))
+            )
+        elif self.takes_work:  # this coordinator would never end a row
+            self._workloads.network.clear()
 
     def _greet_mesh(self) -> None:
         self._mesh.clear()

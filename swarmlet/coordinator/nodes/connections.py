@@ -345,4 +345,4 @@ def resettle(
     """Send the newest settings to each welcomed node whose agent accepts them again."""
     for node_uid, peer in speaking.items():
         if peer.welcomed and SETTLES in cluster.features.get(node_uid, ()):
-            peer.send(Welcome(cluster.nodes[node_uid].name, settings(node_uid), now_ms))
+            peer.send(Welcome(cluster.nodes[node_uid].name, settings(node_uid), now_ms, network=True))

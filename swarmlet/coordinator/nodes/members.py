@@ -197,7 +197,8 @@ class Members:
         await self._confirm(peer)
         await self._check_clone(peer, hello, replaced=replaced)
         node = self._cluster.nodes[peer.node_uid]
-        peer.send(m.Welcome(node.name, self._enrollment.settings(node.node_uid), self._clock.wall_ms()))
+        settings = self._enrollment.settings(node.node_uid)
+        peer.send(m.Welcome(node.name, settings, self._clock.wall_ms(), network=True))
         peer.welcomed, peer.greeting = True, Greeting(hello.version, hello.updates, self._clock.boot())
         self.on_welcomed()
         if acknowledged:

@@ -19,6 +19,8 @@ from swarmlet.model.features import NETWORK
 #: Changes are collected for this many times the time that the last round over all nodes took.
 _REST: Final = 10
 _MOST_REST_S: Final = 1.0
+#: Seconds after which a round lets the event loop do other work.
+_TURN_S: Final = 0.005
 
 
 class _Sent:
@@ -62,7 +64,7 @@ class NetworkTables:
         self._cluster = cluster
         self.state = NetworkState(cluster)
         self._sent: dict[Peer, _Sent] = {}
-        self._is_due = False
+        self._is_due = self._is_sending = False
         self._rest_s = 0.0
 
     @property
@@ -89,21 +91,34 @@ class NetworkTables:
 
     def send_soon(self) -> None:
         """Send all nodes their changes, together with those of the next moment."""
-        if not self._is_due:
-            self._is_due = True
-            asyncio.get_running_loop().call_later(self._rest_s, self._send_all)
+        if not (self._is_due or self._is_sending):
+            asyncio.get_running_loop().call_later(self._rest_s, self._begin_round)
+        self._is_due = True
 
     def closed(self, peer: Peer) -> None:
         """Forget a connection that ended."""
         self._sent.pop(peer, None)
 
-    def _send_all(self) -> None:
-        self._is_due, loop = False, asyncio.get_running_loop()
+    def _begin_round(self) -> None:
+        self._is_due, self._is_sending, self._rest_s = False, True, 0.0
+        self._go_on([*{peer.node_uid for peer in self._sent} | self.state.nodes()])
+
+    def _go_on(self, waiting: list[str]) -> None:
+        """Send some of the waiting nodes their changes, and the others in later turns of the event loop."""
+        loop = asyncio.get_running_loop()
         began = loop.time()
-        for peer in {*self._sent, *map(self._peers.get, self.state.nodes())}:
-            if peer is not None and peer.welcomed and peer.phase is Phase.MEMBER:
-                self.send(peer)
-        self._rest_s = min(_MOST_REST_S, _REST * (loop.time() - began))
+        try:
+            while waiting and loop.time() - began < _TURN_S:
+                peer = self._peers.get(waiting.pop())
+                if peer is not None and peer.welcomed and peer.phase is Phase.MEMBER:
+                    self.send(peer)
+        finally:
+            self._rest_s = min(_MOST_REST_S, self._rest_s + _REST * (loop.time() - began))
+            self._is_sending = bool(waiting)
+            if waiting:
+                loop.call_soon(self._go_on, waiting)
+            elif self._is_due:
+                loop.call_later(self._rest_s, self._begin_round)
 
     async def _hello(self, peer: Peer, hello: NetworkHello) -> None:
         sent = self._sent.setdefault(peer, _Sent())

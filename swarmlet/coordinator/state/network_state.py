@@ -13,8 +13,15 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.replicas import HEARD_OF
-from swarmlet.coordinator.state.service_directory import ServiceDirectory, Target, acting_scopes, app_of
+from swarmlet.coordinator.state.service_directory import (
+    ServiceDirectory,
+    Target,
+    acting_scopes,
+    app_of,
+    serves,
+)
 from swarmlet.coordinator.store.results import Result
 from swarmlet.link import network_messages as net
 from swarmlet.model.address import ANY_IPV4, Address, is_ip, is_loopback
@@ -26,6 +33,8 @@ from swarmlet.model.text import printable
 from swarmlet.model.workload import MOST_PORTS, main_port
 
 _PORTS: Final = range(1, 65536)
+#: The most workloads in the row of a neighbour, which has to fit a message.
+_MOST_REACHED: Final = 2000
 
 
 def opens_ports(cluster: ClusterState, node_uid: str) -> bool:
@@ -42,6 +51,8 @@ class NetworkState:
         self.version = 0
         #: The workloads that have names or ports, until their last replica has stopped.
         self._workloads: dict[str, WorkloadRecord] = {}
+        #: The services among them that have failed: ``why`` still explains their names.
+        self._ended: set[str] = set()
         self._directory: ServiceDirectory | None = None
         self._endpoints: dict[str, list[net.Endpoint]] = {}
         self._reports: dict[str, dict[str, net.NetworkReport]] = {}
@@ -55,7 +66,7 @@ class NetworkState:
         """Who reaches whom."""
         if self._directory is None:
             scopes = acting_scopes(self._cluster.people.everybody())
-            self._directory = ServiceDirectory(self._workloads.values(), scopes)
+            self._directory = ServiceDirectory(self._workloads.values(), scopes, self._ended)
         return self._directory
 
     # ---- changes
@@ -77,14 +88,19 @@ class NetworkState:
     def _put_workload(self, workload_id: str) -> bool:
         """Follow a workload; return whether it has names or ports, or had them."""
         before, row = self._workloads.pop(workload_id, None), self._cluster.workloads.get(workload_id)
+        had_ended = workload_id in self._ended
+        self._ended.discard(workload_id)
         if row is not None and (row.spec.ports or app_of(row.spec)):
-            homes = self._cluster.replicas(workload_id).homes
-            if homes or not row.stopping:
+            has_ended = not self._cluster.replicas(workload_id).homes and is_over(self._cluster, row)
+            if not has_ended or serves(row):
                 self._workloads[workload_id] = row
+                if has_ended:
+                    self._ended.add(workload_id)
                 reports = self._reports.setdefault(workload_id, {})
                 for node_uid in reports.keys() - self._nodes_of(row):
                     del reports[node_uid]
-                if before is None or (before.spec, before.stopping) != (row.spec, row.stopping):
+                is_same = before and (before.spec, before.stopping) == (row.spec, row.stopping)
+                if not is_same or has_ended != had_ended:
                     self._directory = None
                 return True
         if before is not None:
@@ -149,8 +165,9 @@ class NetworkState:
 
     def may_connect(self, node_uid: str, app: str, record: AssignmentRecord) -> bool:
         """Return whether a node runs a workload of an application that finds this replica."""
-        is_found = app in self.directory.callers.get(record.workload_id, ())
-        return is_found and record.node_uid != node_uid and app in self._apps_on(node_uid)
+        callers = (row for row in self._running_on(node_uid) if app_of(row.spec) == app)
+        is_found = any(record.workload_id in self.directory.found_by(row) for row in callers)
+        return is_found and record.node_uid != node_uid
 
     def nodes(self) -> set[str]:
         """Return the nodes that may need a table."""
@@ -170,22 +187,20 @@ class NetworkState:
         }
         return [self._workloads[key] for key in sorted(ids) if key in self._workloads]
 
-    def _apps_on(self, node_uid: str) -> set[str]:
-        return {app_of(row.spec) for row in self._running_on(node_uid)}
-
     # ---- tables
 
     def table_of(self, node_uid: str) -> dict[str, net.Row]:
         """Return the rows for a node, by key; forget its neighbours with which it has nothing to do now."""
         table: dict[str, net.Row] = {}
         running = self._running_on(node_uid)
-        members = [row for row in running if self.directory.is_member(row)]
-        for row in members:
-            serves = row.workload_id in self.directory.callers
-            table[row.workload_id] = net.Member(row.workload_id, app_of(row.spec), serves)
-        for app in {app_of(row.spec) for row in members}:
-            for target in self.directory.reach_of(app).targets.values():
-                table[f"{app}/{target.row.spec.name}"] = self._route(app, target, node_uid)
+        for row in filter(self.directory.is_member, running):
+            app, is_found = app_of(row.spec), row.workload_id in self.directory.callers
+            table[row.workload_id] = net.Member(
+                row.workload_id, app, is_found, (*self.directory.barred(row),)
+            )
+            for target in self.directory.found_by(row).values():
+                if (key := f"{app}/{target.row.spec.name}") not in table:
+                    table[key] = self._route(app, target, node_uid)
         if running and opens_ports(self._cluster, node_uid):
             for one in self._node_ports(node_uid, running):
                 table[f"{one.workload_id}:{one.port.publish}{'/udp' * one.port.is_udp}"] = one
@@ -241,9 +256,9 @@ class NetworkState:
 
     def _reached(self, caller_uid: str, node_uid: str) -> tuple[str, ...]:
         """Return the workloads on a node that those of another node find, as many as a message holds."""
-        apps, callers = self._apps_on(caller_uid), self.directory.callers
+        found = set[str]().union(*map(self.directory.found_by, self._running_on(caller_uid)))
         ids = (row.workload_id for row in self._running_on(node_uid))
-        return tuple(islice((key for key in ids if not apps.isdisjoint(callers.get(key, ()))), 2000))
+        return tuple(islice((key for key in ids if key in found), _MOST_REACHED))
 
 
 def _share_of(endpoints: list[net.Endpoint], node_uid: str) -> tuple[net.Endpoint, ...]:

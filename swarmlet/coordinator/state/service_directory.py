@@ -2,6 +2,7 @@
 
 An application finds its own workloads, those with a name such as ``/db``, and those with a name such as
 ``proxy/web`` if it has a name in the network ``proxy`` too. Its own names come first, then older ones.
+No name leads from a workload that a limited person may enter to one that is hidden from that person.
 """
 
 from __future__ import annotations
@@ -75,16 +76,23 @@ def acting_scopes(people: Iterable[PrincipalRecord]) -> frozenset[str]:
 
 
 class ServiceDirectory:
-    """The names of some workloads; no name of another application crosses the border of one of ``scopes``."""
+    """The names of some workloads, for people who are limited to ``scopes``.
 
-    def __init__(self, workloads: Iterable[WorkloadRecord], scopes: Collection[str] = ()) -> None:
+    The workloads whose ids are in ``ended`` keep their names within their application, and share none.
+    """
+
+    def __init__(
+        self, workloads: Iterable[WorkloadRecord], scopes: Collection[str] = (), ended: Collection[str] = ()
+    ) -> None:
         self._scopes = scopes
+        self._ended = ended
+        self._scopes_by_id: dict[str, frozenset[str]] = {}
         self._members = defaultdict[str, list[WorkloadRecord]](list)
         self._shared: list[tuple[WorkloadRecord, str, str]] = []
         for row in sorted(workloads, key=lambda row: (row.created_ms, row.spec.name)):
             if app := app_of(row.spec):
                 self._members[app].append(row)
-                self._shared += [(row, *name) for name in shared_names(row.spec) if _serves(row)]
+                self._shared += [(row, *name) for name in self._shared_by(row) if serves(row)]
         self._reach_of = cache(self._reach)
 
     def reach_of(self, app: str) -> Reach:
@@ -105,6 +113,18 @@ class ServiceDirectory:
         spec, app = row.spec, app_of(row.spec)
         awaits_others = spec.names and not is_together(spec)
         return bool(app and (self.reach_of(app).targets or row.workload_id in self.callers or awaits_others))
+
+    def found_by(self, caller: WorkloadRecord) -> Mapping[str, Target]:
+        """Return the targets of its application that one workload may reach."""
+        targets, own = self.reach_of(app_of(caller.spec)).targets, self._scopes_of(caller)
+        if not own:
+            return targets
+        return {key: target for key, target in targets.items() if own <= self._scopes_of(target.row)}
+
+    def barred(self, caller: WorkloadRecord) -> dict[str, Target]:
+        """Return the other targets of its application: somebody who may enter it does not see those."""
+        targets = self.reach_of(app_of(caller.spec)).targets
+        return {key: targets[key] for key in sorted(targets.keys() - self.found_by(caller).keys())}
 
     def _reach(self, app: str) -> Reach:
         members = self._members[app]
@@ -129,18 +149,24 @@ class ServiceDirectory:
     def _offers(self, app: str) -> Iterator[tuple[WorkloadRecord, str]]:
         """Yield the workloads that have a name for an application, in the order in which they get it."""
         members = self._members[app]
-        services = [row for row in members if _serves(row) or (row.spec.together and not row.stopping)]
+        services = [row for row in members if serves(row) or (row.spec.together and not row.stopping)]
         yield from ((row, row.spec.own_name) for row in services)
         for row in services:
             further = (name.lower() for name in row.spec.names or () if "/" not in name)
             yield from ((row, name) for name in (*_engine_names(row.spec), *further))
-        joined = {network for row in members for network, _ in shared_names(row.spec)}
+        joined = {network for row in members for network, _ in self._shared_by(row)}
         for row, network, name in self._shared:
             if not network or (network in joined and row.spec.app != app):
                 yield row, name
 
+    def _shared_by(self, row: WorkloadRecord) -> Iterable[tuple[str, str]]:
+        return () if row.workload_id in self._ended else shared_names(row.spec)
+
     def _scopes_of(self, row: WorkloadRecord) -> frozenset[str]:
-        return frozenset(scope for scope in self._scopes if has_workload(scope, row.spec))
+        if row.workload_id not in self._scopes_by_id:
+            scopes = (scope for scope in self._scopes if has_workload(scope, row.spec))
+            self._scopes_by_id[row.workload_id] = frozenset(scopes)
+        return self._scopes_by_id[row.workload_id]
 
 
 def needs(caller: WorkloadRecord, target: Target) -> bool:
@@ -149,7 +175,8 @@ def needs(caller: WorkloadRecord, target: Target) -> bool:
     return caller.workload_id != target.row.workload_id and finds_names(caller.spec) and not has_all
 
 
-def _serves(row: WorkloadRecord) -> bool:
+def serves(row: WorkloadRecord) -> bool:
+    """Return whether a workload is one that others connect to: it runs until it is stopped."""
     return not (row.stopping or ends_by_itself(row.spec) or row.spec.mode is Mode.CRON)
 
 

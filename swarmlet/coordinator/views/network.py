@@ -19,18 +19,23 @@ from swarmlet.model.views import NetworkView, ReachView
 
 #: The most entries of each list.
 _MOST: Final = 100
-_BORDER: Final = "a limited person may change one of the two applications, and does not see the other"
+_BORDER: Final = "a limited person may enter one of the two, and does not see the other"
 
 
 def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> NetworkView:
     """Return the names and ports of a workload, without the workloads and nodes that ``cluster`` hides."""
     directory, app = network.directory, app_of(row.spec)
     reach = directory.reach_of(app if finds_names(row.spec) else "")
-    targets = (one for key, one in reach.targets.items() if key in cluster.workloads and needs(row, one))
-    reaches = [_reached(cluster, network, target) for target in islice(targets, _MOST)]
-    reaches += [
-        _missed(cluster, one) for one in reach.missed[:_MOST] if one.row.workload_id in cluster.workloads
+    barred = directory.barred(row)
+    targets = (target for key, target in reach.targets.items() if key in cluster.workloads)
+    reaches = [
+        _missed(cluster, Missed(target.row, target.names[0]))
+        if target.row.workload_id in barred
+        else _reached(cluster, network, target)
+        for target in islice((target for target in targets if needs(row, target)), _MOST)
     ]
+    visible = (missed for missed in reach.missed if missed.row.workload_id in cluster.workloads)
+    reaches += (_missed(cluster, missed) for missed in islice(visible, _MOST))
     callers = [one for one in sorted(directory.callers.get(row.workload_id, ())) if cluster.names.of_app(one)]
     reports = network.reports_of(row.workload_id).items()
     opened = (

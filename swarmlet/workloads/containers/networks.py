@@ -40,6 +40,7 @@ LABEL_RANGE: Final = "stratoswarm.range"
 PREFIX: Final = 23
 #: More containers than start at the same time.
 _RECENT: Final = 48
+_MTU: Final = "com.docker.network.driver.mtu"
 
 
 class ApplicationNetworks:
@@ -167,6 +168,10 @@ class ApplicationNetworks:
         if any(network["Name"] == name for network in networks):
             return
         body = {"Name": name, "Driver": "bridge", "Labels": dict(labels), "CheckDuplicate": True}
+        # Docker's setting  mtu  holds for its default bridge alone.
+        usual = next((network["Options"] or {} for network in networks if network["Name"] == "bridge"), {})
+        if not self._engine.podman and usual.get(_MTU, "1500") != "1500":
+            body["Options"] = {_MTU: usual[_MTU]}
         ranges = {(network["Labels"] or {}).get(LABEL_RANGE, "") for network in networks} - {""}
         if self._engine.podman or not await self._make_part(body, ranges, _subnets(networks)):
             await self._engine.ask("/networks/create", "POST", body)

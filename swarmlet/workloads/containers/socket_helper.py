@@ -15,7 +15,7 @@ import socket
 import struct
 import tarfile
 from collections import deque
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -126,8 +126,19 @@ class SocketHelpers:
         self._engine = engine
         self._node = node
         self._directory = Path(os.path.realpath(data_dir), "sockets")
-        self._for_engine = ""
+        #: The inspection of the container in which this agent runs; empty if it runs in none of this engine.
+        self._own: Mapping[str, Any] | None = None
         self._importing = asyncio.Lock()
+
+    async def is_agent_bridged(self) -> bool:
+        """Return whether this agent is a container of its engine, without the network of its device."""
+        own = await self._own_container()
+        return bool(own) and own["HostConfig"]["NetworkMode"] != "host"
+
+    async def _own_container(self) -> Mapping[str, Any]:
+        if self._own is None:
+            self._own = await _inspect_self(self._engine)
+        return self._own
 
     async def beside(self, container_id: str, name: str, *, configures: bool) -> SocketHelper:
         """Start a helper in the network of a container; it ends with its connection."""
@@ -171,7 +182,7 @@ class SocketHelpers:
         self._directory.mkdir(0o700, exist_ok=True)
         folder.mkdir()
         folder.chmod(0o777)
-        self._for_engine = self._for_engine or await _as_engine_sees(self._engine, self._directory)
+        source = _as_engine_sees(folder, (await self._own_container()).get("Mounts") or ())
         body = {
             "Image": image,
             "Entrypoint": ["/socket-helper"],
@@ -179,9 +190,7 @@ class SocketHelpers:
             "StopSignal": "SIGKILL",
             "Labels": {LABEL_CLUSTER: self._node.cluster_id, LABEL_HELPER: self._node.node_uid},
             "HostConfig": {
-                "Mounts": [
-                    {"Type": "bind", "Source": f"{self._for_engine}/{folder.name}", "Target": "/run/helper"}
-                ],
+                "Mounts": [{"Type": "bind", "Source": source, "Target": "/run/helper"}],
                 "CapDrop": ["ALL"],
                 "SecurityOpt": ["no-new-privileges", "label=disable"],
                 "LogConfig": {"Type": "none"},
@@ -237,8 +246,8 @@ def _connect(folder: Path) -> SocketHelper:
     return SocketHelper(connection)
 
 
-async def _as_engine_sees(engine: Engine, path: Path) -> str:
-    """Return the engine's path of a folder, which differs if this agent is one of its containers."""
+async def _inspect_self(engine: Engine) -> Mapping[str, Any]:
+    """Return the inspection of this agent's container; nothing unless it is one of the engine."""
     own = parse_mounts(await asyncio.to_thread(Path("/proc/self/mountinfo").read_text, errors="replace"))
     ids = (
         re.search(r"containers/([0-9a-f]{64})/", mount.root)
@@ -247,8 +256,13 @@ async def _as_engine_sees(engine: Engine, path: Path) -> str:
     )
     for found in filter(None, ids):
         with contextlib.suppress(GoneError):
-            mounts = (await engine.ask(f"/containers/{found[1]}/json"))["Mounts"]
-            for mount in sorted(mounts, key=lambda mount: -len(mount["Destination"])):
-                if path.is_relative_to(mount["Destination"]):
-                    return str(mount["Source"] / path.relative_to(mount["Destination"]))
+            return dict(await engine.ask(f"/containers/{found[1]}/json"))
+    return {}
+
+
+def _as_engine_sees(path: Path, mounts: Iterable[Mapping[str, str]]) -> str:
+    """Return the engine's path of a folder, where the agent's container has these mounts."""
+    for mount in sorted(mounts, key=lambda mount: -len(mount["Destination"])):
+        if path.is_relative_to(mount["Destination"]):
+            return str(mount["Source"] / path.relative_to(mount["Destination"]))
     return str(path)

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import math
 import re
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from ipaddress import IPv4Address, IPv4Network
+from itertools import islice
 from typing import Final, NamedTuple
 
 #: Seconds for which a port holds connections after its last replica went: the next one may be on its way.
 HOLD_S: Final = 5.0
+#: The most open ports of a node. Each application has its own, so a shared network has their square.
+MOST_OPEN: Final = 4096
 
 
 class ServicePort(NamedTuple):
@@ -23,17 +27,26 @@ class ServicePort(NamedTuple):
 class OpenPorts:
     """The ports that accept connections; all others refuse them, as if nothing listened there."""
 
-    def __init__(self) -> None:
+    def __init__(self, limit: int = MOST_OPEN) -> None:
+        self.limit = limit
         self._until: dict[ServicePort, float] = {}
+        self._by_app: Mapping[str, list[ServicePort]] = {}
+        #: The applications with ports that stay shut because of the limit.
+        self.lacking: set[str] = set()
 
     def update(self, served: Iterable[ServicePort], now_s: float) -> None:
-        """Take the ports that a ready replica has now."""
+        """Take the ports that a ready replica has now; at the limit, those that are open stay so."""
         held = {port: min(until, now_s + HOLD_S) for port, until in self._until.items() if until > now_s}
-        self._until = held | dict.fromkeys(served, math.inf)
+        wanted = held | dict.fromkeys(served, math.inf)
+        self._until = dict(islice(wanted.items(), self.limit))
+        self.lacking = {port.app for port in islice(wanted, self.limit, None)}
+        self._by_app = by_app = defaultdict[str, list[ServicePort]](list)
+        for port in self._until:
+            by_app[port.app].append(port)
 
     def of(self, app: str, service: str | None = None) -> list[ServicePort]:
         """Return the open ports of an application's services, or of one of them."""
-        return [port for port in self._until if port.app == app and service in {None, port.service}]
+        return [port for port in self._by_app.get(app, ()) if service in {None, port.service}]
 
 
 def allocated(

@@ -7,12 +7,14 @@ import contextlib
 import fcntl
 import socket
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from ipaddress import IPv4Network
 from typing import Final, NamedTuple
 
 from swarmlet.link import netlink
+from swarmlet.link.happy_eyeballs import PAUSE_S
+from swarmlet.link.network_messages import Member
 from swarmlet.link.published_sockets import BACKLOG, reset
 from swarmlet.model.digest import sha256
 from swarmlet.workloads.containers.engine import Engine
@@ -25,6 +27,8 @@ from swarmlet.workloads.network.table import Table
 
 #: The first and the longest pause after a failure, in seconds.
 RETRY_S: Final = (0.5, 60.0)
+#: Pauses for which a connection waits until its container is known, where that matters.
+_PAUSES: Final = 15
 _GET_INDEX: Final = 0x8933  # netdevice(7)
 
 
@@ -53,25 +57,26 @@ class ApplicationAddresses:
         #: The services for which the helper was set up.
         self._prepared: set[str] = set()
         self._containers = range(0)
+        #: The ids of the workloads at each address of the network.
+        self.callers: Mapping[str, set[str]] = {}
         self._listeners: dict[ServicePort, asyncio.Task[None]] = {}
         self._listening = asyncio.Lock()
         self._repair: asyncio.Task[None] | None = None
         self._pause_s = RETRY_S[0]
-        self._is_closed = False
+        self._has_failed = self._is_closed = False
 
     @property
     def addresses(self) -> dict[str, str]:
         """The address of each service that has or had a route."""
         return self._parts.table.addresses.get(self._app, {})
 
-    def names(self, *, is_together: bool) -> dict[str, str]:
+    def names(self, member: Member, *, is_together: bool) -> dict[str, str]:
         """Return the host names of a container, each with its address."""
-        routes = self._parts.table.routes.get(self._app, {})
         return {
-            name: self.addresses[service]
-            for service in sorted(routes.keys() & self.addresses.keys())
-            for name in routes[service].names
-            if not (is_together and name in routes[service].of_engine)
+            name: self.addresses[route.service]
+            for route in sorted(self._parts.table.routes_of(member), key=lambda route: route.service)
+            for name in route.names
+            if route.service in self.addresses and not (is_together and name in route.of_engine)
         }
 
     def follow(self) -> None:
@@ -81,6 +86,25 @@ class ApplicationAddresses:
             self._repair = self._parts.spawn(self._catch_up())
 
     async def prepare(self) -> None:
+        """Set the addresses up for a container, unless that failed lately; the caller holds the network."""
+        if not self._has_failed:
+            try:
+                await self._prepare()
+            except FAILURES as failure:
+                self._failed(failure)
+
+    def shut(self) -> None:
+        """Stop listening; open connections go on."""
+        while self._listeners:
+            self._listeners.popitem()[1].cancel()
+
+    def close(self) -> None:
+        """Let go of the helper, which keeps the addresses, so that connections are refused at once."""
+        self._is_closed = True
+        if self.helper is not None:
+            self.helper.close()
+
+    async def _prepare(self) -> None:
         """Give each service an address, and listen there; the caller holds the network."""
         parts, app = self._parts, self._app
         if not self._is_prepared:
@@ -97,17 +121,10 @@ class ApplicationAddresses:
             self.trouble = f"its network has no address left for {lacking[0]}" if lacking else ""
         await self._listen()
 
-    def close(self) -> None:
-        """Stop listening; the helper keeps the addresses, so that connections are refused at once."""
-        self._is_closed = True
-        if self.helper is not None:
-            self.helper.close()
-
     @property
     def _is_prepared(self) -> bool:
-        return (
-            self.helper is not None and self._parts.table.routes.get(self._app, {}).keys() <= self._prepared
-        )
+        services = self._parts.table.routes.get(self._app, {}).keys()
+        return self.helper is not None and not self._has_failed and services <= self._prepared
 
     async def _catch_up(self) -> None:
         try:
@@ -115,13 +132,16 @@ class ApplicationAddresses:
                 await self._listen()
             else:
                 async with self._parts.networks.held(self._app):
-                    await self.prepare()
-            self._pause_s = RETRY_S[0]
+                    await self._prepare()
+            self._has_failed, self._pause_s = False, RETRY_S[0]
         except FAILURES as failure:
-            self.trouble, self._prepared = reason_of(failure), set()
-            self._parts.changed()
+            self._failed(failure)
             await asyncio.sleep(self._pause_s)
             self._pause_s = min(2 * self._pause_s, RETRY_S[1])
+        self._parts.changed()
+
+    def _failed(self, failure: BaseException) -> None:
+        self.trouble, self._prepared, self._has_failed = reason_of(failure), set(), True
         self._parts.changed()
 
     async def _running_helper(self) -> SocketHelper:
@@ -137,8 +157,7 @@ class ApplicationAddresses:
 
     def _lost(self, _ended: object) -> None:
         self.helper, self._prepared = None, set()
-        while self._listeners:
-            self._listeners.popitem()[1].cancel()
+        self.shut()
         self._parts.changed()
 
     async def _configure(self, helper: SocketHelper) -> None:
@@ -178,6 +197,17 @@ class ApplicationAddresses:
 
     async def _serve(self, port: ServicePort, client: socket.socket) -> None:
         with contextlib.suppress(OSError):
-            if int.from_bytes(socket.inet_aton(client.getpeername()[0])) in self._containers:
+            if await self._may_use(port, client.getpeername()[0]):
                 return await self._parts.forwarder.to_service(client, port)
         return reset(client)
+
+    async def _may_use(self, port: ServicePort, source: str) -> bool:
+        """Return whether an address is that of a container which may reach a service."""
+        if int.from_bytes(socket.inet_aton(source)) not in self._containers:
+            return False
+        for _ in range(_PAUSES):
+            allowed = self._parts.table.callers(self._app, port.service)
+            if allowed is None or source in self.callers:
+                return allowed is None or self.callers[source] <= allowed
+            await asyncio.sleep(PAUSE_S)
+        return False

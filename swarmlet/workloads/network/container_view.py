@@ -24,6 +24,8 @@ VISITED: Final = "192.0.0.8"
 _BIND_ADDRESS_NO_PORT: Final = 24
 #: The container can write to its hosts file; a larger one is left alone.
 _MOST_HOSTS: Final = 256 * 1024
+#: Seconds for which visitors wait for a helper; later ones arrive under the node's address until it runs.
+_INVITE_S: Final = 3.0
 
 
 class ContainerView:
@@ -44,7 +46,7 @@ class ContainerView:
         self._looking: asyncio.Task[None] | None = None
         self._visitors: SocketHelper | None = None
         self._inviting: asyncio.Task[None] | None = None
-        self._invite_after = 0.0
+        self._invite_after = self._wait_until = 0.0
 
     def look(self, *, inside: bool) -> None:
         """Begin to find its addresses; with ``inside`` also its sockets and its hosts file."""
@@ -66,11 +68,12 @@ class ContainerView:
     async def visitor_socket(self, address: str) -> socket.socket | None:
         """Return a socket in its network that has a visitor's address; the first call starts a helper."""
         if self._visitors is None or self._visitors.ended.done():
+            now = asyncio.get_running_loop().time()
             if self._inviting is None or self._inviting.done():
-                if asyncio.get_running_loop().time() < self._invite_after:
+                if now < self._invite_after:
                     return None
-                self._inviting = self._parts.spawn(self._invite())
-            await asyncio.wait([self._inviting])
+                self._inviting, self._wait_until = self._parts.spawn(self._invite()), now + _INVITE_S
+            await asyncio.wait([self._inviting], timeout=max(0.0, self._wait_until - now))
         if self._visitors is None:
             return None
         with contextlib.ExitStack() as unfinished:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import socket
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from typing import Any
+from typing import Any, Final
 
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.link.network_messages import Member
@@ -17,9 +19,11 @@ from swarmlet.workloads.containers.driver import Created
 from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.containers.socket_helper import FAILURES, reason_of
 from swarmlet.workloads.driver_protocol import Run
-from swarmlet.workloads.network.application import ApplicationAddresses, Parts
+from swarmlet.workloads.network.application import RETRY_S, ApplicationAddresses, Parts
 from swarmlet.workloads.network.container_view import VISITED, ContainerView
 from swarmlet.workloads.streams.stream_router import connected
+
+_BRIDGED: Final = "the agent is in a container that does not reach other networks: give it  --network host"
 
 
 class ContainerAddresses:
@@ -29,6 +33,8 @@ class ContainerAddresses:
         self._parts = parts
         self._applications: dict[str, ApplicationAddresses] = {}
         self._views: dict[Run, ContainerView] = {}
+        #: The applications without routes whose networks are still there.
+        self._leaving: set[str] = set()
 
     async def create(
         self, member: Member, assignment: Assignment, body: dict[str, Any], name: str
@@ -39,6 +45,9 @@ class ContainerAddresses:
         """
         spec, app, networks = assignment.spec, member.app, self._parts.networks
         application = self._application(app)
+        if not spec.together and await self._parts.helpers.is_agent_bridged():
+            application.trouble = _BRIDGED
+            return None
         async with contextlib.AsyncExitStack() as stack:
             try:
                 await stack.enter_async_context(networks.held(app))
@@ -47,12 +56,9 @@ class ContainerAddresses:
                     raise
                 application.trouble = reason_of(failure)
                 return None
-            try:
-                await application.prepare()
-            except FAILURES as failure:
-                application.trouble = reason_of(failure)
+            await application.prepare()
             address = await networks.address(app, assignment)
-            names = application.names(is_together=bool(spec.together))
+            names = application.names(member, is_together=bool(spec.together))
             if address and (own := self._parts.table.route(app, spec.name)):  # programs listen at their names
                 names |= dict.fromkeys(names.keys() & own.names, address)
             given = {
@@ -70,17 +76,19 @@ class ContainerAddresses:
 
     def follow(self, running: Iterable[tuple[Member, WorkloadSpec, Run, bool]]) -> None:
         """Follow the table for the running containers; the last value says whether one runs for long."""
+        table, callers = self._parts.table, defaultdict[str, dict[str, set[str]]](dict)
         for member, spec, run, lasts in running:
             view, application = self.view(run), self._application(member.app)
             view.look(inside=lasts)
-            if self._address(member, view):
+            if address := self._address(member, view):
+                callers[member.app].setdefault(address, set()).add(member.workload_id)
                 application.follow()
-                view.write_names(
-                    application.names(is_together=bool(spec.together)), application.addresses.values()
-                )
-        for app in self._applications.keys() - self._parts.table.routes.keys():
-            self._applications.pop(app).close()
-            self._parts.spawn(self._remove(app))
+                names = application.names(member, is_together=bool(spec.together))
+                view.write_names(names, application.addresses.values())
+        for app, application in self._applications.items():
+            application.callers = callers[app]
+        for app in (self._applications.keys() | table.addresses.keys()) - table.routes.keys():
+            self._shut(app)
 
     def view(self, run: Run) -> ContainerView:
         """Return the view of a container, which closes with it."""
@@ -97,9 +105,7 @@ class ContainerAddresses:
             yield f"it sees all visitors under one address: {view.visitors_trouble}"
         if member is None:
             return
-        others = {one.workload_id for one in self._parts.table.routes[member.app].values()} - {
-            member.workload_id
-        }
+        others = {route.workload_id for route in self._parts.table.routes_of(member)} - {member.workload_id}
         if trouble := self._application(member.app).trouble:
             yield f"it finds no names of other nodes and applications: {trouble}"
         elif others and view.addresses is not None and not self._address(member, view):
@@ -142,17 +148,35 @@ class ContainerAddresses:
     def _address(self, member: Member, view: ContainerView) -> str | None:
         return (view.addresses or {}).get(self._parts.networks.name_of(member.app))
 
-    async def _remove(self, app: str) -> None:
-        """Remove what an application had here, unless it has come back meanwhile."""
-        networks = self._parts.networks
-        with contextlib.suppress(*FAILURES):
-            async with networks.locks[app]:
-                if app in self._applications:
-                    return
-                addresses = self._parts.table.addresses.pop(app, {})
-                for view in self._views.values():
-                    if networks.name_of(app) in (view.addresses or ()):
-                        view.write_names({}, addresses.values())
-                await self._parts.engine.remove(networks.name_of(app))
-                self._parts.helpers.forget(networks.name_of(app))
-            await networks.tidy([app])
+    def _shut(self, app: str) -> None:
+        """End the names of an application; its addresses stay while its containers may have connections."""
+        application = self._application(app)
+        application.shut()
+        for view in self._views.values():
+            if self._parts.networks.name_of(app) in (view.addresses or ()):
+                view.write_names({}, application.addresses.values())
+        if app not in self._leaving:
+            self._leaving.add(app)
+            self._parts.spawn(self._remove(app, application))
+
+    async def _remove(self, app: str, application: ApplicationAddresses) -> None:
+        """Remove what an application had here once its network is empty, unless it comes back."""
+        networks, table, pause_s = self._parts.networks, self._parts.table, RETRY_S[0]
+        try:
+            while app not in table.routes:
+                with contextlib.suppress(*FAILURES):
+                    await networks.tidy([app])
+                    if app not in await networks.known() and app not in table.routes:
+                        self._applications.pop(app).close()
+                        table.addresses.pop(app, None)
+                        self._parts.helpers.forget(networks.name_of(app))
+                        return
+                # The removal of the last container ends the helper.
+                if application.helper is None:
+                    await asyncio.sleep(pause_s)
+                    pause_s = min(2 * pause_s, RETRY_S[1])
+                else:
+                    await asyncio.wait([application.helper.ended], timeout=RETRY_S[1])
+        finally:
+            self._leaving.discard(app)
+            self._parts.changed()

@@ -160,7 +160,7 @@ class Forwarder:
         target: PortTarget,
         accepted: Callable[[], None],
     ) -> None:
-        with contextlib.suppress(SwarmletError):
+        with contextlib.suppress(SwarmletError), self._shunned_if_slow(node_uid):
             async with direct.open_stream(node_uid, target) as stream:
                 accepted()
                 await stream.take_over(client)
@@ -174,12 +174,18 @@ class Forwarder:
         full: set[str],
         accepted: Callable[[], None],
     ) -> None:
-        try:
+        with self._shunned_if_slow(node_uid):
             refusal = await self.relayed.carry(client, app, target, accepted)
+        if refusal is not None and refusal.is_full:
+            full.add(node_uid)
+
+    @contextlib.contextmanager
+    def _shunned_if_slow(self, node_uid: str) -> Iterator[None]:
+        """Ask a node last for a while if this attempt is cancelled: another replica was faster."""
+        try:
+            yield
         except asyncio.CancelledError:
             now = asyncio.get_running_loop().time()
             shunned = {uid: until for uid, until in self._shunned_until.items() if until > now}
             self._shunned_until = shunned | {node_uid: now + _SHUNNED_S}
             raise
-        if refusal is not None and refusal.is_full:
-            full.add(node_uid)

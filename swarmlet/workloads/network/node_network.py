@@ -17,11 +17,12 @@ from swarmlet.link import network_messages as net
 from swarmlet.link.stream_targets import PortTarget
 from swarmlet.model.spec import Network
 from swarmlet.model.workload import MOST_PORTS, Assignment, Kind, WorkloadSpec, ends_by_itself, main_port
+from swarmlet.system.open_files import most_connections
 from swarmlet.workloads.driver_protocol import Run, Settings
 from swarmlet.workloads.drivers import Drivers, Spawn
 from swarmlet.workloads.lifecycle.order import is_ready
 from swarmlet.workloads.lifecycle.replica import Key, Replica
-from swarmlet.workloads.network.addresses import OpenPorts, ServicePort
+from swarmlet.workloads.network.addresses import MOST_OPEN, OpenPorts, ServicePort
 from swarmlet.workloads.network.forwarder import Forwarder
 from swarmlet.workloads.network.node_ports import NodePorts
 from swarmlet.workloads.network.processes import ProcessAddresses
@@ -40,6 +41,8 @@ _EAGER_S: Final = 30.0
 _LOOK_S: Final = (0.1, 1.0)
 #: Seconds without a coordinator after which a node ends its direct connections: the others may be removed.
 TRUST_S: Final = 24 * 3600.0
+#: Most seconds for which a new agent keeps quiet about a workload whose replicas it has not found again.
+_RECALL_S: Final = 10.0
 
 
 class NodeParts(NamedTuple):
@@ -71,7 +74,7 @@ class NodeNetwork:
         self._parts = parts
         self.table = Table(stored)
         self._is_due, self._has_news = asyncio.Event(), asyncio.Event()
-        self._open_ports = OpenPorts()
+        self._open_ports = OpenPorts(min(MOST_OPEN, most_connections() // 4))
         self.forwarder = Forwarder(self.table, parts.runner.open_target, parts.spawn)
         self._node_ports = NodePorts(self.forwarder, parts.spawn, self._is_due.set)
         driver = cast("ProcessDriver", parts.drivers[Kind.PROCESS])
@@ -81,7 +84,8 @@ class NodeNetwork:
         self._news: dict[str, net.ToCoordinator] = {}
         self._sent: dict[str, net.ToCoordinator] = {}
         self._now = asyncio.get_running_loop().time
-        self._changed_s = self._connected_s = self._now()
+        self._changed_s = self._connected_s = self._began_s = self._now()
+        self._recalled = {key for key, member in self.table.members.items() if member.serves}
         parts.drivers.providers.add(self._processes)
         parts.drivers.create_member = self._create
         parts.drivers.reserved = lambda app: self.table.addresses.get(app, {}).values()
@@ -111,9 +115,13 @@ class NodeNetwork:
 
     def changed(self, workload_id: str) -> None:
         """Look at the replicas of a workload soon."""
-        if workload_id in self._news:
+        if workload_id in self._news or workload_id in self._recalled:
             self._changed_s = self._now()
             self._is_due.set()
+
+    def clear(self) -> None:
+        """Remove all rows of the table."""
+        self.handle(net.NetworkRows(dict.fromkeys(self.table.neighbours), anew=True))
 
     # ---- connections
 
@@ -192,7 +200,7 @@ class NodeNetwork:
             and _has_own_network(one.assignment.spec)
             and not run.ended.done()
         ]
-        if containers or self._containers is not None:
+        if containers or table.addresses or self._containers is not None:
             self._of_containers().follow(containers)
         self._parts.store(table.stored())
         hello = net.NetworkHello() if self.forwarder.direct is None else self.forwarder.direct.hello()
@@ -257,9 +265,12 @@ class NodeNetwork:
                 text[: net.MOST_TEXT] for text in (*texts, *self._node_ports.problems(key))
             )
             some = dict(islice(ready, net.MOST_ENDPOINTS))
-            yield net.NetworkReport(
-                key, some, self._node_ports.opened(key), tuple(distinct)[: net.MOST_PROBLEMS]
-            )
+            if some or self._now() - self._began_s > _RECALL_S:
+                self._recalled.discard(key)
+            if key not in self._recalled:  # else other nodes would shut its addresses
+                yield net.NetworkReport(
+                    key, some, self._node_ports.opened(key), tuple(distinct)[: net.MOST_PROBLEMS]
+                )
 
     def _problems(self, assignment: Assignment, run: Run) -> Iterator[str]:
         member = self.table.members.get(assignment.workload_id)
@@ -268,11 +279,12 @@ class NodeNetwork:
         if member is None:
             return
         if not assignment.spec.kind.needs_engine:
-            yield from self._processes.problems(member.app, assignment.assignment_id, member.workload_id)
-        for route in filter(
-            lambda route: self.forwarder.is_full(route.service), self.table.routes[member.app].values()
-        ):
-            yield f"{route.names[0]} has its share of the node's connections, and refuses more"
+            yield from self._processes.problems(member, assignment.assignment_id)
+        if member.app in self._open_ports.lacking:
+            yield f"some ports of others refuse it: the node passes on at most {self._open_ports.limit} ports"
+        for route in self.table.routes_of(member):
+            if self.forwarder.is_full(route.service):
+                yield f"{route.names[0]} has its share of the node's connections, and refuses more"
         if self.forwarder.direct is not None:
             yield from self.forwarder.direct.problems()
 

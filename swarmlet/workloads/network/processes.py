@@ -8,8 +8,9 @@ import os
 import socket
 from collections.abc import Iterator, Mapping
 from functools import cached_property, partial
-from typing import Final
+from typing import Final, NamedTuple
 
+from swarmlet.link.network_messages import Member
 from swarmlet.link.published_sockets import BACKLOG, reset
 from swarmlet.system.socket_table import SocketTable
 from swarmlet.workloads.driver_protocol import Job
@@ -21,6 +22,18 @@ from swarmlet.workloads.processes.driver import ProcessDriver
 from swarmlet.workloads.resources.grants import Grant
 
 _LOOPBACK: Final = "127.0.0.1"
+_CLOSED_AT_ONCE: Final = (
+    "a connection was dropped whose program had closed it at once, so that the node could not tell whose it"
+    " was. Let the program wait for an answer, or for the end"
+)
+
+
+class _Caller(NamedTuple):
+    """A process with services, and the names that it got at its start."""
+
+    app: str
+    workload_id: str
+    names: frozenset[str]
 
 
 class _Address:
@@ -64,11 +77,11 @@ class ProcessAddresses:
         self._forwarder = forwarder
         self._driver = driver
         self._spawn = spawn
-        #: The application of each assignment, and the names that it got at its start.
-        self._callers: dict[str, tuple[str, frozenset[str]]] = {}
+        #: By the ids of their assignments.
+        self._callers: dict[str, _Caller] = {}
         #: Port 0 stands for the main port of a service.
         self._addresses: dict[ServicePort, _Address] = {}
-        self._troubles: dict[str, str] = {}
+        self._with_drops: set[str] = set()
 
     @cached_property
     def sockets(self) -> SocketTable:
@@ -80,7 +93,7 @@ class ProcessAddresses:
         spec, member = job.assignment.spec, self._table.members.get(job.assignment.workload_id)
         if member is None or spec.kind.needs_engine:
             return Grant()
-        env, routes = dict[str, str](), self._table.routes[member.app].values()
+        env, routes = dict[str, str](), self._table.routes_of(member)
         for route in routes:
             for port in {0, *route.declared, *self._forwarder.served(route)}:
                 key = ServicePort(member.app, route.service, port)
@@ -88,8 +101,8 @@ class ProcessAddresses:
                 value = f"{_LOOPBACK}:{address.socket.getsockname()[1]}"
                 env |= {variable_of(name, port): value for name in route.names}
         names = frozenset(name for route in routes for name in route.names)
-        self._callers[job.assignment.assignment_id] = member.app, names
-        self._troubles.pop(member.app, None)
+        self._callers[job.assignment.assignment_id] = _Caller(member.app, member.workload_id, names)
+        self._with_drops.discard(member.app)
         self.follow()
         return Grant({name: value for name, value in env.items() if name not in spec.env})
 
@@ -111,14 +124,14 @@ class ProcessAddresses:
                 accepting = self._forwarder.accept(address.socket, key.service, partial(self._serve, key))
                 address.accepting = self._spawn(accepting)
 
-    def problems(self, app: str, assignment_id: str, own_id: str) -> Iterator[str]:
-        """Yield why a process of the workload ``own_id`` does not reach the services of its application."""
-        _, known = self._callers.get(assignment_id, (app, frozenset()))
-        others = (route for route in self._table.routes[app].values() if route.workload_id != own_id)
+    def problems(self, member: Member, assignment_id: str) -> Iterator[str]:
+        """Yield why a process does not reach the services of its application."""
+        known = self._callers[assignment_id].names if assignment_id in self._callers else frozenset()
+        others = (route for route in self._table.routes_of(member) if route.workload_id != member.workload_id)
         if missing := sorted({name for route in others for name in route.names} - known):
             yield f"it began before there was ${variable_of(missing[0])}, and gets that at its next start"
-        if app in self._troubles:
-            yield self._troubles[app]
+        if member.app in self._with_drops:
+            yield _CLOSED_AT_ONCE
 
     def close(self) -> None:
         """Close all sockets."""
@@ -128,7 +141,7 @@ class ProcessAddresses:
             self.sockets.close()
 
     def _close_unused(self) -> None:
-        apps = {app for app, _ in self._callers.values()}
+        apps = {caller.app for caller in self._callers.values()}
         for key in [key for key in self._addresses if key.app not in apps]:
             self._addresses[key].shut()
             self._addresses.pop(key).socket.close()
@@ -144,28 +157,37 @@ class ProcessAddresses:
     async def _serve(self, key: ServicePort, client: socket.socket) -> None:
         with client:
             with contextlib.suppress(OSError):
-                if await self._is_of(key.app, client) and (target := self._target(key)):
+                if await self._may_use(key, client) and (target := self._target(key)):
                     await self._forwarder.to_service(client, target)
             reset(client)
 
-    async def _is_of(self, app: str, client: socket.socket) -> bool:
-        """Return whether a connection comes from a process of an application."""
+    async def _may_use(self, key: ServicePort, client: socket.socket) -> bool:
+        """Return whether a connection comes from a process that may use an address."""
         owner, users = self.sockets.owner_of_peer(client), self._driver.uids
-        own = {name for name, (its_app, _) in self._callers.items() if its_app == app}
-        if owner is None:  # it can read no answer any more
-            if users.keys() <= own:
-                return True
-            self._troubles[app] = (
-                "a connection was dropped whose program had closed it at once: beside other applications the"
-                " node cannot tell whose it was. Let the program wait for an answer, or for the end"
-            )
+        if owner is None:
+            self._with_drops.add(key.app)
             return False
+        callers, members = self._table.callers(key.app, key.service), self._table.members
+        allowed = {
+            name
+            for name, (app, workload_id, _) in self._callers.items()
+            if app == key.app and workload_id in (members if callers is None else callers)
+        }
         suspects = {name for name, uid in users.items() if (uid or os.geteuid()) == owner.uid}
-        if suspects <= own or suspects.isdisjoint(own):
-            return not suspects.isdisjoint(own)
+        if suspects.isdisjoint(allowed) or owner.uid != os.geteuid():
+            return not suspects.isdisjoint(allowed)
+        if owner.inode and await self._has_socket(suspects & allowed, owner.inode):
+            return True
+        if (later := self.sockets.owner_of_peer(client)) is not None and later.inode:
+            return False
+        # It is closed. Beside processes it can only be of a program that may read the agent's keys anyway.
+        if not suspects <= allowed:
+            self._with_drops.add(key.app)
+        return suspects <= allowed
+
+    async def _has_socket(self, assignment_ids: set[str], inode: int) -> bool:
         from swarmlet.workloads.usage.memory_use import holds_socket  # noqa: PLC0415 - only where users are shared
 
         leaders = {job.assignment.assignment_id: pid for pid, job in self._driver.running.items()}
-        return await asyncio.to_thread(
-            holds_socket, {name: leaders[name] for name in own & leaders.keys()}, owner.inode
-        )
+        chosen = {name: leaders[name] for name in assignment_ids & leaders.keys()}
+        return await asyncio.to_thread(holds_socket, chosen, inode)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
+import os
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
@@ -58,7 +59,8 @@ class Relayed:
     def __init__(self) -> None:
         self.send: Send | None = None
         self._tickets: dict[int, _Ticket] = {}
-        self._numbers = itertools.count(1)
+        # A request of an earlier agent may still be answered, and must not meet another caller's ticket.
+        self._numbers = itertools.count(int.from_bytes(os.urandom(6)))
 
     def connected(self, send: Send | None) -> None:
         """Use another connection to the coordinator, or none; requests on the last one are lost."""

@@ -45,6 +45,7 @@ class Table:
     def _use(self, rows: Mapping[str, Row]) -> None:
         self._rows = dict(rows)
         self.members = {row.workload_id: row for row in rows.values() if isinstance(row, Member)}
+        self._with_barred = {member.app for member in self.members.values() if member.barred}
         self.node_ports = [row for row in rows.values() if isinstance(row, NodePort)]
         self.neighbours = {row.node_uid: row for row in rows.values() if isinstance(row, Neighbour)}
         #: The routes of each application that has members here, by their services.
@@ -57,6 +58,22 @@ class Table:
         """Return the route of an application to a service."""
         return self.routes.get(app, {}).get(service)
 
+    def routes_of(self, member: Member) -> list[Route]:
+        """Return the routes that one workload may use."""
+        routes = self.routes.get(member.app, {}).values()
+        return [route for route in routes if route.workload_id not in member.barred]
+
+    def callers(self, app: str, service: str) -> set[str] | None:
+        """Return the ids of the workloads that may use a route; ``None`` if all of its application may."""
+        if app not in self._with_barred:
+            return None
+        route = self.route(app, service)
+        members = [member for member in self.members.values() if member.app == app]
+        allowed = {
+            member.workload_id for member in members if route and route.workload_id not in member.barred
+        }
+        return None if len(allowed) == len(members) else allowed
+
     def stored(self) -> bytes:
         """Return what a node needs without a coordinator; other nodes change too often for an SD card."""
         rows: dict[str, Row] = {
@@ -64,7 +81,9 @@ class Table:
             for key, row in self._rows.items()
             if not isinstance(row, Neighbour)
         }
-        return msgspec.msgpack.encode(_Stored(rows, self.addresses), order="deterministic") if rows else b""
+        if not (rows or self.addresses):
+            return b""
+        return msgspec.msgpack.encode(_Stored(rows, self.addresses), order="deterministic")
 
 
 def _with_known_ports(route: Route, before: Row | None) -> Route:

@@ -33,8 +33,6 @@ async def permitted(
     granted = {Class.APPLICATION, Class.NEIGHBOUR} if is_repeated else set()
     named = (reference for spec in specs for reference in references.in_spec(spec))
     await check_names(context, (reference for reference in named if reference.kind not in granted))
-    if context.access.scope and not is_repeated:
-        specs = [*map(Part(context.services.cluster, context.access.scope).without_hidden_names, specs)]
     return [context.services.allowed(spec) for spec in specs]
 
 

@@ -9,15 +9,12 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from msgspec.structs import replace
-
 from swarmlet.coordinator.control.access.references import Class, Reference
 from swarmlet.coordinator.feasibility.user_scopes import contradiction, has_workload
 from swarmlet.coordinator.state.backup_folders import leads_to
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.names import to_node_name
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.workload import WorkloadSpec
 
 #: The id of an image or its beginning, and the names that agents give to images in their engines.
 _OF_ENGINE: Final = re.compile(
@@ -55,12 +52,6 @@ class Part:
         """Return whether a workload is outside the part."""
         return row.workload_id not in self.section.workloads
 
-    def without_hidden_names(self, spec: WorkloadSpec) -> WorkloadSpec:
-        """Return a workload that finds no names, if its application has hidden workloads."""
-        whole = self.section.whole
-        rows = (whole.workloads[item] for item in whole.names.of_app(spec.app)) if spec.app else ()
-        return replace(spec, names=()) if any(self.hides(row) and not row.stopping for row in rows) else spec
-
 
 def _application(part: Part, reference: Reference) -> Objection | None:
     """Refuse to join an application with hidden workloads, or to enter their network.
@@ -83,11 +74,20 @@ def _application(part: Part, reference: Reference) -> Objection | None:
 
 
 def _neighbour(part: Part, reference: Reference) -> Objection | None:
-    """Refuse a name in an application that has hidden workloads, and one for all applications."""
-    if reference.spec is not None and reference.name.startswith("/"):
-        hint = f"a name such as  garden{reference.name}  is for your applications with names in  garden/"
-        return Objection(f"takes the name {reference.name} in the whole cluster", hint)
-    return None if reference.spec is None else _application(part, reference)
+    """Refuse a new name in an application that has hidden workloads, and one for all applications."""
+    spec, name = reference.spec, reference.name
+    if spec is None:
+        return None
+    rows = part.newest.get(to_node_name(spec.app) or spec.app, {})
+    before = rows.get((spec.app, spec.own_name))
+    given = () if before is None or before.stopping or part.hides(before) else before.spec.names or ()
+    if name in (spec.names or ()) and name not in given:
+        if name.startswith("/"):
+            hint = f"a name such as  garden{name}  is for your applications with names in  garden/"
+            return Objection(f"takes the name {name} in the whole cluster", hint)
+        if any(part.hides(row) and row.spec.app and not row.stopping for row in rows.values()):
+            return Objection(f"takes the name {name} in {spec.app}, which has workloads of others", _ASK)
+    return _application(part, reference)
 
 
 def _own_name(part: Part, reference: Reference) -> Objection | None:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
-from swarmlet.coordinator.state.service_directory import ServiceDirectory, shared_names
+from swarmlet.coordinator.state.service_directory import ServiceDirectory, serves, shared_names
 from swarmlet.errors import invalid_request
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.workload import MOST_NAMES, WorkloadSpec
@@ -33,7 +33,7 @@ def refuse_taken(cluster: ClusterState, specs: Collection[WorkloadSpec]) -> None
     replaced = {spec.name for spec in specs}
     rows = (row for row in cluster.workloads.values() if row.spec.names and row.spec.name not in replaced)
     holders: dict[str, WorkloadSpec] = {}
-    for spec in (*(row.spec for row in rows if not is_over(cluster, row)), *specs):
+    for spec in (*(row.spec for row in rows if serves(row) and not is_over(cluster, row)), *specs):
         for name in (name for network, name in shared_names(spec) if not network):
             if holders.setdefault(name, spec) is not spec and spec.name in replaced:
                 holder = shown_name(cluster, holders[name])
