@@ -28,6 +28,7 @@ nav:
       - Placement: docs/placement.md
       - Volumes: docs/data.md
       - Ports: docs/ports.md
+      - Names: docs/names.md
       - Security: SECURITY.md
   - Guides:
       - Add devices: docs/joining.md
