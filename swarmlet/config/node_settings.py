@@ -219,7 +219,7 @@ SETTINGS: tuple[Setting, ...] = (
         "direct_port", parse.optional(parse.port(), "off"), "off",
         "a TCP port at which other nodes of the cluster may connect to this one",
         "without it, connections between workloads on two nodes pass through the coordinator. One of the two "
-        "nodes needs it, such as 7947; both prove themselves by their certificates",
+        "nodes needs it, such as 7948; both prove themselves by their certificates",
         related="it opens once a workload of this node has names",
     ),
     Setting(

@@ -66,7 +66,7 @@ _PLACES = """\
 
 | port | protocol | who listens | when |
 |---|---|---|---|
-| 7946 | TCP | the coordinator: joining, heartbeats, work, logs; the agent for new devices, by HTTPS | always; nodes only connect outwards |
+| 7946 | TCP | the coordinator: joining, heartbeats, work, logs; the agent for new devices, by HTTPS | always; nodes connect to it |
 | 7946 | UDP | the coordinator and each agent, at one address of theirs: members' gossip | unless `STRATOSWARM_GOSSIP_MS=off` |
 | 7946 | UDP, only broadcasts and multicasts | the coordinator: devices on its networks that look for a cluster | unless `STRATOSWARM_ANNOUNCE=false` |
 | 5353 | UDP | the coordinator, and a device while it looks for a cluster: mDNS | likewise |
@@ -76,10 +76,13 @@ _PLACES = """\
 | 7947 | TCP | the coordinator: people and programs on other machines, over HTTPS | with `STRATOSWARM_API=0.0.0.0` |
 | 7947 | TCP | the coordinator on loopback: logins of this machine's users | after `sudo stratoswarm up --at-boot` |
 | 443 | TCP | the coordinator: the same service as on 7946 | with `STRATOSWARM_SECOND_PORT=443` |
+| one that you choose | TCP | the agent: [other nodes](names.md#direct-connections), by TLS | with `SWARM_DIRECT_PORT`, once a workload there has names |
+| published ones | TCP, UDP | the agent: [clients of its replicas](ports.md#on-the-node-too) | with the permission `ports` |
+| free ones | TCP | the agent on loopback: [the names of processes](names.md#processes) | while such a process runs |
 
 If a default port is taken, the program uses a free one and says which. A port that you chose must be free (`SWL-304`).
 The agent of `stratoswarm up` gives 8080 up to a workload that publishes it or listens on it, unless you chose that port; `swarmlet status` shows
-the new one. A device that joined keeps 8080. That is no obstacle to `8080:80`, which opens at the coordinator's machine.
+the new one. A device that joined keeps 8080. `8080:80` then opens at the coordinator's machine, and not on that device.
 In a bridged container you cannot publish port 8080, because the agent listens on loopback inside the container: run
 `docker exec swarmlet /swarmlet health`, or use `--network host`.
 
@@ -128,6 +131,7 @@ an older agent restores it as a file of the volume |
 | the paths that a node may mount in place: `in-place/` | 1 | 0.3.0; an older agent does not read it |
 | the outputs of ended tasks: `results/` | 1 | 0.3.0; an older agent neither reads nor removes it |
 | a workload with a standalone Python or a lease; builds on a client: `~/.local/share/stratoswarm/python` | 1 | 0.3.0; an older agent gets no workload with a build |
+| a node's names and ports: the optional `network` in its journal | 1 | 0.3.0; an older agent ignores it |
 | backup of an application's volumes | 1 | `32b09f17`; a newer format is refused (`SWL-574`) |
 | backup of an application's volumes, with holes and extended attributes | 2 | 0.3.0 |
 
@@ -167,12 +171,13 @@ engine that is too old.
 
 Root in a container may give files away, change its user, end processes, listen below port 1024, use `chroot` and give rights to programs (`setcap`), all within the container. No program gains rights that the container lacks. With `isolation: strict` nothing begins as root.
 
-**Network**: a container has a network of its own. An owner may allow more, with `--allow` of the token or later: `stratoswarm nodes grant NODE --allow host-network`.
+**Network**: a container has a network of its own, or [that of its application](names.md#on-a-node). An owner may allow more, with `--allow` of the token or later: `stratoswarm nodes grant NODE --allow host-network`.
 
 | permission | what a container can do then |
 |---|---|
 | `host-network` | use the device's own network (`network: host`), as home automation needs to find devices. It reaches every port of the device, also those that listen on 127.0.0.1 alone |
 | `net-admin` | change the settings of its own network (`container: {net_admin: true, sysctls: {...}}`), as VPNs do |
+| `ports` | have its published ports [open on the device too](ports.md#on-the-node-too), as a process can, and [see the addresses of visitors](ports.md#what-a-program-sees-of-its-visitor) |
 
 **Files**: a container may write wherever its image lets its user, and to `/tmp`. That lies on the disk, is gone with the container, and counts in `SWARM_MAX_STORAGE_GB`; a container that writes more is ended.
 `/run` (8 MB) and `/dev/shm` are in memory, and count as the container's. A container that may not begin as root also owns the directories below `/var` and in its working directory that the image leaves empty.
@@ -213,7 +218,7 @@ _PROCESSES = """\
 Before Linux 5.19, such as on Ubuntu 22.04, a program cannot move a file from one directory to another, not even among its own: it gets `EXDEV`, and `mv` copies.
 The agent's own ports do not answer workloads. If the agent is root and may change the machine's network, a routing rule also keeps the users of its
 workloads from the addresses at which clouds give credentials to their machines (`ip rule` shows it).
-Containers with `isolation: strict` get the network `swarmlet-strict` of their engine, whose bridge `swarmlet0` has the same rule (with Podman 4 or newer, a network each); others use the engine's own bridge and reach those addresses. If the agent is not root, root's files appear as `nobody`'s.
+Containers with `isolation: strict` get the network `swarmlet-strict` of their engine, whose bridge `swarmlet0` has the same rule (with Podman 4 or newer, a network each); others use a bridge without that rule, and reach those addresses. If the agent is not root, root's files appear as `nobody`'s.
 """
 
 _CLASSES = """\

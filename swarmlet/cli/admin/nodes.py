@@ -259,7 +259,8 @@ def add_readmit(parser: Parser) -> None:
         "--allow",
         default="",
         metavar="LIST",
-        help="allow the node more than its token did, comma separated: gpu, docker, device, root",
+        help="allow the node more than its token did, comma separated: gpu, docker, device, root, ports,"
+        " host-network, net-admin",
     )
     parser.set_defaults(run=readmit)
 

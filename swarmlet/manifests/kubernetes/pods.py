@@ -187,7 +187,7 @@ def _set_names(draft: Draft) -> None:
     pod, namespace = draft.pod, draft.sources.namespace
     draft.put("together", {}, pod.top.at("metadata"))
     if pod.replicas > 1:
-        spreading = f'the annotation  {tables.TOGETHER}: "false"  spreads them, without names'
+        spreading = f'the annotation  {tables.TOGETHER}: "false"  spreads them, without the names of Services'
         advice = "pods of several containers are not spread" if pod.containers[1:] else spreading
         _count_of(pod).warn(f"all run on the one node of the namespace, where Services have names; {advice}")
     for service in (service for service in namespace.services if service.selects(pod)):

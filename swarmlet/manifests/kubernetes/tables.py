@@ -301,7 +301,7 @@ SERVICE: Final[Mapping[str, Row]] = {
     "clusterIP": _kept(
         "shown, and chosen if it is missing; nothing answers there, so your own gets a warning"
     ),
-    "externalTrafficPolicy": _warned("a program does not see the address of its visitor", "Cluster"),
+    "externalTrafficPolicy": _warned("a program sees its visitor where the node allows  ports", "Cluster"),
     "internalTrafficPolicy": _warned("a name leads to all of its pods", "Cluster"),
     "healthCheckNodePort": _warned("no port tells the health of a Service"),
     **dict.fromkeys(

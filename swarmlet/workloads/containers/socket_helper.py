@@ -132,8 +132,13 @@ class SocketHelpers:
 
     async def is_agent_bridged(self) -> bool:
         """Return whether this agent is a container of its engine, without the network of its device."""
-        own = await self._own_container()
-        return bool(own) and own["HostConfig"]["NetworkMode"] != "host"
+        await self._own_container()
+        return self.is_known_as_bridged
+
+    @property
+    def is_known_as_bridged(self) -> bool:
+        """The same, from the first start of a helper on."""
+        return self._own is not None and self._own.get("HostConfig", {}).get("NetworkMode", "host") != "host"
 
     async def _own_container(self) -> Mapping[str, Any]:
         if self._own is None:

@@ -23,7 +23,8 @@ from swarmlet.workloads.network.application import RETRY_S, ApplicationAddresses
 from swarmlet.workloads.network.container_view import VISITED, ContainerView
 from swarmlet.workloads.streams.stream_router import connected
 
-_BRIDGED: Final = "the agent is in a container that does not reach other networks: give it  --network host"
+_BRIDGED: Final = "it finds no names: the agent's own container needs  --network host"
+_EARLY: Final = "it began before it had names, and finds them after  stratoswarm restart"
 
 
 class ContainerAddresses:
@@ -46,7 +47,6 @@ class ContainerAddresses:
         spec, app, networks = assignment.spec, member.app, self._parts.networks
         application = self._application(app)
         if not spec.together and await self._parts.helpers.is_agent_bridged():
-            application.trouble = _BRIDGED
             return None
         async with contextlib.AsyncExitStack() as stack:
             try:
@@ -109,7 +109,7 @@ class ContainerAddresses:
         if trouble := self._application(member.app).trouble:
             yield f"it finds no names of other nodes and applications: {trouble}"
         elif others and view.addresses is not None and not self._address(member, view):
-            yield "it began before it had names, and finds them after  stratoswarm restart"
+            yield _BRIDGED if self._parts.helpers.is_known_as_bridged else _EARLY
         if view.trouble and member.serves:
             yield f"only the ports that it declares have its name: {view.trouble}"
 
@@ -123,8 +123,10 @@ class ContainerAddresses:
         """
         view, port = self.view(run), target.port or run.port or 0
         # A VPN has its own routes and filters, and nothing enters the network of a strict container.
-        is_plain = spec.isolation is Isolation.DEFAULT and not (spec.container and spec.container.net_admin)
-        if target.visitor and is_plain:
+        has_routes = (spec.container and spec.container.net_admin) or (
+            spec.together and spec.together.network_of
+        )
+        if target.visitor and spec.isolation is Isolation.DEFAULT and not has_routes:
             with contextlib.suppress(OSError):  # the program may listen at its own address alone
                 if visitor := await view.visitor_socket(target.visitor):
                     return await connected(visitor, (VISITED, port))

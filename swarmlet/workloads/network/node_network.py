@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from msgspec.structs import replace
 
+from swarmlet.clock import SystemClock
 from swarmlet.link import network_messages as net
 from swarmlet.link.stream_targets import PortTarget
 from swarmlet.model.spec import Network
@@ -83,7 +84,7 @@ class NodeNetwork:
         #: The messages that the coordinator should have, and those that it has, by workload.
         self._news: dict[str, net.ToCoordinator] = {}
         self._sent: dict[str, net.ToCoordinator] = {}
-        self._now = asyncio.get_running_loop().time
+        self._now = SystemClock().boot  # which counts a laptop's sleep too
         self._changed_s = self._connected_s = self._began_s = self._now()
         self._recalled = {key for key, member in self.table.members.items() if member.serves}
         parts.drivers.providers.add(self._processes)

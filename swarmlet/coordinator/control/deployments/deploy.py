@@ -279,7 +279,12 @@ async def _completed(
     if request.compose and request.app:
         specs, warnings = settled(context.services.cluster, request, specs, has_old_coordinator=is_mixed)
         specs, more = fitted(context.services.cluster, request.app, specs, request.compose)
-        specs = [replace(spec, names=UNSET) for spec in specs] if is_mixed else specs
+        if is_mixed and any(spec.names for spec in specs):
+            specs = [replace(spec, names=UNSET) for spec in specs]
+            more = (
+                *more,
+                "while a coordinator is older, aliases and  external  networks lead to no other node",
+            )
         return Fitted(specs, (*warnings, *more))
     return Fitted(specs)
 
