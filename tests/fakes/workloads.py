@@ -21,6 +21,16 @@ class NoVolumes:
         return ()
 
 
+class NoNetwork:
+    """Has no table."""
+
+    def connected(self, send):
+        pass
+
+    def clear(self):
+        pass
+
+
 class Idle:
     """Has the methods of a supervisor that a session calls."""
 
@@ -28,6 +38,7 @@ class Idle:
         self.generation = 0
         self.contents = NoContents()
         self.volumes = NoVolumes()
+        self.network = NoNetwork()
         self.active = 0
         self.applied = []
         self.held = []

@@ -26,16 +26,18 @@ from swarmlet.coordinator.store.replicated_writer import Listener, Role
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.identity.store import Vault
+from swarmlet.link.network_messages import Member, NodePort, Route
 from swarmlet.mesh.removals import FILE, Removals
 from swarmlet.model.coordinators import CoordinatorRecord, VoterRecord
 from swarmlet.model.membership import NodeState
 from swarmlet.model.node_updates import Stage
 from swarmlet.model.people import Granted, PrincipalKind, Proof
 from swarmlet.model.rollout import Phase
-from swarmlet.model.spec import Access
+from swarmlet.model.spec import Access, Port
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.system.restore_copy import displacement
 from swarmlet.tokens.access import read_token
+from swarmlet.workloads.network.table import Table
 from swarmlet.workloads.persistence.journal import Journal
 from swarmlet.workloads.persistence.sealed_secrets import Sealed
 from swarmlet.workloads.persistence.volume_notes import About, Notes
@@ -253,6 +255,15 @@ def test_the_removals_that_a_node_keeps_are_read(tmp_path: Path) -> None:
     (tmp_path / FILE).parent.mkdir()
     (tmp_path / FILE).write_bytes(stored)
     assert Removals(str(tmp_path)).newest(0) == stored
+
+
+def test_a_node_knows_its_names_ports_and_service_addresses() -> None:
+    table = Table((RELEASED / "network-1.bin").read_bytes())
+    route = Route("shop", "shop-db", "d", ("db", "sql"), ("db",), 5432, (5432, 9187))
+    assert table.members == {"w": Member("w", "shop", serves=True, barred=("h",))}
+    assert table.routes == {"shop": {"shop-db": route}}
+    assert table.node_ports == [NodePort("w", Port(port=80, publish=8080, proxy_protocol=True))]
+    assert table.addresses == {"shop": {"shop-db": "10.89.0.254"}}
 
 
 def test_a_node_knows_a_volume_by_the_file_that_lies_apart(tmp_path: Path) -> None:

@@ -46,6 +46,8 @@ ACCEPTED = [
     ("max_storage_gb", "10", 10.0),
     ("readable_dirs", "/srv/models, ~/garden", ("/srv/models", "~/garden")),
     ("host_ports", "80, 8000-8010", ((80, 80), (8000, 8010))),
+    ("direct_port", "7947", 7947),
+    ("direct_port", "off", None),
     (
         "devices",
         "I2C, i2c,zigbee=/dev/serial/by-id/usb-A:1",
@@ -121,6 +123,7 @@ REFUSED = [
     ("host_ports", "80,0", ""),
     ("host_ports", "90-80", ""),
     ("host_ports", "http", ""),
+    ("direct_port", "65536", ""),
     ("devices", "i2c,", ""),
     ("devices", "i2", "did you mean i2c?"),
     ("devices", "zigbee", "zigbee needs its path: zigbee=/dev/ttyUSB0"),

@@ -116,6 +116,8 @@ def services_of(parts, nodes: Nodes, mesh: QuietMesh) -> Services:
     steps = Steps(
         parts.cluster, nodes, parts.state_writer, parts.store, content, parts.clock, parts.planning.wake
     )
+    network = NetworkState(parts.cluster)
+    parts.state_writer.on_changed(lambda _command, result: network.follow(result))
     return Services(
         clock=parts.clock,
         store=parts.store,
@@ -131,7 +133,7 @@ def services_of(parts, nodes: Nodes, mesh: QuietMesh) -> Services:
         keys=parts.keys,
         keep_keys=lambda _: None,
         publishing=PortProxy(parts.cluster, PortConnections(nodes.open_stream), "127.0.0.1", parts.tasks),
-        network=NetworkState(parts.cluster),
+        network=network,
         stopping=asyncio.Event(),
         content=content,
         transfers=Transfers(steps, parts.tasks),

@@ -16,18 +16,20 @@ from swarmlet.coordinator.nodes.session import (
     phase_at,
 )
 from swarmlet.link import messages as m
-from swarmlet.link import stream_messages
+from swarmlet.link import network_messages, stream_messages
 from swarmlet.model.membership import NodeState
 from tests.fakes.records import node
 
 EVERY_MESSAGE = [
     kind
-    for kind in vars(m).values()
+    for module in (m, network_messages)
+    for kind in vars(module).values()
     if isinstance(kind, type) and issubclass(kind, m.Message) and kind is not m.Message
 ]
 FROM_COORDINATOR = {
     m.Challenge, m.Admitted, m.Refused, m.Welcome, m.Desired, m.ObservedAck, m.Renewed,
     stream_messages.LogsOpen, m.MeshGrant, m.MeshMeasure, m.PairOffer, m.PairPending, m.PairApproved,
+    network_messages.NetworkRows, network_messages.ConnectRefused,
 }  # fmt: skip
 #: What each phase listens to: the requirement, written down a second time (C3).
 LISTENS = {
@@ -40,6 +42,7 @@ LISTENS = {
         m.Observed, m.Resync, m.RenewRequest, stream_messages.ContentWant, stream_messages.StreamOpened,
         stream_messages.SecretWant, stream_messages.StreamClose,
         m.Problem, m.Leave, m.Goodbye, m.MeshHello, m.MeshBody, m.MeshMeasured,
+        network_messages.NetworkHello, network_messages.NetworkReport, network_messages.ConnectWant,
     },
     Phase.OVERDUE: {m.RenewRequest, m.Goodbye},
     Phase.ENDING: set(),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -39,7 +40,7 @@ PLAIN = {
     "UpdatePolicy": "order max_unavailable canary healthy_for_s deadline_s on_failure window",
     "UpdateRequest": "order max_unavailable canary healthy_for_s deadline_s on_failure window zone",
     "Window": "hours zone",
-    "Port": "port protocol",
+    "Port": "port protocol proxy_protocol",
     "Pushed": "size platforms",
     "Packages": "interpreter files",
     "PackagesRequest": "abi platform files",
@@ -136,6 +137,7 @@ REACHING: dict[str, tuple[str, list[dict[str, Any]]]] = {
     "WorkloadSpec.app": ("shop", [{}]),
     "WorkloadSpec.name": ("", [{"name": "served-too"}]),
     "WorkloadSpec.service": ("Shop", [{"name": "served"}]),
+    "WorkloadSpec.names": ("garden", [{"names": ["/db"]}]),
     "WorkloadSpec.image": ("own", [{"image": PUSHED}]),
     "WorkloadSpec.constraints": ("own", [{"constraints": ["room==attic"]}]),
     "WorkloadSpec.together": ("", [{"name": f"{WORD}-db", "volumes": [DATA]}]),
@@ -229,6 +231,32 @@ async def test_an_application_is_theirs_while_nothing_of_it_is_hidden(tmp_path) 
         assert (await one.say("POST", "/v1/workloads/second/stop"))[0] == 200
         for app in ("shop", f"{WORD}-db"):
             assert REFUSED in (await _deploy(one, one.token, app, {}))[1]
+
+
+async def test_a_limited_person_takes_no_name_that_leads_others_astray_and_keeps_those_given(
+    tmp_path,
+) -> None:
+    async with lab(tmp_path) as one:
+        admin = await one.far.token("root2", Granted.ADMIN)
+
+        async def refusal(*names: str) -> str:
+            status, text = await _deploy(one, one.token, "shop", {"names": names})
+            assert (status, REFUSED in text) in {(200, False), (400, True)}, text
+            assert "store" not in text
+            return "".join(re.findall(r"takes the name [^,]*", text)[:1])
+
+        assert await refusal("cache", "proxy/cache") == ""
+        assert await refusal("/cache") == "takes the name /cache in the whole cluster"
+        given = {"names": ["cache", "/cache"], "constraints": ["label.room==lab"]}
+        assert (await _deploy(one, admin, "shop", given, {"name": "store"}))[0] == 200
+        assert await refusal("cache", "/cache") == ""
+        for new in ("db", "proxy/db"):
+            assert await refusal("cache", new) == f"takes the name {new} in shop"
+        # A name that she gave up is a new one.
+        assert await refusal("cache") == ""
+        assert await refusal("cache", "/cache") == "takes the name /cache in the whole cluster"
+        shown = [(await one.say("GET", "/v1/workloads/mine", token=token))[1] for token in (one.token, admin)]
+        assert ["store" in text for text in shown] == [False, True]
 
 
 async def test_folders_that_get_backups_are_kept_from_limited_people(tmp_path) -> None:

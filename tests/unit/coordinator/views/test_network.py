@@ -1,0 +1,105 @@
+"""What people are told about the names of a workload, and what a limited person is not."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from swarmlet.coordinator.state.scoped_state import Section
+from swarmlet.coordinator.views.network import network_view
+from swarmlet.link.network_messages import NetworkReport
+from swarmlet.model.people import Granted
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.views import NetworkView, ReachView
+from swarmlet.model.workload import Kind
+from tests.fakes.network import ANA, IN_LAB, LAB, Named, service
+
+#: She can run nothing, so names cross the border of her part.
+VIEWER = replace(ANA, role=Granted.VIEWER, exec=False)
+BORDER = "a limited person may enter one of the two, and does not see the other"
+
+
+def view(named: Named, key: str = "shop-web", scope: str = "") -> NetworkView:
+    cluster = Section(named.cluster, scope) if scope else named.cluster
+    return network_view(cluster, named.state, cluster.workloads[key])
+
+
+def test_a_view_says_whom_a_workload_reaches_who_reaches_it_and_what_its_nodes_report() -> None:
+    named = Named()
+    named.run(service("shop/web", "/front"), "a", "b")
+    named.run(service("shop/db", "sql"), "b", ports=(5432, 80))
+    named.run(service("blog/store", "/db"), "c")
+    for node, opened in (("a", (8080,)), ("b", ())):
+        named.state.put_report(node, NetworkReport("shop-web", {}, opened, ("port 81 is taken",)))
+    assert view(named) == NetworkView(
+        (
+            ReachView("db", ("db", "sql"), (80, 5432)),
+            ReachView("store", ("db",), why="that name leads to db"),
+        ),
+        {"blog": ("front",), "shop": ("web", "front")},
+        {"a": (8080,)},
+        ("on a, b port 81 is taken",),
+    )
+
+
+@pytest.mark.parametrize(
+    ("fields", "change", "why"),
+    [
+        (
+            {},
+            lambda named: named.change("shop-db.0.1", state=AssignmentState.PREPARING),
+            "no replica is ready",
+        ),
+        (
+            {},
+            lambda named: named.cluster.put_features("b", ()),
+            "the agents of its nodes are too old for names",
+        ),
+        ({}, lambda _: None, "it does not listen on $SWARM_PORT"),
+        ({"kind": Kind.CONTAINER}, lambda _: None, "it listens on no TCP port that others reach"),
+    ],
+)
+def test_a_name_without_a_port_says_why(fields, change, why) -> None:
+    named = Named()
+    named.run(service("shop/web"), "a")
+    named.run(service("shop/db", **fields), "b", ports=())
+    change(named)
+    assert view(named).reaches == (ReachView("db", ("db",), why=why),)
+
+
+def lab(person) -> Named:
+    """Return a cluster in which everything that is hidden has ``zorbl`` in its name."""
+    named = Named([person])
+    named.node("pi", labels={"room": "lab"})
+    named.run(service("shop/web", "/front", **IN_LAB), "pi", "zorbl-pi")
+    named.run(service("shop/zorbl", "cache"), "zorbl-pi")
+    named.run(service("shop/db", "cache", created_ms=1, **IN_LAB), "pi")
+    named.run(service("zorbl/zorbl-api", "/zorbl-api"), "zorbl-pi")
+    for node in ("pi", "zorbl-pi"):
+        named.state.put_report(node, NetworkReport("shop-web", {}, (8080,), ("port 81 is taken",)))
+    return named
+
+
+@pytest.mark.parametrize("person", [ANA, VIEWER], ids=["operator", "viewer"])
+def test_a_limited_person_reads_of_no_hidden_workload_application_or_node(person) -> None:
+    assert view(lab(person), scope=LAB) == NetworkView(
+        (
+            ReachView("db", ("db",), (80,)),
+            ReachView("db", ("cache",), why="that name leads to another workload"),
+        ),
+        {"shop": ("web", "front")},
+        {"pi": (8080,)},
+        ("on pi port 81 is taken",),
+    )
+
+
+def test_a_node_s_sentence_about_a_hidden_service_is_kept_from_a_limited_viewer() -> None:
+    named = lab(VIEWER)
+    said = "it began before there was $SWARM_SERVICE_ZORBL, and gets that at its next start"
+    named.state.put_report("pi", NetworkReport("shop-web", problems=(said,)))
+    assert f"on pi {said}" in view(named).problems
+    assert "zorbl" not in repr(view(named, scope=LAB)).lower()
+
+
+def test_an_administrator_reads_which_names_end_at_the_border() -> None:
+    assert [one.workload for one in view(lab(ANA)).reaches if one.why == BORDER] == ["zorbl", "zorbl-api"]

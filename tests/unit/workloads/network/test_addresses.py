@@ -1,0 +1,97 @@
+"""Service addresses stay, their ports outlast a short gap, and hosts files keep what is not ours."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from swarmlet.workloads.network.addresses import (
+    HOLD_S,
+    OpenPorts,
+    ServicePort,
+    allocated,
+    variable_of,
+    with_names,
+)
+
+#: Its upper half has the six addresses from 10.0.0.9 to 10.0.0.14.
+SUBNET = "10.0.0.0/28"
+DB, WEB, BLOG = ServicePort("shop", "db", 5432), ServicePort("shop", "web", 80), ServicePort("blog", "db", 1)
+
+
+@pytest.mark.parametrize(
+    ("known", "services", "taken", "expected"),
+    [
+        ({}, "ba", [], {"a": 14, "b": 13}),
+        ({"b": 14}, "ab", [13], {"a": 12, "b": 14}),
+        ({"away": 14}, "a", [], {"away": 14, "a": 13}),
+        ({"away": 14}, "a", [9, 10, 11, 12, 13], {"a": 14}),
+        ({"a": 14}, "a", [14], {"a": 13}),
+        ({"a": 99}, "a", [], {"a": 14}),
+        ({"b": 14}, "ab", [9, 10, 11, 12, 13], {"b": 14}),
+    ],
+    ids=["new", "known", "away", "needed", "a container has it", "another subnet", "none left"],
+)
+def test_a_service_gets_a_free_address_from_the_top_of_the_subnet(known, services, taken, expected) -> None:
+    def whole(lasts: dict[str, int]) -> dict[str, str]:
+        return {name: f"10.0.0.{last}" for name, last in lasts.items()}
+
+    used = [None, *(f"10.0.0.{last}" for last in taken)]
+    assert allocated(whole(known), set(services), SUBNET, used) == whole(expected)
+
+
+@given(st.lists(st.frozensets(st.sampled_from("abcdefgh")), max_size=8))
+def test_a_service_that_stays_keeps_its_address_and_shares_it_with_none(changes) -> None:
+    known: dict[str, str] = {}
+    for services in changes:
+        before, known = known, allocated(known, services, SUBNET, ())
+        assert all(known[name] == before[name] for name in services & before.keys())
+        assert len(set(known.values())) == len(known)
+        assert len(services & known.keys()) == min(len(services), 6)
+
+
+OWN = "# of the engine\n\n127.0.0.1 localhost\n10.0.0.2\tWeb box # itself\n"
+
+
+@pytest.mark.parametrize(
+    ("before", "names", "after"),
+    [
+        ("", {"db": "10.0.0.14", "sql": "10.0.0.14"}, "10.0.0.14\tdb\n10.0.0.14\tsql\n"),
+        ("10.0.0.14 db\n10.0.0.14\tsql\n", {"db": "10.0.0.14"}, "10.0.0.14 db\n"),
+        ("10.0.0.14\tdb sql\n", {"db": "10.0.0.14"}, "10.0.0.14\tdb\n"),
+        ("10.0.0.14\tdb\n", {"db": "10.0.0.13"}, "10.0.0.13\tdb\n"),
+        ("", {"web": "10.0.0.14", "localhost": "10.0.0.13"}, ""),
+        ("", {"itself": "10.0.0.14"}, "10.0.0.14\titself\n"),
+        ("192.0.2.1 db", {"db": "10.0.0.14"}, "192.0.2.1 db\n"),
+    ],
+)
+def test_a_hosts_file_gets_our_names_and_keeps_all_other_lines(before, names, after) -> None:
+    for text in (before, after):
+        assert with_names(OWN + text, names, {"10.0.0.13", "10.0.0.14"}) == OWN + after
+
+
+def test_a_variable_has_the_name_in_capitals_and_then_the_port() -> None:
+    assert variable_of("my-db.local") == "SWARM_SERVICE_MY_DB_LOCAL"
+    assert variable_of("db", 5432) == "SWARM_SERVICE_DB_5432"
+
+
+def test_a_port_stays_open_for_a_moment_after_its_last_replica() -> None:
+    ports = OpenPorts()
+    ports.update([DB, WEB, BLOG], 0)
+    assert (ports.of("shop"), ports.of("shop", "db"), ports.of("wiki")) == ([DB, WEB], [DB], [])
+    ports.update([], 100)
+    ports.update([WEB], 100 + HOLD_S - 0.1)
+    assert ports.of("shop") == [DB, WEB]
+    ports.update([], 100 + HOLD_S)
+    assert ports.of("shop") == [WEB]
+
+
+def test_at_the_limit_open_ports_stay_and_others_wait_for_room() -> None:
+    ports = OpenPorts(2)
+    ports.update([DB, WEB], 0)
+    for now_s, served in ((1, [BLOG, WEB, DB]), (2, [BLOG, WEB])):
+        ports.update(served, now_s)
+        assert (ports.of("shop"), ports.of("blog"), ports.lacking) == ([DB, WEB], [], {"blog"})
+    ports.update([BLOG, WEB], 2 + HOLD_S)
+    assert (ports.of("shop"), ports.of("blog"), ports.lacking) == ([WEB], [BLOG], set())
