@@ -128,7 +128,7 @@ impl Side {
         }
     }
 
-    /// Stops writing to this socket; what it has received is still passed on.
+    /// Stops writing to this socket; what it has received is still written to the other one, before the reset.
     fn fail(&mut self) {
         (self.is_done, self.has_failed) = (true, true);
     }

@@ -13,9 +13,10 @@ from swarmlet.coordinator.nodes.session import Phase
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.link.network_messages import MOST_NEIGHBOURS, NetworkHello, NetworkReport, NetworkRows, Row
-from swarmlet.model.assignment_size import PART_BYTES
 from swarmlet.model.features import NETWORK
 
+#: The bytes of a message with several rows: a frame holds 16,384 values, and a port may take one byte.
+_PART_BYTES: Final = 16_000
 #: Changes are collected for this many times the time that the last round over all nodes took.
 _REST: Final = 10
 _MOST_REST_S: Final = 1.0
@@ -38,7 +39,7 @@ class _Sent:
         if self.is_whole and not changes:
             return None
         part: dict[str, Row | None] = {}
-        room = PART_BYTES
+        room = _PART_BYTES
         for key, row in changes.items():
             room -= len(msgspec.msgpack.encode((key, row)))
             if room < 0 and part:

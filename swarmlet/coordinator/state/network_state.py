@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterable, Iterator, Mapping
+from ipaddress import ip_address
 from itertools import islice
 from typing import Final
 
@@ -121,7 +122,9 @@ class NetworkState:
 
     def put_hello(self, node_uid: str, hello: net.NetworkHello) -> None:
         """Keep where a node listens for others, and whom it knows."""
-        hosts = (*hello.hosts[: net.MOST_ADDRESSES - 1], self._cluster.nodes[node_uid].seen)
+        # A node must not make others dial their own machine, or a service of their link.
+        told = filter(_is_remote, hello.hosts[: net.MOST_ADDRESSES - 1])
+        hosts = (*told, self._cluster.nodes[node_uid].seen)
         usable = dict.fromkeys(filter(is_ip, hosts)) if hello.port in _PORTS else ()
         self._addresses[node_uid] = tuple(str(Address(host, hello.port)) for host in usable)
         self._neighbours.setdefault(node_uid, set()).clear()
@@ -266,6 +269,14 @@ def _share_of(endpoints: list[net.Endpoint], node_uid: str) -> tuple[net.Endpoin
     first, count = zlib.crc32(node_uid.encode()), len(endpoints)
     turned = (endpoints[(first + step) % count] for step in range(count))
     return tuple(islice((one for one in turned if one.node_uid != node_uid), net.MOST_ENDPOINTS))
+
+
+def _is_remote(host: str) -> bool:
+    if "%" in host or not is_ip(host):
+        return False
+    address = ip_address(host)
+    address = getattr(address, "ipv4_mapped", None) or address
+    return not (address.is_loopback or address.is_link_local or address.is_unspecified)
 
 
 def _ports(numbers: tuple[int, ...]) -> tuple[int, ...]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Iterator
 from itertools import islice
@@ -78,7 +79,10 @@ def _missed(cluster: ClusterState, missed: Missed) -> ReachView:
 
 
 def _problems(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> Iterator[str]:
-    """Yield what the nodes of a workload report, each sentence once."""
+    """Yield what the nodes of a workload report, each sentence once; none that names a hidden workload."""
+    targets = network.directory.reach_of(app_of(row.spec)).targets.items()
+    others = [target for key, target in targets if key not in cluster.workloads]
+    hidden = {_letters(name) for target in others for name in (target.row.spec.name, *target.names)}
     nodes, reports = defaultdict[str, list[str]](list), network.reports_of(row.workload_id)
     is_member = network.directory.is_member(row)
     for node_uid in cluster.replicas(row.workload_id).homes.keys() & cluster.nodes.keys():
@@ -86,5 +90,11 @@ def _problems(cluster: ClusterState, network: NetworkState, row: WorkloadRecord)
         if is_member and NETWORK not in cluster.features.get(node_uid, (NETWORK,)):
             texts = ("no names lead to or from other nodes: the agent is too old",)
         for text in texts:
-            nodes[text].append(cluster.called(node_uid))
+            if not any(name in _letters(text) for name in hidden):
+                nodes[text].append(cluster.called(node_uid))
     yield from (f"on {few(sorted(names), 4)} {text}" for text, names in sorted(nodes.items()))
+
+
+def _letters(text: str) -> str:
+    """Return the words of a text in one spelling, so that a name is found in its variable too."""
+    return f" {re.sub('[^a-z0-9]+', ' ', text.lower())} "

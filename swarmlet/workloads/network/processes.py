@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import os
 import socket
 from collections.abc import Iterator, Mapping
@@ -43,16 +44,26 @@ class _Address:
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         self.accepting: asyncio.Task[None] | None = None
         # The kernel takes back a port that it has chosen itself when its socket stops listening.
-        with socket.socket() as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            probe.bind((_LOOPBACK, 0))
-            self._share(may=True)
-            self.socket.bind(probe.getsockname())
-        self._share(may=False)
+        while not self.socket.getsockname()[1]:
+            with socket.socket() as probe:
+                probe.bind((_LOOPBACK, 0))
+                free = probe.getsockname()
+            try:
+                self.socket.bind(free)
+            except OSError as failure:
+                if failure.errno != errno.EADDRINUSE:  # else another program was faster
+                    self.socket.close()
+                    raise
 
-    def open(self) -> None:
+    def open(self) -> bool:
+        """Listen; return whether the kernel allows that."""
         self._share(may=True)  # with its earlier connections
-        self.socket.listen(BACKLOG)
+        try:
+            self.socket.listen(BACKLOG)
+        except OSError:
+            self._share(may=False)
+            return False
+        return True
 
     def shut(self) -> None:
         if self.accepting is not None:
@@ -119,8 +130,7 @@ class ProcessAddresses:
         for key, address in self._addresses.items():
             if self._target(key) is None:
                 address.shut()
-            elif address.accepting is None:
-                address.open()
+            elif address.accepting is None and address.open():
                 accepting = self._forwarder.accept(address.socket, key.service, partial(self._serve, key))
                 address.accepting = self._spawn(accepting)
 
