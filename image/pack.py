@@ -15,8 +15,8 @@ from pathlib import Path
 from lean import bare, lean
 
 OPTIMIZE = 2
-# PEP 552: the bytecode is named by its source's hash, and nobody looks whether that still holds.
-UNCHECKED_HASH = (0b01).to_bytes(4, "little")
+# PEP 552: nobody compares the bytecode with a source. So its hash is left zero, which packs better.
+UNCHECKED_HASH = (0b01).to_bytes(4, "little") + bytes(8)
 DATE = (1980, 1, 1, 0, 0, 0)
 LEVEL = 9
 
@@ -40,12 +40,7 @@ def bytecode(source: bytes, name: str, *, annotated: bool = True) -> bytes:
     """
     tree = source if annotated else bare(source)
     code = lean(compile(tree, name, "exec", dont_inherit=True, optimize=OPTIMIZE))
-    return (
-        importlib.util.MAGIC_NUMBER
-        + UNCHECKED_HASH
-        + importlib.util.source_hash(source)
-        + marshal.dumps(code)
-    )
+    return importlib.util.MAGIC_NUMBER + UNCHECKED_HASH + marshal.dumps(code)
 
 
 def pack(
