@@ -36,6 +36,7 @@ NAMES = (
     "rush",
     "placing",
     "streams",
+    "names",
     "pulls",
     "heartbeats",
     "nodes",
