@@ -73,7 +73,7 @@ class _Scene:
         def ask(size: int, questions: int = 1) -> tuple[float, ...]:
             return tuple(map(float, run(size, questions, self._run_ms).split()))
 
-        eventually(lambda: run(1, 1, 0)[:1].isdigit(), f"an answer of {address}")
+        eventually(lambda: re.match(r"\d", run(1, 1, 0)), f"an answer of {address}")
         return ask
 
 

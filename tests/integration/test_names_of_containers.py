@@ -9,6 +9,7 @@ import contextlib
 import os
 import re
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import docker
 import pytest
@@ -132,6 +133,26 @@ def test_an_address_stays_through_a_move_and_a_new_name_reaches_running_containe
         until_answer(cluster, name, "cache", "Connection refused")
 
 
+def test_no_request_fails_while_a_service_on_another_node_is_updated_and_moved(cluster: Home) -> None:
+    def deploy(node: str, version: int) -> None:
+        keys = service(cluster, "store", node, environment={"VERSION": version})
+        keys["store"]["deploy"]["update_config"]["order"] = "start-first"
+        cluster.deploy(shop(cluster, "left", **keys), "--prune")
+
+    deploy("right", 1)
+    until_answer(cluster, "web", "store", "store right")
+    asking = "while [ ! -e /tmp/over ]; do wget -qO- store 2>&1; echo; sleep .02; done; rm /tmp/over"
+    with ThreadPoolExecutor(1) as thread:
+        answers = thread.submit(cluster.stratoswarm, "exec", "web", "--", "sh", "-c", asking, timeout_s=200)
+        try:
+            deploy("right", 2)
+            deploy("left", 2)
+            until_answer(cluster, "web", "store", "store left")
+        finally:
+            inside(cluster, "web", "sleep 1; touch /tmp/over")
+    assert set(answers.result().stdout.splitlines()) == {"store right", "store left"}
+
+
 def test_another_application_finds_what_is_in_their_external_network_and_nothing_else(cluster: Home) -> None:
     networks = {"default": {"name": "proxy"}}
     cluster.deploy({"name": "edge", "services": service(cluster, "gate", "left"), "networks": networks})
@@ -168,7 +189,7 @@ def test_a_node_serves_without_its_coordinator_also_after_its_agent_and_helper_w
 
 def test_nothing_stays_of_applications_that_were_stopped(cluster: Home, engine: docker.APIClient) -> None:
     uid = cluster.node("left")["node_uid"]
-    cluster.stratoswarm_ok("stop", "web", "api", "db", "cache", "gate")
+    cluster.stratoswarm_ok("stop", "web", "api", "db", "store", "gate")
     eventually(lambda: not engine.networks(filters={"label": f"{LABEL_NODE}={uid}"}), "no networks")
     eventually(
         lambda: not engine.containers(all=True, filters={"label": f"{LABEL_HELPER}={uid}"}), "no helpers"

@@ -8,7 +8,7 @@ from pathlib import Path
 import docker
 import pytest
 
-from swarmlet.workloads.containers.identity import LABEL_NODE
+from swarmlet.workloads.containers.identity import LABEL_HELPER, LABEL_NODE
 from tests.fakes.images import shell_image
 from tests.fakes.waiting import eventually
 from tests.integration.kubectl import KubeCluster, Kubectl, kube_cluster
@@ -46,9 +46,10 @@ BOTH = "wget -qO- 127.0.0.1:7000; cat /page/index.html"
 @pytest.fixture
 def cluster(tmp_path: Path, engine: docker.APIClient) -> Iterator[KubeCluster]:
     with kube_cluster(tmp_path, "pi", allow="docker", SWARM_ALLOW_EXEC="true") as made:
-        own = {"label": f"{LABEL_NODE}={made.world.wait_state('pi', 'ready')['node_uid']}"}
+        uid = made.world.wait_state("pi", "ready")["node_uid"]
         yield made
-    for container in engine.containers(all=True, filters=own):
+    own, helpers = ({"label": f"{label}={uid}"} for label in (LABEL_NODE, LABEL_HELPER))
+    for container in engine.containers(all=True, filters=own) + engine.containers(filters=helpers):
         engine.remove_container(container["Id"], force=True)
     for volume in engine.volumes(filters=own)["Volumes"] or ():
         engine.remove_volume(volume["Name"])

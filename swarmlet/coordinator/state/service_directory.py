@@ -150,10 +150,12 @@ class ServiceDirectory:
         """Yield the workloads that have a name for an application, in the order in which they get it."""
         members = self._members[app]
         services = [row for row in members if serves(row) or (row.spec.together and not row.stopping)]
+        # No service address may hide a name of the engine, such as that of a Service of Kubernetes.
+        yield from ((row, row.spec.own_name) for row in services if row.spec.together)
+        yield from ((row, name) for row in services for name in _engine_names(row.spec))
         yield from ((row, row.spec.own_name) for row in services)
         for row in services:
-            further = (name.lower() for name in row.spec.names or () if "/" not in name)
-            yield from ((row, name) for name in (*_engine_names(row.spec), *further))
+            yield from ((row, name.lower()) for name in row.spec.names or () if "/" not in name)
         joined = {network for row in members for network, _ in self._shared_by(row)}
         for row, network, name in self._shared:
             if not network or (network in joined and row.spec.app != app):

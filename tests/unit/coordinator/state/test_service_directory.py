@@ -114,6 +114,14 @@ def test_nodes_hear_only_of_workloads_that_need_service_addresses(rows, members)
     assert [row.workload_id for row in filter(ServiceDirectory(rows).is_member, rows)] == members
 
 
+def test_a_name_of_the_engine_is_not_hidden_by_a_workload_that_is_called_so() -> None:
+    green = service("shop/green", **BOX, together=Together(("green", "web")), created_ms=9)
+    reach = ServiceDirectory([service("shop/web", **BOX), green]).reach_of("shop")
+    assert [(key, target.names) for key, target in reach.targets.items()] == [
+        ("shop-green", ("green", "web"))
+    ]
+
+
 # ---- limited people
 
 
