@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -11,6 +12,7 @@ from swarmlet.model.cron import read
 from swarmlet.model.names import is_node_name
 from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.spec import (
+    UNREACHABLE_NAME,
     BackupPolicy,
     HealthCheck,
     Isolation,
@@ -104,6 +106,9 @@ def _together(request: SubmitRequest) -> Iterator[FieldFault]:
 
 
 def _names(request: SubmitRequest) -> Iterator[FieldFault]:
+    for name in request.names or ():
+        if re.match(UNREACHABLE_NAME, name):
+            yield FieldFault("names", f"{name} would never lead to this workload", "choose another name")
     if request.names and request.isolation is Isolation.STRICT:
         yield FieldFault(
             "names", "isolation is strict, and no other workload may reach it", "leave names out"

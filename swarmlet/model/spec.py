@@ -37,6 +37,8 @@ CALLED: Final = r"\A[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?\Z"
 HOSTNAME: Final = r"\A[A-Za-z0-9]([A-Za-z0-9_.-]{0,251}[A-Za-z0-9])?\Z"
 #: A host name within an application, for all of them (``/db``), or for those of a network (``proxy/db``).
 SERVICE_NAME: Final = r"\A([A-Za-z0-9_.-]{0,128}/)?" + HOSTNAME.removeprefix(r"\A")
+#: Such names as never lead to another workload: ``localhost``, and addresses.
+UNREACHABLE_NAME: Final = r"(?i)(.*/)?(localhost|[0-9]+(\.[0-9]+){3})\Z"
 DAY_S: Final = 86400
 
 #: The name of a file in the directory of a replica's secrets, or a path: for a container from its root, for a

@@ -36,6 +36,10 @@ class SocketTable:
         entries = [entry for family in families for entry in self._ask(family, _ALL, _LISTENING, bytes(48))]
         return {int.from_bytes(entry[4:6]) for entry in entries if on_loopback or not _is_loopback(entry)}
 
+    def listening_on_loopback(self) -> set[int]:
+        """Return the ports that accept connections on loopback alone."""
+        return self.listening(on_loopback=True) - self.listening(on_loopback=False)
+
     def owner_of_peer(self, connection: socket.socket) -> Owner | None:
         """Return who made the other end of a connection within this network, unless the kernel forgot it."""
         (source, source_port), (target, target_port) = connection.getpeername(), connection.getsockname()

@@ -71,7 +71,7 @@ def shop(home: Home, db_on: str = "right", **more: object) -> dict[str, object]:
     services = {
         **service(home, "web", "left", ports=["8081:80", "8080:80"]),
         **service(home, "api", "right", ports=["8082:80"], networks=["default", "proxy"]),
-        **service(home, "db", db_on, 5432, container_name="shop_db"),
+        **service(home, "db", db_on, 5432, container_name="shop_db", ports=["8099:99"]),
     }
     networks = {"proxy": {"external": True}}
     return {"name": "shop", "x-together": False, "services": services | more, "networks": networks}
@@ -107,6 +107,10 @@ def test_names_lead_both_ways_and_two_services_may_have_one_port(cluster: Home) 
     assert "127.0.0.1" not in inside(cluster, "web", "wget -qO- db:5432/cgi-bin/who")  # which databases trust
 
 
+def test_a_port_at_which_a_container_listens_on_loopback_alone_is_explained(cluster: Home) -> None:
+    cluster.until_why("db", "on right: it listens at port 99 on 127.0.0.1 alone")
+
+
 def test_a_program_of_the_device_is_not_passed_on(cluster: Home) -> None:
     assert cluster.get(None, address_of(cluster, "web", "db"), 5432) == ""
 
@@ -117,7 +121,7 @@ def test_a_container_sees_its_visitors_at_its_node_and_at_the_coordinator(cluste
         assert cluster.get(router, cluster.host(node).address, port, "/cgi-bin/who") == "192.168.7.1\n"
         assert cluster.get(visitor, cluster.desk.address, port, "/cgi-bin/who") == f"{visitor.address}\n"
     assert "web is open on its nodes too: left:8081" in cluster.said
-    assert "on left port 8080 is taken by Swarmlet's agent" in cluster.said
+    assert "on left: port 8080 is taken by Swarmlet's agent" in cluster.said
 
 
 def test_an_address_stays_through_a_move_and_a_new_name_reaches_running_containers(cluster: Home) -> None:

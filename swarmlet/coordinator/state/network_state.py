@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.state.service_directory import (
     ServiceDirectory,
@@ -52,7 +52,7 @@ class NetworkState:
         self.version = 0
         #: The workloads that have names or ports, until their last replica has stopped.
         self._workloads: dict[str, WorkloadRecord] = {}
-        #: The services among them that have failed: ``why`` still explains their names.
+        #: Those among them that have failed: ``why`` still explains their names.
         self._ended: set[str] = set()
         self._directory: ServiceDirectory | None = None
         self._endpoints: dict[str, list[net.Endpoint]] = {}
@@ -93,7 +93,7 @@ class NetworkState:
         self._ended.discard(workload_id)
         if row is not None and (row.spec.ports or app_of(row.spec)):
             has_ended = not self._cluster.replicas(workload_id).homes and is_over(self._cluster, row)
-            if not has_ended or serves(row):
+            if not has_ended or serves(row) or has_failed(self._cluster, row):
                 self._workloads[workload_id] = row
                 if has_ended:
                     self._ended.add(workload_id)

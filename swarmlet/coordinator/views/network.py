@@ -11,8 +11,9 @@ from typing import Final
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.network_state import NetworkState
-from swarmlet.coordinator.state.replicas import is_well
+from swarmlet.coordinator.state.replicas import HEARD_OF, is_well
 from swarmlet.coordinator.state.service_directory import Missed, Target, app_of, finds_names, needs
+from swarmlet.link.network_messages import NetworkReport
 from swarmlet.model.features import NETWORK
 from swarmlet.model.names import few
 from swarmlet.model.records import WorkloadRecord
@@ -35,19 +36,27 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
         else _reached(cluster, network, target)
         for target in islice((target for target in targets if needs(row, target)), _MOST)
     ]
-    visible = (missed for missed in reach.missed if missed.row.workload_id in cluster.workloads)
-    reaches += (_missed(cluster, missed) for missed in islice(visible, _MOST))
+    visible = [missed for missed in reach.missed if missed.row.workload_id in cluster.workloads][:_MOST]
+    own = [missed for missed in visible if missed.row.workload_id == row.workload_id]
+    reaches += (_missed(cluster, missed) for missed in visible if missed not in own)
+    lost = (f"others do not find it as {missed.name}: {_missed(cluster, missed).why}" for missed in own)
     callers = [one for one in sorted(directory.callers.get(row.workload_id, ())) if cluster.names.of_app(one)]
-    reports = network.reports_of(row.workload_id).items()
-    opened = (
-        (cluster.called(uid), one.opened) for uid, one in reports if one.opened and uid in cluster.nodes
-    )
+    reports = _current_reports(cluster, network, row).items()
+    opened = ((cluster.called(uid), report.opened) for uid, report in reports if report.opened)
     return NetworkView(
         tuple(reaches),
         {caller: directory.reach_of(caller).targets[row.workload_id].names for caller in callers[:_MOST]},
         dict(sorted(opened)[:_MOST]),
-        tuple(islice(_problems(cluster, network, row), _MOST)),
+        (*lost, *islice(_problems(cluster, network, row), _MOST)),
     )
+
+
+def _current_reports(
+    cluster: ClusterState, network: NetworkState, row: WorkloadRecord
+) -> dict[str, NetworkReport]:
+    """Return the reports about a workload from the nodes that are neither hidden nor away."""
+    reports, nodes = network.reports_of(row.workload_id).items(), cluster.nodes
+    return {uid: report for uid, report in reports if uid in nodes and nodes[uid].state in HEARD_OF}
 
 
 def _reached(cluster: ClusterState, network: NetworkState, target: Target) -> ReachView:
@@ -61,7 +70,7 @@ def _reached(cluster: ClusterState, network: NetworkState, target: Target) -> Re
         why = "the agents of its nodes are too old for names"
     else:
         why = (
-            "it listens on no TCP port that others reach"
+            "it listens on no TCP port, or on 127.0.0.1 alone"
             if spec.kind.needs_engine
             else "it does not listen on $SWARM_PORT"
         )
@@ -83,7 +92,7 @@ def _problems(cluster: ClusterState, network: NetworkState, row: WorkloadRecord)
     targets = network.directory.reach_of(app_of(row.spec)).targets.items()
     others = [target for key, target in targets if key not in cluster.workloads]
     hidden = {_letters(name) for target in others for name in (target.row.spec.name, *target.names)}
-    nodes, reports = defaultdict[str, list[str]](list), network.reports_of(row.workload_id)
+    nodes, reports = defaultdict[str, list[str]](list), _current_reports(cluster, network, row)
     is_member = network.directory.is_member(row)
     for node_uid in cluster.replicas(row.workload_id).homes.keys() & cluster.nodes.keys():
         texts = reports[node_uid].problems if node_uid in reports else ()
@@ -92,7 +101,7 @@ def _problems(cluster: ClusterState, network: NetworkState, row: WorkloadRecord)
         for text in texts:
             if not any(name in _letters(text) for name in hidden):
                 nodes[text].append(cluster.called(node_uid))
-    yield from (f"on {few(sorted(names), 4)} {text}" for text, names in sorted(nodes.items()))
+    yield from (f"on {few(sorted(names), 4)}: {text}" for text, names in sorted(nodes.items()))
 
 
 def _letters(text: str) -> str:

@@ -11,7 +11,7 @@ from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.names import to_node_name
-from swarmlet.model.spec import SERVICE_NAME
+from swarmlet.model.spec import SERVICE_NAME, UNREACHABLE_NAME
 from swarmlet.model.workload import MOST_NAMES
 
 
@@ -81,7 +81,8 @@ def with_names(workloads: Mapping[str, Value], services: Mapping[str, Service], 
         names = [one for one in (name, *further[name]) if is_found and one != to_node_name(name)]
         for network, aliases in services[name].shared.items():
             names += (f"{network}/{one}" for one in (name, *aliases, f"{app}-{name}-1"))
-        valid = [one for one in dict.fromkeys(names) if re.match(SERVICE_NAME, one)][:MOST_NAMES]
+        usable = (one for one in dict.fromkeys(names) if not re.match(UNREACHABLE_NAME, one))
+        valid = [one for one in usable if re.match(SERVICE_NAME, one)][:MOST_NAMES]
         if listed := [workload._replace(content=one, quoted=True) for one in valid]:
             named[name] = workload._replace(content={**fields, "names": workload._replace(content=listed)})
     return named

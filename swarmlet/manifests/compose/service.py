@@ -144,7 +144,7 @@ class Service(Placement):
         networks = [] if "network_mode" in keys else compose_networks.networks_of(keys, self._networks)
         self._lost += compose_networks.unkept(keys, networks)
         self.shared = compose_networks.shared(keys, self._networks)
-        self.proxied = items_of(keys.get("x-proxy_protocol"))
+        self.proxied = items_of(keys.get("x-proxy_protocol") or keys.get("x-proxy-protocol"))
         why = ""
         if text_of(self._fields.get("network")) == "host":
             why = "with the host's network it has all ports of its device"

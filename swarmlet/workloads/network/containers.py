@@ -98,11 +98,17 @@ class ContainerAddresses:
             run.ended.add_done_callback(lambda _: self._views.pop(run).close())
         return self._views[run]
 
-    def problems(self, member: Member | None, run: Run) -> Iterator[str]:
+    def problems(self, member: Member | None, spec: WorkloadSpec, run: Run) -> Iterator[str]:
         """Yield sentences about what a container lacks."""
         view = self.view(run)
         if view.visitors_trouble:
             yield f"it sees all visitors under one address: {view.visitors_trouble}"
+        declared = {spec.port, *(port.port for port in spec.ports if not port.is_udp)} - {None}
+        with contextlib.suppress(OSError):
+            for port in (
+                sorted(view.sockets.listening_on_loopback() & declared) if declared and view.sockets else ()
+            ):
+                yield f"it listens at port {port} on 127.0.0.1 alone, where nobody reaches it: use 0.0.0.0"
         if member is None:
             return
         others = {route.workload_id for route in self._parts.table.routes_of(member)} - {member.workload_id}

@@ -276,7 +276,7 @@ class NodeNetwork:
     def _problems(self, assignment: Assignment, run: Run) -> Iterator[str]:
         member = self.table.members.get(assignment.workload_id)
         if self._containers is not None and _has_own_network(assignment.spec):
-            yield from self._containers.problems(member, run)
+            yield from self._containers.problems(member, assignment.spec, run)
         if member is None:
             return
         if not assignment.spec.kind.needs_engine:

@@ -24,8 +24,8 @@ from swarmlet.workloads.resources.grants import Grant
 
 _LOOPBACK: Final = "127.0.0.1"
 _CLOSED_AT_ONCE: Final = (
-    "a connection was dropped whose program had closed it at once, so that the node could not tell whose it"
-    " was. Let the program wait for an answer, or for the end"
+    "connections that a program closes at once are dropped with their data: the node cannot tell whose they"
+    " were. Let the program wait for an answer, or shut down its side and wait for the end"
 )
 
 

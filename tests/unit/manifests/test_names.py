@@ -42,6 +42,7 @@ def test_names_are_kept_by_the_coordinator_and_are_not_in_what_nodes_run(fields,
         ),
         (f"names: {['a'] * 65}", "at most 64 entries"),
         ("names: [www], isolation: strict", "isolation is strict, and no other workload may reach it"),
+        *((f"names: [{name}]", "would never lead to") for name in ("LocalHost", "/localhost", "192.0.2.1")),
         ("names: [www], network: none", "network is none, and no other workload can reach it"),
         ("ports: [{port: 80, host: 80, proxy_protocol: true}]", "is for published ports of TCP"),
         (

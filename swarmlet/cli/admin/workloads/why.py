@@ -52,7 +52,7 @@ def about_network(network: NetworkView) -> Iterator[str]:
         ports = f"port{'s' * (len(reach.ports) > 1)} {few([*map(str, reach.ports)], 10)}"
         yield f"it does not reach {other}: {reach.why}" if reach.why else f"it reaches {other} at {ports}"
     if network.reaches:
-        yield "  other ports refuse it, and other workloads need a name such as  /db  to be found"
+        yield "it finds no other names, and other ports refuse it; other applications share names as  /NAME"
     yield from network.problems
 
 

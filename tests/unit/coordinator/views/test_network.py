@@ -38,7 +38,7 @@ def test_a_view_says_whom_a_workload_reaches_who_reaches_it_and_what_its_nodes_r
         ),
         {"blog": ("front",), "shop": ("web", "front")},
         {"a": (8080,)},
-        ("on a, b port 81 is taken",),
+        ("on a, b: port 81 is taken",),
     )
 
 
@@ -56,7 +56,7 @@ def test_a_view_says_whom_a_workload_reaches_who_reaches_it_and_what_its_nodes_r
             "the agents of its nodes are too old for names",
         ),
         ({}, lambda _: None, "it does not listen on $SWARM_PORT"),
-        ({"kind": Kind.CONTAINER}, lambda _: None, "it listens on no TCP port that others reach"),
+        ({"kind": Kind.CONTAINER}, lambda _: None, "it listens on no TCP port, or on 127.0.0.1 alone"),
     ],
 )
 def test_a_name_without_a_port_says_why(fields, change, why) -> None:
@@ -89,7 +89,7 @@ def test_a_limited_person_reads_of_no_hidden_workload_application_or_node(person
         ),
         {"shop": ("web", "front")},
         {"pi": (8080,)},
-        ("on pi port 81 is taken",),
+        ("on pi: port 81 is taken",),
     )
 
 
@@ -97,7 +97,7 @@ def test_a_node_s_sentence_about_a_hidden_service_is_kept_from_a_limited_viewer(
     named = lab(VIEWER)
     said = "it began before there was $SWARM_SERVICE_ZORBL, and gets that at its next start"
     named.state.put_report("pi", NetworkReport("shop-web", problems=(said,)))
-    assert f"on pi {said}" in view(named).problems
+    assert f"on pi: {said}" in view(named).problems
     assert "zorbl" not in repr(view(named, scope=LAB)).lower()
 
 

@@ -125,4 +125,4 @@ async def test_a_closed_socket_counts_only_if_no_other_workload_can_have_made_it
         # How long the kernel knows the user of a closed socket depends on when the other end confirms.
         addresses.sockets = SimpleNamespace(owner_of_peer=lambda _: owner, close=lambda: None)
         assert await may_use(addresses) == is_allowed
-        assert ["was dropped" in text for text in addresses.problems(WEB, "web")] == [True] * (not is_allowed)
+        assert ["are dropped" in text for text in addresses.problems(WEB, "web")] == [True] * (not is_allowed)
