@@ -192,6 +192,6 @@ def test_direct_connections_outlive_the_coordinator_and_end_with_the_removal_of_
         lasting.sendall(b"2")
         assert lasting.recv(1) == b"2"
         cluster.desk.mute(cluster.host("nas"))  # which never hears of its removal
-        cluster.stratoswarm_ok("nodes", "rm", "nas", "--yes")
+        cluster.stratoswarm_ok("nodes", "rm", "nas")
         assert lasting.recv(1) == b""
     eventually(lambda: node_of(cluster, "NEAR") == "Connection refused", "the address shut")

@@ -49,7 +49,7 @@ def test_addresses_overlap_as_the_kernel_has_it(first: str, second: str, expecte
 
 
 def test_a_hidden_process_is_named_by_its_mark_or_else_by_its_user(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(port_holders, "_holds", lambda _pid, _links: False)
+    monkeypatch.setattr(port_holders, "holds", lambda _pid, _links: False)
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
         with mark("127.0.0.1", port, Use.API):
