@@ -103,14 +103,13 @@ class ContainerAddresses:
         view = self.view(run)
         if view.visitors_trouble:
             yield f"it sees all visitors under one address: {view.visitors_trouble}"
-        declared = {spec.port, *(port.port for port in spec.ports if not port.is_udp)} - {None}
-        with contextlib.suppress(OSError):
-            for port in (
-                sorted(view.sockets.listening_on_loopback() & declared) if declared and view.sockets else ()
-            ):
-                yield f"it listens at port {port} on 127.0.0.1 alone, where nobody reaches it: use 0.0.0.0"
         if member is None:
             return
+        own = self._parts.table.route(member.app, spec.name)
+        if own is not None and own.declared and view.sockets is not None:
+            with contextlib.suppress(OSError):
+                for port in sorted(view.sockets.listening_on_loopback() & {*own.declared}):
+                    yield f"it listens at port {port} on 127.0.0.1 alone, where nobody comes: use 0.0.0.0"
         others = {route.workload_id for route in self._parts.table.routes_of(member)} - {member.workload_id}
         if trouble := self._application(member.app).trouble:
             yield f"it finds no names of other nodes and applications: {trouble}"
