@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import io
 import os
 import re
 import shutil
@@ -82,7 +83,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
     if os.geteuid() != 0 or shutil.which("docker") is None:
         yield Figure("by name on one node, throughput", None, "MB/s", note="it needs root and Docker")
         return
-    with _deployed(plan) as scene:
+    with contextlib.redirect_stdout(io.StringIO()), _deployed(plan) as scene:  # the logs, which tests print
         yield from _on_one_node(plan, scene)
         for name, way in (("relayed", "through the coordinator"), ("direct", "directly")):
             yield from _between_nodes(plan, scene, name, way)
