@@ -134,11 +134,18 @@ class Layer:
         to.parent.mkdir(parents=True, exist_ok=True)
         to.symlink_to(target)
 
-    def zip(self, path: str, content: Mapping[str, bytes], files: Mapping[str, bytes] | None = None) -> None:
+    def zip(
+        self,
+        path: str,
+        content: Mapping[str, bytes],
+        files: Mapping[str, bytes] | None = None,
+        *,
+        has_lines: bool = True,
+    ) -> None:
         """Write one zip of modules, and of files that they read."""
         to = self.root / path
         to.parent.mkdir(parents=True, exist_ok=True)
-        pack(to, content, files, annotated=not path.startswith(HOME))
+        pack(to, content, files, annotated=not path.startswith(HOME), has_lines=has_lines)
         subprocess.run(["advzip", "-z", "-q", "-3", to], check=True)  # -4: 1 % less, in 20 times the time
         to.chmod(0o644)
 
@@ -283,7 +290,9 @@ def main(target: str, given: Path, out: Path) -> None:
             second.extension(content, name, path)
     for path in sorted((given / "coordinator/lib").glob("*")):
         second.put(f"usr/lib/{path.name}", path)
-    second.zip(f"{HOME}/packages.zip", content, data(image.get("data", ()), given / "coordinator"))
+    # The lines of others' packages, which only the agent runs, would take 80 kB of its image.
+    files = data(image.get("data", ()), given / "coordinator")
+    second.zip(f"{HOME}/packages.zip", content, files, has_lines=target != "agent")
 
     third, content = Layer(out / "app"), members(of(given / "app"), known)
     third.extension(content, "swarmlet._native", given / "native.so")

@@ -1,4 +1,4 @@
-"""Leaves out of bytecode what no running program asks for: nothing that it does or says changes.
+"""Leaves out of bytecode what no running program asks for: nothing that it does changes.
 
 Annotations of functions are for readers and type checkers. Those of classes stay: records are made of them.
 What ``typing.NamedTuple`` would compile at each start is compiled here.
@@ -79,10 +79,16 @@ def bare(source: bytes) -> ast.Module:
     return ast.fix_missing_locations(tree)
 
 
-def lean(code: CodeType) -> CodeType:
-    """Return the same code, with one entry for each line in its tables in place of one an instruction."""
-    inner = tuple(lean(one) if isinstance(one, CodeType) else one for one in code.co_consts)
-    return code.replace(co_consts=inner, co_linetable=_merged(code.co_linetable))
+def lean(code: CodeType, *, has_lines: bool = True) -> CodeType:
+    """Return the same code, with one entry for each line in its tables in place of one an instruction.
+
+    Without ``has_lines`` a traceback names the first line of each function.
+    """
+    inner = tuple(
+        lean(one, has_lines=has_lines) if isinstance(one, CodeType) else one for one in code.co_consts
+    )
+    table = _merged(code.co_linetable) if has_lines else _entries(b"\0", len(code.co_code) // 2)
+    return code.replace(co_consts=inner, co_linetable=table)
 
 
 def _merged(table: bytes) -> bytes:

@@ -33,13 +33,13 @@ loader.exec_module(module)
 """
 
 
-def bytecode(source: bytes, name: str, *, annotated: bool = True) -> bytes:
+def bytecode(source: bytes, name: str, *, annotated: bool = True, has_lines: bool = True) -> bytes:
     """Return the contents of the ``.pyc`` for ``source``; ``name`` is the file that tracebacks name.
 
     Without ``annotated`` its functions have no annotations; people's programs may ask the library for them.
     """
     tree = source if annotated else bare(source)
-    code = lean(compile(tree, name, "exec", dont_inherit=True, optimize=OPTIMIZE))
+    code = lean(compile(tree, name, "exec", dont_inherit=True, optimize=OPTIMIZE), has_lines=has_lines)
     return importlib.util.MAGIC_NUMBER + UNCHECKED_HASH + marshal.dumps(code)
 
 
@@ -47,11 +47,10 @@ def pack(
     zip_path: Path,
     members: Mapping[str, bytes],
     files: Mapping[str, bytes] | None = None,
-    *,
-    annotated: bool = True,
+    **options: bool,
 ) -> None:
-    """Write ``members`` (path with ``.py`` to source) as bytecode, and ``files`` as they are."""
-    content = {name + "c": bytecode(text, name, annotated=annotated) for name, text in members.items()}
+    """Write ``members`` (path with ``.py`` to source) by :func:`bytecode`, and ``files`` as they are."""
+    content = {name + "c": bytecode(text, name, **options) for name, text in members.items()}
     content |= files or {}
     with zipfile.ZipFile(zip_path, "w", zipfile.ZIP_DEFLATED, compresslevel=LEVEL) as archive:
         for name, data in sorted(content.items()):
