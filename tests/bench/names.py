@@ -26,6 +26,8 @@ _PEER = "nginx stream"
 _NO_PEER = "apt-get install nginx-light libnginx-mod-stream"
 _STREAM_MODULE = Path("/usr/lib/nginx/modules/ngx_stream_module.so")
 _BYTES, _QUESTIONS = 20_000_000, 1000
+#: A closed connection keeps its port for a minute; longer rounds would measure the search for a free one.
+_CONNECTING_MS = 30
 _BETWEEN_BAR_MB, _CONNECTION_BAR_MS, _MEMORY_BAR_MB = 100.0, 0.5, 2.0
 #: The node of each workload. ``near`` has a port for other nodes; the workload of ``plain`` has no names.
 _PLACES = {
@@ -71,8 +73,8 @@ class _Scene:
             words = ["/talk", address, *map(str, numbers)]
             return self._engine.exec_start(self._engine.exec_create(caller, words)).decode()
 
-        def ask(size: int, questions: int = 1) -> tuple[float, ...]:
-            return tuple(map(float, run(size, questions, self._run_ms).split()))
+        def ask(size: int, questions: int = 1, run_ms: int = self._run_ms) -> tuple[float, ...]:
+            return tuple(map(float, run(size, questions, run_ms).split()))
 
         eventually(lambda: re.match(r"\d", run(1, 1, 0)), f"an answer of {address}")
         return ask
@@ -124,7 +126,7 @@ def _on_one_node(plan: Plan, scene: _Scene) -> Iterator[Figure]:
     ours = scene.asker(scene.service_address("here"))
     measures = (
         ("throughput", "MB/s", 0.9, lambda ask: ask(_BYTES)[0] * _BYTES / MB),
-        ("new connections", "1/s", 0.9, lambda ask: ask(1)[0]),
+        ("new connections", "1/s", 0.9, lambda ask: ask(1, 1, _CONNECTING_MS)[0]),
         ("round trip", "us", 1.2, lambda ask: 1e6 / _QUESTIONS / ask(1, _QUESTIONS)[0]),
     )
     with _nginx(plan, scene) as peer:
