@@ -32,13 +32,12 @@ class SocketTable:
 
     def listening(self, *, on_loopback: bool) -> set[int]:
         """Return the ports that accept connections; those of loopback alone only if asked for."""
-        families = (socket.AF_INET, socket.AF_INET6)
-        entries = [entry for family in families for entry in self._ask(family, _ALL, _LISTENING, bytes(48))]
-        return {int.from_bytes(entry[4:6]) for entry in entries if on_loopback or not _is_loopback(entry)}
+        return {port for port, is_loopback in self._listeners() if on_loopback or not is_loopback}
 
     def listening_on_loopback(self) -> set[int]:
         """Return the ports that accept connections on loopback alone."""
-        return self.listening(on_loopback=True) - self.listening(on_loopback=False)
+        listeners = self._listeners()
+        return {port for port, _ in listeners if (port, False) not in listeners}
 
     def owner_of_peer(self, connection: socket.socket) -> Owner | None:
         """Return who made the other end of a connection within this network, unless the kernel forgot it."""
@@ -55,6 +54,12 @@ class SocketTable:
     def close(self) -> None:
         """Close the table, which keeps its network alive."""
         self._kernel.close()
+
+    def _listeners(self) -> set[tuple[int, bool]]:
+        """Return the port of each listening socket, and whether its address is one of loopback."""
+        families = (socket.AF_INET, socket.AF_INET6)
+        entries = (entry for family in families for entry in self._ask(family, _ALL, _LISTENING, bytes(48)))
+        return {(int.from_bytes(entry[4:6]), _is_loopback(entry)) for entry in entries}
 
     def _ask(self, family: int, flags: int, states: int, identity: bytes) -> Iterator[bytes]:
         """Yield each ``inet_diag_msg`` of an answer, which the kernel makes during the calls."""

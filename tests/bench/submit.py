@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
 from swarmlet.client.transport import Transport, part
 from swarmlet.model.views import Goal, WorkloadView
@@ -44,7 +45,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
             for what, times in ((_WHAT, [round_of(submit)()]), (f"{FLOOR}{_WHAT}", [floor()])):
                 yield Figure(what, times[0], "ms", note=f"{spread(times, 'ms')}; a quick run has no peer")
             return
-        script = __file__.replace("submit.py", "dask_peer.py")
+        script = str(Path(__file__).with_name("dask_peer.py"))
         with processes.dialogue(
             [dask_python(plan.directory / "dask"), "-I", script], subprocess.DEVNULL
         ) as dask:

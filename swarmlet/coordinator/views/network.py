@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Final
 
@@ -38,16 +38,16 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
     ]
     visible = [missed for missed in reach.missed if missed.row.workload_id in cluster.workloads][:_MOST]
     own = [missed for missed in visible if missed.row.workload_id == row.workload_id]
-    reaches += (_missed(cluster, missed) for missed in visible if missed not in own)
+    reaches += (_missed(cluster, missed) for missed in visible if missed.row.workload_id != row.workload_id)
     lost = (f"others do not find it as {missed.name}: {_missed(cluster, missed).why}" for missed in own)
     callers = [one for one in sorted(directory.callers.get(row.workload_id, ())) if cluster.names.of_app(one)]
-    reports = _current_reports(cluster, network, row).items()
-    opened = ((cluster.called(uid), report.opened) for uid, report in reports if report.opened)
+    reports = _current_reports(cluster, network, row)
+    opened = ((cluster.called(uid), report.opened) for uid, report in reports.items() if report.opened)
     return NetworkView(
         tuple(reaches),
         {caller: directory.reach_of(caller).targets[row.workload_id].names for caller in callers[:_MOST]},
         dict(sorted(opened)[:_MOST]),
-        (*lost, *islice(_problems(cluster, network, row), _MOST)),
+        (*lost, *islice(_problems(cluster, network, row, reports), _MOST)),
     )
 
 
@@ -87,21 +87,25 @@ def _missed(cluster: ClusterState, missed: Missed) -> ReachView:
     return ReachView(shown_name(cluster, missed.row.spec), (missed.name,), why=why)
 
 
-def _problems(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> Iterator[str]:
+def _problems(
+    cluster: ClusterState, network: NetworkState, row: WorkloadRecord, reports: Mapping[str, NetworkReport]
+) -> Iterator[str]:
     """Yield what the nodes of a workload report, each sentence once; none that names a hidden workload."""
     targets = network.directory.reach_of(app_of(row.spec)).targets.items()
     others = [target for key, target in targets if key not in cluster.workloads]
     hidden = {_letters(name) for target in others for name in (target.row.spec.name, *target.names)}
-    nodes, reports = defaultdict[str, list[str]](list), _current_reports(cluster, network, row)
+    nodes = defaultdict[str, list[str]](list)
     is_member = network.directory.is_member(row)
     for node_uid in cluster.replicas(row.workload_id).homes.keys() & cluster.nodes.keys():
         texts = reports[node_uid].problems if node_uid in reports else ()
         if is_member and NETWORK not in cluster.features.get(node_uid, (NETWORK,)):
             texts = ("no names lead to or from other nodes: the agent is too old",)
         for text in texts:
-            if not any(name in _letters(text) for name in hidden):
-                nodes[text].append(cluster.called(node_uid))
-    yield from (f"on {few(sorted(names), 4)}: {text}" for text, names in sorted(nodes.items()))
+            nodes[text].append(cluster.called(node_uid))
+    for text, names in sorted(nodes.items()):
+        words = _letters(text)
+        if not any(name in words for name in hidden):
+            yield f"on {few(sorted(names), 4)}: {text}"
 
 
 def _letters(text: str) -> str:

@@ -51,7 +51,7 @@ class ApplicationNetworks:
         self._engine = engine
         self._node = node
         #: A network is not removed while a container is created in it.
-        self.locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         #: The last addresses that were given, each with its replica: Podman lists none before a start.
         self._recent: defaultdict[str, deque[tuple[str, str]]] = defaultdict(lambda: deque(maxlen=_RECENT))
         #: Returns the service addresses in the network of an application.
@@ -82,7 +82,7 @@ class ApplicationNetworks:
             SwarmletError: ``SWL-503``, or ``SWL-507`` when the engine cannot create the network.
         """
         labels = {LABEL_CLUSTER: self._node.cluster_id, LABEL_NODE: self._node.node_uid, LABEL_APP: app}
-        async with self.locks[app]:
+        async with self._locks[app]:
             if not (await self._engine.connect()).bridge:
                 raise error(
                     Code.ENGINE_REFUSED,
@@ -107,7 +107,7 @@ class ApplicationNetworks:
     async def tidy(self, apps: Iterable[str]) -> None:
         """Remove the networks of these applications, where no container but a socket helper is in them."""
         for app in apps:
-            async with self.locks[app]:
+            async with self._locks[app]:
                 with contextlib.suppress(SwarmletError, GoneError):  # a container uses it, or it is gone
                     name = self.name_of(app)
                     present = await containers_in(self._engine, name)

@@ -184,8 +184,9 @@ class ProcessAddresses:
             if app == key.app and workload_id in (members if callers is None else callers)
         }
         suspects = {name for name, uid in users.items() if (uid or os.geteuid()) == owner.uid}
-        if suspects.isdisjoint(allowed) or owner.uid != os.geteuid():
-            return not suspects.isdisjoint(allowed)
+        is_possible = not suspects.isdisjoint(allowed)
+        if not is_possible or owner.uid != os.geteuid():  # only the agent's own user is shared
+            return is_possible
         if owner.inode and await self._has_socket(suspects & allowed, owner.inode):
             return True
         if (later := self.sockets.owner_of_peer(client)) is not None and later.inode:
