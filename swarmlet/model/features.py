@@ -128,6 +128,9 @@ QUEUES: Final = "queues"
 #: Gives workloads the names of others, and opens published ports (``link/network_messages.py``).
 NETWORK: Final = "network"
 
+#: Connects the proxy of domains with visitors, workloads and the coordinator.
+PROXY: Final = "proxy"
+
 #: Blocks containers from the credentials that clouds give to their machines.
 APART: Final = "apart"
 
@@ -284,6 +287,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature(DATAGRAMS, "UDP ports", lambda spec: any(port.is_udp for port in spec.ports)),
     Feature(FORWARDS, "way to reach the containers of an engine without root", _none),
     Feature(NETWORK, "names for workloads on other nodes", _none),
+    Feature(PROXY, "way to serve domains", lambda spec: bool(spec.proxy)),
     Feature("ports", "ports for workloads", lambda spec: spec.port is not None),
     Feature("secrets", "secrets of the cluster", lambda spec: bool(spec.secrets)),
     Feature(

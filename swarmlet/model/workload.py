@@ -12,6 +12,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from swarmlet.model.devices import ASKED
+from swarmlet.model.network_spec import MOST_DOMAINS, Domain, PodNetwork, Proxy
 from swarmlet.model.pulls import PULL, Pulled
 from swarmlet.model.runs import Ran
 from swarmlet.model.spec import (
@@ -186,6 +187,9 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         one_off: The service like which this task runs.
         names: Host names beside its own, by which others reach it; with an empty list it neither has nor
             finds any.
+        pod: The Services of a pod of Kubernetes.
+        domains: The names under which the proxy passes requests to it.
+        proxy: Whether it is that proxy.
     """
 
     name: Annotated[str, limits(max_length=63, flag="--name")] = ""
@@ -307,6 +311,11 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         ]
         | UnsetType
     ) = UNSET
+    pod: PodNetwork | UnsetType = UNSET
+    domains: Annotated[tuple[Domain, ...], limits(max_length=MOST_DOMAINS, flag="--domain")] | UnsetType = (
+        UNSET
+    )
+    proxy: Proxy | UnsetType = UNSET
 
 
 class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
@@ -368,6 +377,9 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
         service=UNSET,
         backup=UNSET,
         names=UNSET,
+        pod=UNSET,
+        domains=UNSET,
+        proxy=spec.proxy and Proxy(),
         lease_s=UNSET,
         one_per_core=UNSET,
     )

@@ -21,7 +21,7 @@ from swarmlet.model.workload import (
 #: The most workloads of one deployment.
 MOST_WORKLOADS = 200
 #: The fields of a request that clients set, and that no deploy file has.
-NOT_IN_FILES = ("name", "packages", "lease_s", "one_per_core")
+NOT_IN_FILES = ("name", "packages", "lease_s", "one_per_core", "pod", "proxy")
 
 
 class PackagesRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -74,6 +74,7 @@ class SubmitRequest(WorkloadFields, frozen=True, kw_only=True, omit_defaults=Tru
             "secrets": tuple(map(Secret, (*self.secrets, *dict.fromkeys(implied)))),
             "secret_files": both | files if both else self.secret_files,
             "secret_env": self.secret_env or msgspec.UNSET,
+            "domains": self.domains or msgspec.UNSET,
             "outputs": self.outputs or msgspec.UNSET,
             "before": self.steps() or msgspec.UNSET,
             "lease_s": self.lease_s or msgspec.UNSET,

@@ -14,6 +14,7 @@ from swarmlet.coordinator.feasibility.user_scopes import contradiction, has_work
 from swarmlet.coordinator.state.backup_folders import leads_to
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.names import to_node_name
+from swarmlet.model.network_spec import PodNetwork
 from swarmlet.model.records import WorkloadRecord
 
 #: The id of an image or its beginning, and the names that agents give to images in their engines.
@@ -90,6 +91,25 @@ def _neighbour(part: Part, reference: Reference) -> Objection | None:
     return _application(part, reference)
 
 
+def _service(part: Part, reference: Reference) -> Objection | None:
+    """Refuse a new Service in an application that has hidden workloads."""
+    spec, name = reference.spec, reference.name
+    if spec is None:
+        return None
+    rows = part.newest.get(to_node_name(spec.app) or spec.app, {})
+    before = rows.get((spec.app, spec.own_name))
+    pod = None if before is None or before.stopping or part.hides(before) else before.spec.pod
+    if pod and spec.pod and _service_in(pod, name) == _service_in(spec.pod, name):
+        return None
+    if any(part.hides(row) and row.spec.app and not row.stopping for row in rows.values()):
+        return Objection(f"takes the name {name} in {spec.app}, which has workloads of others", _ASK)
+    return None
+
+
+def _service_in(pod: PodNetwork, name: str) -> object:
+    return [service for service in pod.services if service.name == name], pod.external_names.get(name)
+
+
 def _own_name(part: Part, reference: Reference) -> Objection | None:
     """Refuse a workload without an application that commands would find in place of a hidden one."""
     whole, name = part.section.whole, reference.name
@@ -143,6 +163,14 @@ def _published(_part: Part, reference: Reference) -> Objection:
     return Objection(f"publishes port {reference.name} on the coordinator", hint)
 
 
+def _domain(_part: Part, reference: Reference) -> Objection:
+    return Objection(f"takes the domain {reference.name}", _ASK)
+
+
+def _proxy(_part: Part, _reference: Reference) -> Objection:
+    return Objection("would get the visitors of all domains", _ASK)
+
+
 def _backup(_part: Part, reference: Reference) -> Objection | None:
     if reference.spec and reference.spec.backup and not reference.spec.backup.schedule:
         return None
@@ -160,6 +188,9 @@ def _free(_part: Part, _reference: Reference) -> None:
 RULES: Final[Mapping[Class, Callable[[Part, Reference], Objection | None]]] = {
     Class.APPLICATION: _application,
     Class.NEIGHBOUR: _neighbour,
+    Class.SERVICE: _service,
+    Class.DOMAIN: _domain,
+    Class.PROXY: _proxy,
     Class.OWN_NAME: _own_name,
     Class.VOLUME: _volume,
     Class.VOLUME_OWNER: _volume_owner,

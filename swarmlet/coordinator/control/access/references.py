@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from swarmlet.model import backups, coordinators, people, requests, spec
+from swarmlet.model import backups, coordinators, network_spec, people, requests, spec
 from swarmlet.model.node_updates import NodeUpdateRequest
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.pulls import Finding
@@ -32,6 +32,8 @@ class Class(enum.Enum):
     OWN_NAME = enum.auto()
     #: Another workload of the same application, or a host name in its network.
     NEIGHBOUR = enum.auto()
+    #: A Service of Kubernetes, in the namespace of the workload.
+    SERVICE = enum.auto()
     VOLUME = enum.auto()
     #: The workload under whose name a volume is kept.
     VOLUME_OWNER = enum.auto()
@@ -46,6 +48,9 @@ class Class(enum.Enum):
     LENT = enum.auto()
     #: A port, an address or a name of the coordinator.
     PUBLISHED = enum.auto()
+    DOMAIN = enum.auto()
+    #: The proxy that gets the visitors of all domains.
+    PROXY = enum.auto()
     BACKUP = enum.auto()
     #: A user, a token, a pairing, a coordinator or a transfer.
     CLUSTER = enum.auto()
@@ -73,7 +78,11 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
         "together": Class.VOLUME,  # its containers get the volumes that their images declare
         "secret_env": Class.SECRET,
         "secret_files": Class.SECRET,
+        "proxy": Class.PROXY,
     },
+    network_spec.PodNetwork: {"external_names": Class.SERVICE},
+    network_spec.Service: {"name": Class.SERVICE},
+    network_spec.Domain: {"name": Class.DOMAIN, "certificate": Class.SECRET, "key": Class.SECRET},
     spec.Together: dict.fromkeys(
         ("names", "after", "network_of", "sidecar_of", "restart_with"), Class.NEIGHBOUR
     ),
@@ -176,5 +185,5 @@ def _in_value(value: object, workload: WorkloadSpec | None) -> Iterator[Referenc
 
 def _names(part: object, field: str) -> list[str]:
     if isinstance(part, dict):
-        part = tuple(part if field in {"after", "labels"} else part.values())
+        part = tuple(part if field in {"after", "labels", "external_names"} else part.values())
     return [str(item) for item in part] if isinstance(part, tuple) else [str(part)]

@@ -62,6 +62,7 @@ async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Seale
     specs = list(specs)
     is_newer = any(getattr(spec.container, name, None) for spec in specs for name in _NEWER_OPTIONS)
     is_newer = is_newer or any(spec.outputs or spec.lease_s or spec.names is not UNSET for spec in specs)
+    is_newer = is_newer or any(spec.pod or spec.domains or spec.proxy for spec in specs)
     is_newer = is_newer or any(port.proxy_protocol is not UNSET for spec in specs for port in spec.ports)
     if services.group is not None and is_newer and await older_coordinator(services):
         await services.group.prepare(copied_values.FORM, ())
