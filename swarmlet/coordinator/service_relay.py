@@ -28,7 +28,7 @@ class ServiceRelay:
     async def connect(self, peer: Peer, want: ConnectWant) -> None:
         """Begin to carry a connection, or refuse it."""
         state, record = self._tables.state, self._cluster.assignments.get(want.assignment_id)
-        if record is None or want.port not in (state.ports_of(record) or ()):
+        if record is None or want.port not in (state.ports_of(record, unready=True) or ()):
             peer.send(ConnectRefused(want.ticket))
         elif not state.may_connect(peer.node_uid, want.app, record):
             text, node = (

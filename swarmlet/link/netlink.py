@@ -27,6 +27,14 @@ def further_address(interface: int, address: str) -> bytes:
     )
 
 
+def on_link(interface: int, network: str) -> bytes:
+    """Return ``ip route add NETWORK dev INTERFACE``."""
+    (address, _, length), main, static, link, unicast = network.partition("/"), 254, 4, 253, 1
+    head = struct.pack("=8BI", socket.AF_INET, int(length or 32), 0, 0, main, static, link, unicast, 0)
+    way = attribute(1, socket.inet_aton(address)) + attribute(4, struct.pack("=I", interface))
+    return request(_NEW_ROUTE, head + way)
+
+
 def answers_stay_here(address: str) -> tuple[bytes, ...]:
     """Return the messages that make an address local, and keep all packets from it on this host.
 

@@ -3,6 +3,7 @@
 The coordinator keeps a table of rows on each node that needs one, and the node reports what listens there.
 """
 
+from collections.abc import Collection, Mapping
 from typing import Final
 
 import msgspec
@@ -12,6 +13,12 @@ from swarmlet.model.spec import Port
 
 #: The most replicas in a route, and in a report.
 MOST_ENDPOINTS: Final = 16
+#: The most workloads in a route.
+MOST_BACKENDS: Final = 32
+#: The application of the proxy, which no user can name.
+PROXY_APP: Final = "~"
+#: The ports of the proxy: those that its node opens, and that of its configuration, which stays shut.
+HTTP_PORT, HTTPS_PORT, ADMIN_PORT = 80, 443, 2019
 #: The most nodes to which one node connects directly, and the most addresses of each.
 MOST_NEIGHBOURS: Final = 256
 MOST_ADDRESSES: Final = 4
@@ -31,13 +38,17 @@ class Member(_Row, frozen=True, tag="member"):
         workload_id: The workload.
         app: The application.
         serves: Whether others have a route to it.
-        barred: The ids of the workloads whose routes it may not use.
+        barred: The services whose routes it may not use.
+        unready: Whether a route leads to its replicas before they are ready.
+        service_links: Whether it gets the variables of its routes.
     """
 
     workload_id: str
     app: str
     serves: bool = False
     barred: tuple[str, ...] = ()
+    unready: bool = False
+    service_links: bool = False
 
 
 class Endpoint(msgspec.Struct, frozen=True):
@@ -48,28 +59,64 @@ class Endpoint(msgspec.Struct, frozen=True):
     ports: tuple[int, ...] | None
 
 
+class Backend(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A workload behind a route.
+
+    Attributes:
+        workload_id: The workload.
+        endpoints: Some of its replicas on other nodes.
+        ports: Ports of the route, each with that of the workload, or 0 for none; others stay as they are.
+        replica: The only replica that counts.
+        unready: Whether replicas count that are not ready.
+    """
+
+    workload_id: str
+    endpoints: tuple[Endpoint, ...] = ()
+    ports: tuple[tuple[int, int], ...] = ()
+    replica: int | None = None
+    unready: bool = False
+
+    def target_of(self, port: int) -> int:
+        """Return the port of the workload to which a port of the route leads."""
+        for own, target in self.ports:
+            if own == port:
+                return target
+        return port
+
+
+def route_ports(listening: Collection[int], ports: Mapping[int, int]) -> set[int]:
+    """Return the ports of a route that lead to a replica, whose backend has ``ports``."""
+    return {*listening} - ports.keys() | {port for port, target in ports.items() if target in listening}
+
+
 class Route(_Row, frozen=True, tag="route"):
-    """A workload that an application reaches by name.
+    """What an application reaches by name: a workload, a Service of Kubernetes, one replica, or a domain.
 
     Attributes:
         app: The application of the callers.
-        service: The workload's name in the cluster, to which its address belongs.
-        workload_id: The workload.
+        service: Its name in the cluster, to which its address belongs.
+        backends: The workloads that get its connections.
         names: Its host names.
         of_engine: Those of them that containers which run together get from their engine.
         port: Its main port; 0 for the lowest at which it listens.
         declared: The ports that its specification names.
-        endpoints: Some of its replicas on other nodes.
+        is_declared_only: Whether all other ports refuse connections.
+        cluster_ip: A further address, which is the same on all nodes.
+        variables: Variables for containers; an empty value stands for its address.
+        external: The host outside the cluster whose address its names have.
     """
 
     app: str
     service: str
-    workload_id: str
+    backends: tuple[Backend, ...]
     names: tuple[str, ...]
     of_engine: tuple[str, ...] = ()
     port: int = 0
     declared: tuple[int, ...] = ()
-    endpoints: tuple[Endpoint, ...] = ()
+    is_declared_only: bool = False
+    cluster_ip: str = ""
+    variables: dict[str, str] = {}
+    external: str = ""
 
 
 class NodePort(_Row, frozen=True, tag="port"):
@@ -125,12 +172,16 @@ class NetworkReport(Message, frozen=True, tag="network-report"):
         ready: The ports at which each ready replica listens, by its assignment's id.
         opened: Its published ports that are open on the node.
         problems: Sentences for people.
+        unready: As ``ready`` for the others, where a route leads to them.
+        subnet: The network from which its containers get connections by name.
     """
 
     workload_id: str
     ready: dict[str, tuple[int, ...]] = msgspec.field(default_factory=dict)
     opened: tuple[int, ...] = ()
     problems: tuple[str, ...] = ()
+    unready: dict[str, tuple[int, ...]] = msgspec.field(default_factory=dict)
+    subnet: str = ""
 
 
 class ConnectWant(Message, frozen=True, tag="connect-want"):

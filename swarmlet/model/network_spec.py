@@ -12,10 +12,15 @@ from swarmlet.model.spec import HOSTNAME, Called, PortNumber, limits
 MOST_SERVICES: Final = 32
 MOST_SERVICE_PORTS: Final = 100
 MOST_DOMAINS: Final = 64
+#: The most external names of a namespace.
+MOST_EXTERNAL: Final = 64
 #: The addresses that Services get: reserved ones (RFC 1112), so that they hide no network from a pod.
 CLUSTER_IPS: Final = "240.0.0.0/5"
 #: The ranges of kubeadm and k3s, from which a manifest may choose an address itself.
 CHOSEN_CLUSTER_IPS: Final = ("10.96.0.0/12", "10.43.0.0/16")
+
+#: The variable in which the proxy finds the folder of its sockets.
+PROXY_VARIABLE: Final = "SWARM_PROXY"
 
 #: A name of DNS in small letters, which may begin with ``*.``.
 DOMAIN: Final = (
@@ -41,12 +46,14 @@ class Service(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         ports: Its TCP ports.
         cluster_ip: The address that its manifest has chosen; ``None`` as a text if it is headless.
         unready: Whether replicas that are not ready get connections too.
+        udp: Whether it has ports of UDP, which only the names of an engine lead to.
     """
 
     name: Called
     ports: Annotated[tuple[ServicePort, ...], limits(max_length=MOST_SERVICE_PORTS)] = ()
     cluster_ip: Annotated[str, limits(max_length=15, takes="an IPv4 address, or None")] = ""
     unready: bool = False
+    udp: bool = False
 
     @property
     def is_headless(self) -> bool:
@@ -65,7 +72,7 @@ class PodNetwork(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """
 
     services: Annotated[tuple[Service, ...], limits(max_length=MOST_SERVICES)] = ()
-    external_names: Annotated[dict[Called, _Host], limits(max_length=64)] = {}
+    external_names: Annotated[dict[Called, _Host], limits(max_length=MOST_EXTERNAL)] = {}
     service_links: bool = True
     as_before: bool = False
 

@@ -315,12 +315,16 @@ class AssignmentView(msgspec.Struct, frozen=True, gc=False):
 
 
 class ReachView(msgspec.Struct, frozen=True, gc=False):
-    """A workload that another one finds under ``names``, and its ports; without any, ``why`` says why."""
+    """A workload that another one finds under ``names``, and its ports; without any, ``why`` says why.
+
+    A Service of Kubernetes stands under its name; ``external`` is the host of an ``ExternalName``.
+    """
 
     workload: str
     names: tuple[str, ...]
     ports: tuple[int, ...] = ()
     why: str = ""
+    external: str = ""
 
 
 class NetworkView(msgspec.Struct, frozen=True, gc=False):

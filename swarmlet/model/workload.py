@@ -5,6 +5,7 @@ workload on one node; its epoch is a fencing token that grows with every new ass
 """
 
 import enum
+import re
 from collections.abc import Iterable
 from typing import Annotated, Any, Final
 
@@ -62,6 +63,8 @@ NO_PORTS: Final[frozenset[int]] = frozenset()
 MOST_PORTS: Final = 256
 #: The most entries of ``names``.
 MOST_NAMES: Final = 64
+#: The most characters between two dots of a host name (RFC 1035, 2.3.4).
+LONGEST_LABEL: Final = 63
 
 
 class Kind(enum.StrEnum):
@@ -430,6 +433,15 @@ def own_ports(spec: WorkloadSpec) -> frozenset[int]:
 def main_port(spec: WorkloadSpec) -> int:
     """Return the port of a workload's name that counts first; 0 for a container that names none."""
     return spec.port or (0 if spec.kind.needs_engine else 80)
+
+
+def replica_hostname(spec: WorkloadSpec, number: int) -> str | None:
+    """Return the name that a container has for itself; ``None`` if the engine chooses it."""
+    options = spec.container
+    if not options or not options.numbered:
+        return options.hostname if options else None
+    name = options.hostname or re.sub(r"[^a-zA-Z0-9_.-]+", "-", spec.own_name)
+    return f"{name[: LONGEST_LABEL - len(str(number)) - 1]}-{number}"
 
 
 def published_targets(spec: WorkloadSpec) -> tuple[Port, ...]:

@@ -59,7 +59,8 @@ class LazyNetwork:
 
     async def dial(self, assignment: Assignment, run: Run, target: PortTarget) -> socket.socket | None:
         """Return a connection to a replica from within its network, if the target asks for that."""
-        return await self.get().dial(assignment, run, target) if target.visitor or target.by_name else None
+        is_inside = target.visitor or target.by_name or assignment.spec.proxy
+        return await self.get().dial(assignment, run, target) if is_inside else None
 
     def _store(self, stored: bytes) -> None:
         if stored != self.stored:

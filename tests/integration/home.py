@@ -48,13 +48,13 @@ class Home(World):
         self._hosts[name] = self._network.behind_nat(self.host(f"r{name}"), name)
         return self._hosts[name]
 
-    def start_cluster(self) -> Running:
+    def start_cluster(self, **env: str) -> Running:
         """Start the coordinator alone, or start it again, and wait until it answers."""
         place = "--data-dir", str(self.cluster_dir)
         if self.coordinator is None:
             self.stratoswarm_ok("cluster", "init", *place, admin=False)
         command = [*self.of_cluster.stratoswarm, "cluster", "start", *place]
-        self.coordinator = self.start(command, "coordinator.log", self.desk)
+        self.coordinator = self.start(command, "coordinator.log", self.desk, **env)
         eventually(lambda: self.ask("/v1/cluster"), "the coordinator answering")
         return self.coordinator
 

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from tests.integration.harness import World, free_port
+from tests.integration.namespaces import Host
 
 #: For ``parametrize``: the variables that name kubectl 1.20 and the newest.
 VERSIONS = ("KUBECTL_OLD", "KUBECTL_NEW")
@@ -31,6 +32,7 @@ class Kubectl(NamedTuple):
     program: str
     config: Path
     more_env: tuple[tuple[str, str], ...] = ()
+    host: Host | None = None
 
     @property
     def env(self) -> dict[str, str]:
@@ -44,7 +46,7 @@ class Kubectl(NamedTuple):
     def run(self, *words: str, stdin: str = "", timeout_s: float = 90) -> subprocess.CompletedProcess[str]:
         """Run a command to its end."""
         return subprocess.run(
-            [self.program, *words],
+            self.host.command([self.program, *words]) if self.host else [self.program, *words],
             input=stdin, capture_output=True, text=True, timeout=timeout_s, check=False, env=self.env,
         )  # fmt: skip
 

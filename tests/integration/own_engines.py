@@ -130,13 +130,12 @@ def loaded(made: Cell, path: Path, program: Path) -> str:
     return "probe"
 
 
-def with_shell(made: Cell, path: Path) -> str:
+def with_shell(made: Cell, path: Path, name: str = "shell") -> str:
     """Give an engine an image with a shell; return its name."""
     with contextlib.closing(answering(path, made.place / "log")) as client:
-        client.import_image_from_data(
-            shell_tar(), repository="shell", tag="latest", changes=["ENV PATH=/bin"]
-        )
-    return "shell"
+        client.import_image_from_data(shell_tar(), "shell", "latest", changes=["ENV PATH=/bin"])
+        client.tag("shell", *name.split(":"))  # Podman imports no tags
+    return name
 
 
 def lacking(*programs: str) -> None:

@@ -1,12 +1,11 @@
 """Containers find each other by name on two nodes behind routers: one with Docker, one with rootless Podman.
 
-Neither agent is in the network of its engine. The tests go on with one cluster, in their order.
+The tests go on with one cluster, in their order.
 """
 
 from __future__ import annotations
 
 import contextlib
-import os
 import re
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -15,11 +14,9 @@ import docker
 import pytest
 
 from swarmlet.workloads.containers.identity import LABEL_HELPER, LABEL_NODE
-from tests.fakes.images import shell_image
-from tests.integration import own_engines as own
 from tests.integration.harness import eventually
-from tests.integration.home import Home, home_in
-from tests.integration.hostile import as_stranger
+from tests.integration.home import Home
+from tests.integration.two_engines import inside, two_engines, until_answer
 
 pytestmark = [pytest.mark.docker, pytest.mark.netns, pytest.mark.timeout(300)]
 
@@ -33,38 +30,15 @@ httpd -p 0.0.0.0:{port}; httpd -p 127.0.0.1:99; trap exit TERM; sleep 999 & wait
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory) -> Iterator[Home]:
-    own.lacking("podman", "busybox", "catatonit", "nft", "newuidmap")
-    with own.cell() as cell, shell_image() as image, home_in(tmp_path_factory.mktemp("names")) as home:
-        podman = own.podman(cell, rootless=True)
-        home.start_cluster()
-        home.images, allow = {"left": image, "right": own.with_shell(cell, podman)}, "docker,exec,ports"
-        home.left = home.device("left", token=home.token("--allow", allow), host=home.behind_router("left"))
-        (token := cell.place / "home/token").write_text(home.token("--allow", allow))
-        token.chmod(0o600)
-        os.chown(token, own.UID, own.UID)
-        join = [
-            *home.of_devices.swarmlet,
-            "join",
-            "--token-file",
-            str(token),
-            "--data-dir",
-            f"{cell.place}/home/a",
-        ]
-        settings = {"SWARM_NODE_NAME": "right", "SWARM_DOCKER_HOST": str(podman)}
-        home.start(as_stranger(join, own.UID), "right.log", home.behind_router("right"), **settings)
-        for name in home.images:
-            home.wait_state(name, "ready")
-        try:
-            home.said = home.deploy(shop(home))
-            yield home
-        finally:
-            home.swarmlet("leave", "--force", "--data-dir", str(home.directory / "left"))
+    with two_engines(tmp_path_factory.mktemp("names")) as home:
+        home.said = home.deploy(shop(home))
+        yield home
 
 
 def service(home: Home, name: str, node: str, port: int = 80, **keys: object) -> dict[str, object]:
     placed = {"placement": {"constraints": [f"node.hostname=={node}"]}, "update_config": {"monitor": "1s"}}
     command = ["sh", "-c", SERVER.format(name=name, port=port)]
-    return {name: {"image": home.images[node], "command": command, "deploy": placed, **keys}}
+    return {name: {"image": home.image, "command": command, "deploy": placed, **keys}}
 
 
 def shop(home: Home, db_on: str = "right", **more: object) -> dict[str, object]:
@@ -75,17 +49,6 @@ def shop(home: Home, db_on: str = "right", **more: object) -> dict[str, object]:
     }
     networks = {"proxy": {"external": True}}
     return {"name": "shop", "x-together": False, "services": services | more, "networks": networks}
-
-
-def inside(home: Home, name: str, script: str) -> str:
-    done = home.stratoswarm("exec", name, "--", "sh", "-c", script)
-    return (done.stdout + done.stderr).strip()
-
-
-def until_answer(home: Home, name: str, address: str, answer: str) -> None:
-    fetch = f"wget -qO- {address} 2>&1"
-    script = f"for _ in $(seq 100); do {fetch} | grep '{answer}' && exit; sleep .2; done; {fetch}"
-    assert answer in inside(home, name, script), home.stratoswarm("why", name).stdout
 
 
 def address_of(home: Home, name: str, other: str) -> str:

@@ -82,14 +82,15 @@ def affected(
     hosts = {service.key.name for service in services}
     names = hosts | {key.name for key in changed if key.kind not in WORKLOAD_KINDS}
     names |= {key.name for key in after if hosts and key.kind == "ConfigMap" and _has(after[key], hosts)}
+    variables = {name.lower() for service in services for name in service.variables}
     was_together = {pod.key: old.is_together(pod) for pod in old.pods}
     claims = {claim for pod in pods if pod.key in before for claim in _claims(before[pod.key])}
     return {
         pod.key
         for pod in new.pods
         if pod.key in changed
-        or _has(after[pod.key], names | claims)
-        or any(service.selects(pod) for service in services)
+        or _has(after[pod.key], names | claims | variables)
+        or any(service.selects(pod) or service.type == "ExternalName" for service in services)
         or was_together.get(pod.key) != new.is_together(pod)
     }
 

@@ -6,7 +6,7 @@ Nothing of it is stored: nodes report it again to each coordinator.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import ip_address
 from itertools import islice
 from typing import Final
@@ -16,22 +16,18 @@ from msgspec.structs import replace
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.coordinator.state.replicas import HEARD_OF
-from swarmlet.coordinator.state.service_directory import (
-    ServiceDirectory,
-    Target,
-    acting_scopes,
-    app_of,
-    serves,
-)
+from swarmlet.coordinator.state.service_directory import ServiceDirectory, acting_scopes, app_of
+from swarmlet.coordinator.state.targets import Backend, Target, serves
 from swarmlet.coordinator.store.results import Result
 from swarmlet.link import network_messages as net
 from swarmlet.model.address import ANY_IPV4, Address, is_ip, is_loopback
 from swarmlet.model.features import NETWORK
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.spec import Port
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.text import printable
-from swarmlet.model.workload import MOST_PORTS, main_port
+from swarmlet.model.workload import MOST_PORTS
 
 _PORTS: Final = range(1, 65536)
 #: The most workloads in the row of a neighbour, which has to fit a message.
@@ -55,7 +51,7 @@ class NetworkState:
         #: Those among them that have failed: ``why`` still explains their names.
         self._ended: set[str] = set()
         self._directory: ServiceDirectory | None = None
-        self._endpoints: dict[str, list[net.Endpoint]] = {}
+        self._endpoints: dict[tuple[str, int | None, bool], list[net.Endpoint]] = {}
         self._reports: dict[str, dict[str, net.NetworkReport]] = {}
         self._addresses: dict[str, tuple[str, ...]] = {}
         self._neighbours: dict[str, set[str]] = {}
@@ -100,7 +96,7 @@ class NetworkState:
                 reports = self._reports.setdefault(workload_id, {})
                 for node_uid in reports.keys() - self._nodes_of(row):
                     del reports[node_uid]
-                is_same = before and (before.spec, before.stopping) == (row.spec, row.stopping)
+                is_same = before and _named_by(before) == _named_by(row)
                 if not is_same or has_ended != had_ended:
                     self._directory = None
                 return True
@@ -114,10 +110,15 @@ class NetworkState:
         row = self._workloads.get(report.workload_id)
         if row is None or node_uid not in self._nodes_of(row):
             return
-        ready = {name: _ports(ports) for name, ports in islice(report.ready.items(), net.MOST_ENDPOINTS)}
         problems = tuple(printable(text, net.MOST_TEXT) for text in report.problems[: net.MOST_PROBLEMS])
-        kept = replace(report, ready=ready, opened=_ports(report.opened), problems=problems)
-        self._reports[row.workload_id][node_uid] = kept
+        self._reports[row.workload_id][node_uid] = net.NetworkReport(
+            row.workload_id,
+            _limited(report.ready),
+            _ports(report.opened),
+            problems,
+            _limited(report.unready),
+            printable(report.subnet, len("255.255.255.255/32")),
+        )
         self._outdate()
 
     def put_hello(self, node_uid: str, hello: net.NetworkHello) -> None:
@@ -153,7 +154,12 @@ class NetworkState:
         """Return the reports about a workload, by the uids of its nodes."""
         return self._reports.get(workload_id, {})
 
-    def ports_of(self, record: AssignmentRecord) -> tuple[int, ...] | None:
+    def replicas_of(self, backend: Backend) -> list[AssignmentRecord]:
+        """Return the replicas of a workload that count for a target."""
+        latest = self._cluster.latest(backend.row.workload_id)
+        return [record for number, record in latest.items() if backend.replica in {None, number}]
+
+    def ports_of(self, record: AssignmentRecord, *, unready: bool = False) -> tuple[int, ...] | None:
         """Return the ports at which a replica takes connections; ``None`` until its node has reported."""
         node = self._cluster.nodes.get(record.node_uid)
         if (
@@ -164,12 +170,15 @@ class NetworkState:
         ):
             return ()
         report = self.reports_of(record.workload_id).get(record.node_uid)
-        return None if report is None else report.ready.get(record.assignment_id, ())
+        if report is None:
+            return None
+        name = record.assignment_id
+        return report.ready.get(name) or (report.unready.get(name, ()) if unready else ())
 
     def may_connect(self, node_uid: str, app: str, record: AssignmentRecord) -> bool:
         """Return whether a node runs a workload of an application that finds this replica."""
         callers = (row for row in self._running_on(node_uid) if app_of(row.spec) == app)
-        is_found = any(record.workload_id in self.directory.found_by(row) for row in callers)
+        is_found = any(record.workload_id in self.directory.reached_by(row) for row in callers)
         return is_found and record.node_uid != node_uid
 
     def nodes(self) -> set[str]:
@@ -199,10 +208,15 @@ class NetworkState:
         for row in filter(self.directory.is_member, running):
             app, is_found = app_of(row.spec), row.workload_id in self.directory.callers
             table[row.workload_id] = net.Member(
-                row.workload_id, app, is_found, (*self.directory.barred(row),)
+                row.workload_id,
+                app,
+                is_found,
+                (*self.directory.barred(row),),
+                row.workload_id in self.directory.with_unready,
+                bool(row.spec.pod and row.spec.pod.service_links),
             )
             for target in self.directory.found_by(row).values():
-                if (key := f"{app}/{target.row.spec.name}") not in table:
+                if (key := f"{app}/{target.service}") not in table:
                     table[key] = self._route(app, target, node_uid)
         if running and opens_ports(self._cluster, node_uid):
             for one in self._node_ports(node_uid, running):
@@ -215,29 +229,42 @@ class NetworkState:
         return table
 
     def _route(self, app: str, target: Target, node_uid: str) -> net.Route:
-        workload_id, spec = target.row.workload_id, target.row.spec
-        if workload_id not in self._endpoints:
-            records = self._cluster.latest(workload_id).values()
-            every = (net.Endpoint(one.assignment_id, one.node_uid, self.ports_of(one)) for one in records)
-            self._endpoints[workload_id] = [endpoint for endpoint in every if endpoint.ports != ()]
-        declared = {spec.port, *(port.port for port in spec.ports if not port.is_udp)}
-        return net.Route(
-            app,
-            spec.name,
-            workload_id,
-            target.names,
-            target.of_engine,
-            main_port(spec),
-            tuple(sorted(filter(None, declared))),
-            _share_of(self._endpoints[workload_id], node_uid),
-        )
+        def is_elsewhere(backend: Backend) -> bool:
+            return node_uid not in self._cluster.replicas(backend.row.workload_id).homes
 
-    def _node_ports(self, node_uid: str, running: Iterable[WorkloadRecord]) -> Iterator[net.NodePort]:
-        """Yield the published ports that a node opens: none that the coordinator or a replica has there."""
+        chosen = () if target.external else target.backends
+        if chosen[net.MOST_BACKENDS :]:
+            chosen = (*sorted(chosen, key=is_elsewhere)[: net.MOST_BACKENDS],)
+        shares = _shares([self._endpoints_of(backend) for backend in chosen], node_uid)
+        backends = tuple(
+            net.Backend(one.row.workload_id, share, (*one.ports.items(),), one.replica, one.unready)
+            for one, share in zip(chosen, shares, strict=True)
+        )
+        return net.Route(
+            app, target.service, backends, target.names, target.of_engine, target.port, target.declared,
+            target.is_declared_only, target.cluster_ip, dict(target.variables), target.external,
+        )  # fmt: skip
+
+    def _endpoints_of(self, backend: Backend) -> list[net.Endpoint]:
+        key = backend.row.workload_id, backend.replica, backend.unready
+        if key not in self._endpoints:
+            every = (
+                net.Endpoint(one.assignment_id, one.node_uid, self.ports_of(one, unready=backend.unready))
+                for one in self.replicas_of(backend)
+            )
+            self._endpoints[key] = [endpoint for endpoint in every if endpoint.ports != ()]
+        return self._endpoints[key]
+
+    def _node_ports(self, node_uid: str, running: Sequence[WorkloadRecord]) -> Iterator[net.NodePort]:
+        """Yield the ports that a node opens: those of the proxy, and published ones that nobody has there."""
+        needed = set(self._cluster.usage(node_uid).ports)
+        for row in [row for row in running if row.spec.proxy and not row.stopping][:1]:
+            for number in (net.HTTP_PORT, net.HTTPS_PORT):
+                needed.add(number)
+                yield net.NodePort(row.workload_id, Port(number, number, proxy_protocol=True))
         member = self._cluster.groups.find(node_uid)
         if member is None or member[1].facts.here:
             return
-        needed = self._cluster.usage(node_uid).ports
         for row in running:
             for port in () if row.stopping else row.spec.ports:
                 is_anywhere = (
@@ -259,16 +286,31 @@ class NetworkState:
 
     def _reached(self, caller_uid: str, node_uid: str) -> tuple[str, ...]:
         """Return the workloads on a node that those of another node find, as many as a message holds."""
-        found = set[str]().union(*map(self.directory.found_by, self._running_on(caller_uid)))
+        found = set[str]().union(*map(self.directory.reached_by, self._running_on(caller_uid)))
         ids = (row.workload_id for row in self._running_on(node_uid))
         return tuple(islice((key for key in ids if key in found), _MOST_REACHED))
 
 
-def _share_of(endpoints: list[net.Endpoint], node_uid: str) -> tuple[net.Endpoint, ...]:
-    """Return the replicas elsewhere that a node uses; of many, each node gets other ones."""
-    first, count = zlib.crc32(node_uid.encode()), len(endpoints)
-    turned = (endpoints[(first + step) % count] for step in range(count))
-    return tuple(islice((one for one in turned if one.node_uid != node_uid), net.MOST_ENDPOINTS))
+def _shares(of_backends: Sequence[Sequence[net.Endpoint]], node_uid: str) -> list[tuple[net.Endpoint, ...]]:
+    """Return the replicas elsewhere that a node uses of each workload; of many, each node gets other ones."""
+    first, total = zlib.crc32(node_uid.encode()), sum(map(len, of_backends))
+    shares, room = [], net.MOST_ENDPOINTS
+    for endpoints in of_backends:
+        count = len(endpoints)
+        turned = (endpoints[(first + step) % count] for step in range(count))
+        most = min(room, max(1, count * net.MOST_ENDPOINTS // max(total, 1)))
+        shares.append(tuple(islice((one for one in turned if one.node_uid != node_uid), most)))
+        room -= len(shares[-1])
+    return shares
+
+
+def _named_by(row: WorkloadRecord) -> object:
+    """Return all of a workload on which its names depend."""
+    return row.spec, row.stopping, row.spec.pod and row.spec.pod.services and [*row.numbers]
+
+
+def _limited(replicas: Mapping[str, tuple[int, ...]]) -> dict[str, tuple[int, ...]]:
+    return {name: _ports(ports) for name, ports in islice(replicas.items(), net.MOST_ENDPOINTS)}
 
 
 def _is_remote(host: str) -> bool:

@@ -1,7 +1,8 @@
 """Decides which workloads each application reaches by name. Pure.
 
 An application finds its own workloads, those with a name such as ``/db``, and those with a name such as
-``proxy/web`` if it has a name in the network ``proxy`` too. Its own names come first, then older ones.
+``proxy/web`` if it has a name in the network ``proxy`` too. A namespace of Kubernetes also finds the Services
+of all namespaces, and the proxy finds what has a domain. Its own names come first, then older ones.
 No name leads from a workload that a limited person may enter to one that is hidden from that person.
 """
 
@@ -13,18 +14,16 @@ from functools import cache, cached_property
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.feasibility.user_scopes import has_workload
+from swarmlet.coordinator.state.domains import Site, sites_of
+from swarmlet.coordinator.state.targets import Target, TargetKind, serves, workload_target
+from swarmlet.link.network_messages import PROXY_APP
 from swarmlet.model.people import Granted, PrincipalRecord
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.spec import Isolation, Mode, Network
-from swarmlet.model.workload import WorkloadSpec, ends_by_itself
+from swarmlet.model.spec import Isolation, Network
+from swarmlet.model.workload import WorkloadSpec
 
-
-class Target(NamedTuple):
-    """A workload and its host names; containers that run together get those ``of_engine`` from there."""
-
-    row: WorkloadRecord
-    names: tuple[str, ...]
-    of_engine: tuple[str, ...] = ()
+#: The targets of an application from which on it gets none of others: its network has no more addresses.
+MOST_TARGETS: Final = 240
 
 
 class Missed(NamedTuple):
@@ -36,19 +35,29 @@ class Missed(NamedTuple):
 
 
 class Reach(NamedTuple):
-    """What one application finds, by the ids of the workloads, and what it does not."""
+    """What one application finds, by the names of the routes; what it does not, and what has no room."""
 
     targets: Mapping[str, Target]
     missed: Sequence[Missed] = ()
+    surplus: Sequence[Target] = ()
 
 
 _NOTHING: Final = Reach({})
 
 
 def app_of(spec: WorkloadSpec) -> str:
-    """Return the application whose names a workload has; nothing if it takes no part in names."""
-    is_apart = spec.names == () or spec.network is Network.NONE or spec.isolation is Isolation.STRICT
-    return "" if is_apart else spec.one_off.app if spec.one_off else spec.app
+    """Return the application whose names a workload has; nothing if it takes no part in names.
+
+    The proxy is alone in one that nobody can name, and so is a workload that has nothing but domains.
+    """
+    if spec.proxy:
+        return PROXY_APP
+    if spec.network is Network.NONE or spec.isolation is Isolation.STRICT:
+        return ""
+    app = "" if spec.names == () else spec.one_off.app if spec.one_off else spec.app
+    if app or not spec.domains:
+        return app
+    return spec.app if spec.together else PROXY_APP + spec.name
 
 
 def is_together(spec: WorkloadSpec) -> bool:
@@ -89,11 +98,30 @@ class ServiceDirectory:
         self._scopes_by_id: dict[str, frozenset[str]] = {}
         self._members = defaultdict[str, list[WorkloadRecord]](list)
         self._shared: list[tuple[WorkloadRecord, str, str]] = []
-        for row in sorted(workloads, key=lambda row: (row.created_ms, row.spec.name)):
+        rows = sorted(workloads, key=lambda row: (row.created_ms, row.spec.name))
+        for row in rows:
             if app := app_of(row.spec):
                 self._members[app].append(row)
                 self._shared += [(row, *name) for name in self._shared_by(row) if serves(row)]
+        #: The domains, each with its workloads.
+        self.sites: Sequence[Site] = sites_of(row for row in rows if row.workload_id not in ended)
+        #: The workloads that serve them; there is one, unless a request has made more.
+        self.proxies = [row for row in self._members.get(PROXY_APP, ()) if not row.stopping]
+        #: The targets of each namespace, for itself and for the others.
+        self._namespaces: dict[str, list[Target]] = {}
+        self._across: list[Target] = []
+        if any(row.spec.pod for row in rows):
+            self._add_namespaces()
         self._reach_of = cache(self._reach)
+
+    def _add_namespaces(self) -> None:
+        from swarmlet.coordinator.state.namespace_targets import from_outside, namespace_targets  # noqa: PLC0415 - few clusters have any
+
+        for app, members in self._members.items():
+            if any(row.spec.pod for row in members):
+                self._namespaces[app] = namespace_targets(app, members)
+                self._across += (from_outside(app, target) for target in self._namespaces[app])
+        self._across.sort(key=lambda target: (target.kind is TargetKind.REPLICA, target.row.created_ms))
 
     def reach_of(self, app: str) -> Reach:
         """Return what an application finds."""
@@ -104,14 +132,21 @@ class ServiceDirectory:
         """The applications that find each workload, by its id."""
         callers: dict[str, set[str]] = {}
         for app in self._members:
-            for workload_id in self.reach_of(app).targets:
-                callers.setdefault(workload_id, set()).add(app)
+            for target in self.reach_of(app).targets.values():
+                for workload_id in target.workload_ids:
+                    callers.setdefault(workload_id, set()).add(app)
         return callers
+
+    @cached_property
+    def with_unready(self) -> Collection[str]:
+        """The ids of the workloads whose replicas have a name before they are ready."""
+        targets = (target for targets in self._namespaces.values() for target in targets)
+        return {one.row.workload_id for target in targets for one in target.backends if one.unready}
 
     def is_member(self, row: WorkloadRecord) -> bool:
         """Return whether the nodes of a workload need to know of it: it finds others, is found, or may be."""
         spec, app = row.spec, app_of(row.spec)
-        awaits_others = spec.names and not is_together(spec)
+        awaits_others = (spec.names and not is_together(spec)) or spec.pod or spec.domains or spec.proxy
         return bool(app and (self.reach_of(app).targets or row.workload_id in self.callers or awaits_others))
 
     def found_by(self, caller: WorkloadRecord) -> Mapping[str, Target]:
@@ -119,50 +154,67 @@ class ServiceDirectory:
         targets, own = self.reach_of(app_of(caller.spec)).targets, self._scopes_of(caller)
         if not own:
             return targets
-        return {key: target for key, target in targets.items() if own <= self._scopes_of(target.row)}
+        return {key: one for key, one in targets.items() if all(own <= seen for seen in self._borders(one))}
 
-    def barred(self, caller: WorkloadRecord) -> dict[str, Target]:
-        """Return the other targets of its application: somebody who may enter it does not see those."""
-        targets = self.reach_of(app_of(caller.spec)).targets
-        return {key: targets[key] for key in sorted(targets.keys() - self.found_by(caller).keys())}
+    def reached_by(self, caller: WorkloadRecord) -> set[str]:
+        """Return the ids of the workloads that one may reach."""
+        return {key for target in self.found_by(caller).values() for key in target.workload_ids}
+
+    def barred(self, caller: WorkloadRecord) -> list[str]:
+        """Return the other routes of its application: somebody who may enter it does not see those."""
+        return sorted(self.reach_of(app_of(caller.spec)).targets.keys() - self.found_by(caller).keys())
 
     def _reach(self, app: str) -> Reach:
+        if app == PROXY_APP:
+            return Reach({site.target.service: site.target for site in self.sites})
         members = self._members[app]
         borders = {self._scopes_of(row) for row in members}
-        holders: dict[str, WorkloadRecord] = {}
+        holders: dict[str, Target] = {}
         missed: dict[tuple[str, str], Missed] = {}
-        for row, name in self._offers(app):
-            if row.spec.app != app and borders != {self._scopes_of(row)}:
-                missed[row.workload_id, name] = Missed(row, name)
-            elif (holder := holders.setdefault(name, row)) is not row:
-                missed[row.workload_id, name] = Missed(row, name, holder)
-        targets: dict[str, Target] = {}
-        for name, row in holders.items():
-            of_engine = _engine_names(row.spec) if row.spec.app == app else ()
-            before = targets.get(row.workload_id, Target(row, (), of_engine))
-            targets[row.workload_id] = before._replace(names=(*before.names, name))
-        needed = {key: one for key, one in targets.items() if any(needs(row, one) for row in members)}
-        # An engine lets containers share a name.
-        told = [one for one in missed.values() if one.row.spec.app != app or not one.row.spec.together]
-        return Reach(needed, told)
+        for target, name in self._offers(app):
+            row = target.row
+            if row.spec.app != app and (len(borders) > 1 or self._borders(target) != borders):
+                missed.setdefault((target.service, _told(target, name)), Missed(row, name))
+            elif (holder := holders.setdefault(name, target)).service != target.service:
+                # An engine lets containers share a name, and a Service often has that of its workload.
+                is_usual = row.spec.app == app and (
+                    row.spec.together or holder.kind is not TargetKind.WORKLOAD
+                )
+                if not is_usual:
+                    missed[target.service, name] = Missed(row, name, holder.row)
+        needed = [one for one in _named(holders) if any(needs(row, one) for row in members)]
+        own = sum(target.row.spec.app == app for target in needed)
+        needed.sort(key=lambda target: target.row.spec.app != app)
+        room = max(own, MOST_TARGETS)
+        return Reach({one.service: one for one in needed[:room]}, [*missed.values()], needed[room:])
 
-    def _offers(self, app: str) -> Iterator[tuple[WorkloadRecord, str]]:
-        """Yield the workloads that have a name for an application, in the order in which they get it."""
+    def _offers(self, app: str) -> Iterator[tuple[Target, str]]:
+        """Yield the targets that have a name for an application, in the order in which they get it."""
         members = self._members[app]
-        services = [row for row in members if serves(row) or (row.spec.together and not row.stopping)]
-        # No service address may hide a name of the engine, such as that of a Service of Kubernetes.
-        yield from ((row, row.spec.own_name) for row in services if row.spec.together)
-        yield from ((row, name) for row in services for name in _engine_names(row.spec))
-        yield from ((row, row.spec.own_name) for row in services)
-        for row in services:
-            yield from ((row, name.lower()) for name in row.spec.names or () if "/" not in name)
+        yield from ((one, name) for one in self._namespaces.get(app, ()) for name in one.names)
+        services = [
+            (row.spec, workload_target(row, _engine_names(row.spec)))
+            for row in members
+            if row.spec.names != () and (serves(row) or (row.spec.together and not row.stopping))
+        ]
+        # No service address may hide a name of the engine.
+        yield from ((target, spec.own_name) for spec, target in services if spec.together)
+        yield from ((target, name) for _, target in services for name in target.of_engine)
+        yield from ((target, spec.own_name) for spec, target in services)
+        for spec, target in services:
+            yield from ((target, name.lower()) for name in spec.names or () if "/" not in name)
         joined = {network for row in members for network, _ in self._shared_by(row)}
-        for row, network, name in self._shared:
+        for row, network, name in () if app.startswith(PROXY_APP) else self._shared:
             if not network or (network in joined and row.spec.app != app):
-                yield row, name
+                yield workload_target(row, _engine_names(row.spec) if row.spec.app == app else ()), name
+        others = (one for one in self._across if one.row.spec.app != app) if app in self._namespaces else ()
+        yield from ((target, name) for target in others for name in target.names)
 
     def _shared_by(self, row: WorkloadRecord) -> Iterable[tuple[str, str]]:
         return () if row.workload_id in self._ended else shared_names(row.spec)
+
+    def _borders(self, target: Target) -> set[frozenset[str]]:
+        return {self._scopes_of(backend.row) for backend in target.backends}
 
     def _scopes_of(self, row: WorkloadRecord) -> frozenset[str]:
         if row.workload_id not in self._scopes_by_id:
@@ -171,15 +223,29 @@ class ServiceDirectory:
         return self._scopes_by_id[row.workload_id]
 
 
+def _told(target: Target, name: str) -> str:
+    """Return under which name people hear of a target: the names of a Service are forms of one."""
+    return name if target.kind is TargetKind.WORKLOAD else ""
+
+
+def _named(holders: Mapping[str, Target]) -> Iterator[Target]:
+    """Yield each target with the names that it has got; an address that two have stays with the first."""
+    names, targets = defaultdict[str, list[str]](list), dict[str, Target]()
+    for name, holder in holders.items():
+        target = holders.get(holder.external, holder)  # an external name may be that of a Service
+        names[target.service].append(name)
+        targets.setdefault(target.service, target)
+    addresses: dict[str, str] = {}
+    for key, target in targets.items():
+        address = target.cluster_ip if addresses.setdefault(target.cluster_ip, key) == key else ""
+        yield target._replace(names=(*names[key],), cluster_ip=address)
+
+
 def needs(caller: WorkloadRecord, target: Target) -> bool:
-    """Return whether a workload finds another one of its routes by a service address."""
-    has_all = is_together(caller.spec) and {*target.names} <= {*target.of_engine}
-    return caller.workload_id != target.row.workload_id and finds_names(caller.spec) and not has_all
-
-
-def serves(row: WorkloadRecord) -> bool:
-    """Return whether a workload is one that others connect to: it runs until it is stopped."""
-    return not (row.stopping or ends_by_itself(row.spec) or row.spec.mode is Mode.CRON)
+    """Return whether a workload finds a target by a service address; it needs none for itself."""
+    has_all = is_together(caller.spec) and {*target.names} <= {*target.of_engine} and not target.cluster_ip
+    is_itself = target.kind is TargetKind.WORKLOAD and caller.workload_id == target.row.workload_id
+    return finds_names(caller.spec) and not (has_all or is_itself)
 
 
 def _engine_names(spec: WorkloadSpec) -> tuple[str, ...]:

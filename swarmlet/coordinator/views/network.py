@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
 from itertools import islice
 from typing import Final
 
@@ -12,16 +13,25 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_well
-from swarmlet.coordinator.state.service_directory import Missed, Target, app_of, finds_names, needs
-from swarmlet.link.network_messages import NetworkReport
+from swarmlet.coordinator.state.service_directory import (
+    MOST_TARGETS,
+    Missed,
+    Reach,
+    app_of,
+    finds_names,
+    needs,
+)
+from swarmlet.coordinator.state.targets import Target, TargetKind
+from swarmlet.link.network_messages import NetworkReport, route_ports
 from swarmlet.model.features import NETWORK
 from swarmlet.model.names import few
-from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.views import NetworkView, ReachView
 
 #: The most entries of each list.
 _MOST: Final = 100
 _BORDER: Final = "a limited person may enter one of the two, and does not see the other"
+_SURPLUS: Final = f"an application has at most {MOST_TARGETS} service addresses"
 
 
 def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> NetworkView:
@@ -29,13 +39,17 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
     directory, app = network.directory, app_of(row.spec)
     reach = directory.reach_of(app if finds_names(row.spec) else "")
     barred = directory.barred(row)
-    targets = (target for key, target in reach.targets.items() if key in cluster.workloads)
+    targets = (
+        one for one in reach.targets.values() if one.kind is not TargetKind.REPLICA and needs(row, one)
+    )
     reaches = [
-        _missed(cluster, Missed(target.row, target.names[0]))
-        if target.row.workload_id in barred
-        else _reached(cluster, network, target)
-        for target in islice((target for target in targets if needs(row, target)), _MOST)
+        ReachView(_title(cluster, target), target.names[:1], why=_BORDER)
+        if target.service in barred
+        else reached(cluster, network, target)
+        for target in islice((target for target in targets if _is_visible(cluster, target)), _MOST)
     ]
+    surplus = islice((target for target in reach.surplus if _is_visible(cluster, target)), _MOST)
+    reaches += (ReachView(_title(cluster, target), target.names[:1], why=_SURPLUS) for target in surplus)
     visible = [missed for missed in reach.missed if missed.row.workload_id in cluster.workloads][:_MOST]
     own = [missed for missed in visible if missed.row.workload_id == row.workload_id]
     reaches += (_missed(cluster, missed) for missed in visible if missed.row.workload_id != row.workload_id)
@@ -45,7 +59,7 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
     opened = ((cluster.called(uid), report.opened) for uid, report in reports.items() if report.opened)
     return NetworkView(
         tuple(reaches),
-        {caller: directory.reach_of(caller).targets[row.workload_id].names for caller in callers[:_MOST]},
+        {caller: _names_of(row, directory.reach_of(caller)) for caller in callers[:_MOST]},
         dict(sorted(opened)[:_MOST]),
         (*lost, *islice(_problems(cluster, network, row, reports), _MOST)),
     )
@@ -59,22 +73,57 @@ def _current_reports(
     return {uid: report for uid, report in reports if uid in nodes and nodes[uid].state in HEARD_OF}
 
 
-def _reached(cluster: ClusterState, network: NetworkState, target: Target) -> ReachView:
-    whole, spec = cluster.whole, target.row.spec
-    records = whole.latest(target.row.workload_id).values()
-    ports = sorted({port for record in records for port in network.ports_of(record) or ()})
-    well = [record for record in records if is_well(record, spec, whole.nodes.get(record.node_uid))]
+def _is_visible(cluster: ClusterState, target: Target) -> bool:
+    return all(backend.row.workload_id in cluster.workloads for backend in target.backends)
+
+
+def _title(cluster: ClusterState, target: Target) -> str:
+    return shown_name(cluster, target.row.spec) if target.kind is TargetKind.WORKLOAD else target.names[0]
+
+
+def _shown_names(target: Target) -> tuple[str, ...]:
+    """Return the names of a target; those of a Service are forms of its first one."""
+    return target.names if target.kind is TargetKind.WORKLOAD else target.names[:1]
+
+
+def _names_of(row: WorkloadRecord, reach: Reach) -> tuple[str, ...]:
+    targets = (target for target in reach.targets.values() if row.workload_id in target.workload_ids)
+    return tuple(islice((name for target in targets for name in _shown_names(target)), _MOST))
+
+
+def reached(cluster: ClusterState, network: NetworkState, target: Target) -> ReachView:
+    """Return the ports at which a target answers, or why it does not."""
+    view = partial(ReachView, _title(cluster, target), _shown_names(target))
+    if target.external:
+        return view(external=target.external)
+    whole, ports, listening, well = cluster.whole, set[int](), set[int](), list[AssignmentRecord]()
+    for backend in target.backends:
+        for record in network.replicas_of(backend):
+            own = network.ports_of(record, unready=backend.unready) or ()
+            listening.update(own)
+            ports |= route_ports(own, backend.ports)
+            if is_well(record, backend.row.spec, whole.nodes.get(record.node_uid)):
+                well.append(record)
+    if target.cluster_ip or (target.kind is TargetKind.DOMAIN and target.port):
+        ports &= {*target.declared, target.port}
     if ports or not well:
         why = "" if ports else "no replica is ready"
+    elif listening:
+        wanted = {
+            one.ports.get(port, port) for one in target.backends for port in (*target.declared, target.port)
+        }
+        why = f"it listens at port {_listed(listening)}, not at {_listed(wanted - {0}) or 'its  targetPort'}"
     elif not any(NETWORK in whole.features.get(record.node_uid, ()) for record in well):
         why = "the agents of its nodes are too old for names"
+    elif target.row.spec.kind.needs_engine:
+        why = "it listens on no TCP port, or on 127.0.0.1 alone"
     else:
-        why = (
-            "it listens on no TCP port, or on 127.0.0.1 alone"
-            if spec.kind.needs_engine
-            else "it does not listen on $SWARM_PORT"
-        )
-    return ReachView(shown_name(cluster, spec), target.names, tuple(ports), why)
+        why = "it does not listen on $SWARM_PORT"
+    return view(tuple(sorted(ports)), why)
+
+
+def _listed(ports: Iterable[int]) -> str:
+    return few([*map(str, sorted(ports))], 5)
 
 
 def _missed(cluster: ClusterState, missed: Missed) -> ReachView:
@@ -91,9 +140,9 @@ def _problems(
     cluster: ClusterState, network: NetworkState, row: WorkloadRecord, reports: Mapping[str, NetworkReport]
 ) -> Iterator[str]:
     """Yield what the nodes of a workload report, each sentence once; none that names a hidden workload."""
-    targets = network.directory.reach_of(app_of(row.spec)).targets.items()
-    others = [target for key, target in targets if key not in cluster.workloads]
-    hidden = {_letters(name) for target in others for name in (target.row.spec.name, *target.names)}
+    targets = network.directory.reach_of(app_of(row.spec)).targets.values()
+    others = [target for target in targets if not _is_visible(cluster, target)]
+    hidden = {_letters(name) for target in others for name in (target.service, *target.names)}
     nodes = defaultdict[str, list[str]](list)
     is_member = network.directory.is_member(row)
     for node_uid in cluster.replicas(row.workload_id).homes.keys() & cluster.nodes.keys():

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from ipaddress import IPv4Address, IPv4Network
 from typing import Any, Final, NamedTuple
 
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import MAX_NAME, is_node_name, to_node_name
+from swarmlet.model.network_spec import CHOSEN_CLUSTER_IPS, CLUSTER_IPS
 from swarmlet.model.spec import CALLED, Mode
 from swarmlet.model.workload import OnPartition, WorkloadSpec, ends_by_itself
 
@@ -81,6 +83,45 @@ def secret_name(namespace: str, name: str, key: str) -> str:
     if "." not in name and re.match(CALLED, whole):
         return whole
     return _shortened(whole, f"{app_of(namespace)}\0{name}\0{key}")
+
+
+def host_names(name: str, namespace: str) -> tuple[str, ...]:
+    """Return the host names of a Service, or of a replica such as ``db-0.db``, the shortest first."""
+    within = f"{name}.{namespace}"
+    return name, within, f"{within}.svc", f"{within}.svc.cluster.local"
+
+
+def service_variables(name: str, ports: Iterable[tuple[str, int]], host: str) -> dict[str, str]:
+    """Return the variables of a Service, whose ports have these names and numbers."""
+    variables = {"HOST": host}
+    for port_name, number in ports:
+        variables.setdefault("PORT", str(number))
+        if port_name:
+            variables[f"PORT_{port_name}"] = str(number)
+    return {
+        re.sub("[^A-Z0-9]", "_", f"{name}_SERVICE_{key}".upper()): text for key, text in variables.items()
+    }
+
+
+def cluster_ip(name: str, namespace: str, chosen: str = "") -> str:
+    """Return the address of a Service: the chosen one if that is usable, else one from its name."""
+    if is_usable_ip(chosen):
+        return chosen
+    network, number = (
+        IPv4Network(CLUSTER_IPS),
+        int(sha256_hex(f"{namespace}/{name}".encode(errors="replace")), 16),
+    )
+    return str(network[1 + number % (network.num_addresses - 2)])
+
+
+def is_usable_ip(chosen: str) -> bool:
+    """Return whether a manifest may give a Service this address."""
+    try:
+        return any(
+            IPv4Address(chosen) in IPv4Network(usable) for usable in (CLUSTER_IPS, *CHOSEN_CLUSTER_IPS)
+        )
+    except ValueError:
+        return False
 
 
 def volume_name(name: str, sub_path: str = "") -> str:

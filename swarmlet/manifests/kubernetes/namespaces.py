@@ -1,7 +1,12 @@
-"""Decides which pods of a namespace run together, and warns of Services that are not found. Pure."""
+"""Decides which pods of a namespace run together, and warns of Services that are not found. Pure.
+
+Services are service addresses, on any node. Pods get their names from the engine, and so run together, only
+for what those cannot do, and while the cluster has a program of ``32b09f17``.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping
 from functools import cache, cached_property
 from typing import Final, NamedTuple
@@ -10,14 +15,19 @@ from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.claims import Claims
 from swarmlet.manifests.kubernetes.deployed import Deployed
-from swarmlet.manifests.kubernetes.names import Key, Manifest
+from swarmlet.manifests.kubernetes.names import Key, Manifest, is_usable_ip
 from swarmlet.manifests.kubernetes.object_reader import Effect, Part, part_of
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
 from swarmlet.manifests.kubernetes.services import Place, Service, protocol_of, target_of
 from swarmlet.model.digest import sha256_hex
+from swarmlet.model.names import is_node_name
+from swarmlet.model.network_spec import CHOSEN_CLUSTER_IPS
+from swarmlet.model.spec import HOSTNAME
 
 #: The reason why a pod that could run together finds no names, and is not found.
 SPREAD: Final = "is spread over nodes"
+#: The reason why a Service leads nowhere; kubectl does not hear it, as it sends the pods a moment later.
+NO_PODS: Final = "it selects no workload so far"
 
 
 class Options(NamedTuple):
@@ -96,18 +106,55 @@ class Namespace:
             len(pod.containers) > 1 or None,
             _together_annotation(pod.top),
             self.options.together,
-            self._is_together,
+            _together_annotation(self.find("Namespace", self.name) or part_of({})),
         )
-        return next(choice for choice in choices if choice is not None)
+        choice = next((choice for choice in choices if choice is not None), None)
+        return bool(self.why_together(pod)) if choice is None else choice
+
+    def why_together(self, pod: Pod) -> str:
+        """Return why a pod runs together unless somebody says otherwise; empty if it does not."""
+        deployed = self.options.deployed
+        if not deployed.is_updated:
+            return "Services have names only there, until all is of 0.3.0" if self._has_engine_names else ""
+        if self._needs_udp:
+            return "a Service has a port of UDP"
+        if not pod.chooses_nodes and any(one.is_headless and one.selects(pod) for one in self.services):
+            return "pods of a headless Service may tell each other their addresses"
+        # Its node keeps what its image declares as volumes.
+        known = deployed.present.get((self.name, pod.workload_names[0]))
+        return "they were deployed so" if known and known.together else ""
+
+    def is_as_before(self, pod: Pod) -> bool:
+        """Return whether a pod has what ``32b09f17`` made of Services: it would restart otherwise."""
+        present = self.options.deployed.present.get((self.name, pod.workload_names[0]))
+        is_earlier = present is not None and present.together and (not present.pod or present.pod.as_before)
+        return not self.options.deployed.is_updated or bool(
+            is_earlier and pod.key not in self.options.renewed
+        )
+
+    def has_engine_name(self, service: Service, pod: Pod) -> bool:
+        """Return whether a Service is a name of the engine for a pod."""
+        return self.is_together(pod) and (service.is_headless or service.has_udp or self.is_as_before(pod))
 
     @cached_property
-    def _is_together(self) -> bool:
-        """Whether the pods of the namespace run together, unless they say otherwise."""
-        own = self.find("Namespace", self.name)
-        choice = None if own is None else _together_annotation(own)
-        if choice is not None:
-            return choice
+    def external_names(self) -> dict[str, str]:
+        """The host of each ``ExternalName``."""
+        external = (service for service in self.services if service.type == "ExternalName")
+        hosts = {one.key.name: one.spec.at("externalName").text().removesuffix(".") for one in external}
+        return {name: host for name, host in hosts.items() if re.match(HOSTNAME, host) and is_node_name(name)}
+
+    @cached_property
+    def variables(self) -> dict[str, tuple[str, Key]]:
+        """The variables of all Services, each with its Service."""
+        return {name: (text, one.key) for one in self.services for name, text in one.variables.items()}
+
+    @cached_property
+    def _has_engine_names(self) -> bool:
         return self.name in self.options.running_together or any(map(self._needs_name, self.services))
+
+    @cached_property
+    def _needs_udp(self) -> bool:
+        return any(service.has_udp and self._needs_name(service) for service in self.services)
 
     def _needs_name(self, service: Service) -> bool:
         """Return whether a Service exists to be found by name, or another pod names it."""
@@ -129,8 +176,8 @@ class Namespace:
         """Return why the names of a Service lead nowhere; empty if they lead to a pod."""
         pods = self.selected(service)
         if not pods:
-            return "it selects no workload so far" if service.spec.at("selector") else "it has no selector"
-        if any(map(self.is_together, pods)):
+            return NO_PODS if service.spec.at("selector") else "it has no selector"
+        if self.options.deployed.is_updated or any(map(self.is_together, pods)):
             return ""
         return f"{pods[0].key} {pods[0].why_apart or SPREAD}"
 
@@ -160,10 +207,18 @@ class Namespace:
     def check(self, service: Service) -> None:
         """Add the remarks about a Service."""
         service.spec.required().check(tables.SERVICE)
+        if not is_node_name(service.key.name):
+            service.spec.warn(
+                f"the name {service.key.name[:70]} is not found: it may have 63 of a-z, digits and -"
+            )
         if service.type == "ExternalName":
+            self._check_external(service)
             return
-        if (address := service.spec.at("clusterIP")).text("None") != "None":
-            address.warn(f"nothing answers at this address: use the name {service.key.name}")
+        address = service.spec.at("clusterIP")
+        if address and not (service.is_headless or is_usable_ip(address.text())):
+            address.warn(
+                f"is left out: the cluster chooses one, or takes one of {' or '.join(CHOSEN_CLUSTER_IPS)}"
+            )
         pods, reason = self.selected(service), self.why_not_found(service)
         if reason and (service.type == "ClusterIP" or not pods):
             service.spec.at("selector").warn(f"the name {service.key.name} is not found: {reason}")
@@ -176,15 +231,31 @@ class Namespace:
                     f"is pending, since {holder} has this port of the coordinator: choose another, or create"
                     " the Service anew once it is free"
                 )
-            number, target = port.at("port").whole(), target_of(port, pods[0]) if pods else None
-            if target == 0:
-                port.at("targetPort").warn(f"is left out: {pods[0].key} has no port of this name")
-            elif target not in {None, number} and not reason and service.type == "ClusterIP":
-                name = service.key.name
-                port.warn(
-                    f"pods reach it at {name}:{target}, not at {name}:{number}; their variables and arguments"
-                    " are changed to say so, files and images are not"
-                )
+            if pods and not reason:
+                self._check_target(service, port, pods)
+
+    def _check_target(self, service: Service, port: Part, pods: list[Pod]) -> None:
+        name, number = service.key.name, port.at("port").whole()
+        target = next(filter(None, (target_of(port, pod) for pod in pods)), 0)
+        is_direct = service.has_udp or not self.options.deployed.is_updated
+        if not target:
+            port.at("targetPort").warn(f"is left out: {pods[0].key} has no port of this name")
+        elif service.type != "ClusterIP":
+            return
+        elif protocol_of(port) and not any(map(self.is_together, pods)):
+            port.warn(f"UDP does not reach {name}: only pods that run together get it by name")
+        elif target != number and is_direct and any(map(self.is_together, pods)):
+            port.warn(
+                f"pods reach it at {name}:{target}, not at {name}:{number}; their variables and arguments"
+                " are changed to say so, files and images are not"
+            )
+
+    def _check_external(self, service: Service) -> None:
+        host = service.spec.at("externalName")
+        if not self.options.deployed.is_updated:
+            host.warn("is left out until the coordinator and all agents are of 0.3.0")
+        elif service.key.name not in self.external_names:
+            host.warn("is left out: it may be a host name")
 
 
 def _check_port(service: Service, port: Part) -> None:

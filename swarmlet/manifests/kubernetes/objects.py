@@ -115,12 +115,18 @@ class Pod:
 
     @cached_property
     def why_apart(self) -> str:
-        """The reason why it cannot be in the network of its namespace; empty if it can."""
+        """The reason why it cannot run together with its namespace; empty if it can."""
         if self.key.kind == "DaemonSet":
             return "runs on every node"
         if self.is_process:
             return "runs as a process"
         return "has the network of its node" if self.spec.at("hostNetwork").flag() else ""
+
+    @cached_property
+    def chooses_nodes(self) -> bool:
+        """Whether it says where its replicas should run."""
+        fields = (self.spec.at(name) for name in ("nodeName", "nodeSelector", "topologySpreadConstraints"))
+        return any(fields) or any(self.spec.at("affinity").entries().values())
 
     def port_number(self, port: Part) -> int:
         """Return the number of a port that may be given by a container's name for it; 0 if there is none."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import islice
 from typing import Any, Final
 
 import msgspec
@@ -15,6 +16,8 @@ from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.services import protocol_of, target_of
 from swarmlet.manifests.kubernetes.steps import set_steps
 from swarmlet.model.digest import sha256_hex
+from swarmlet.model.names import is_node_name
+from swarmlet.model.network_spec import MOST_EXTERNAL
 
 #: The labels and fields of nodes that are facts of the node here.
 _NODE_KEYS: Final = {"kubernetes.io/arch": "arch", "kubernetes.io/hostname": "name", "metadata.name": "name"}
@@ -38,6 +41,7 @@ def drafts_of(pod: Pod, sources: Sources) -> list[Draft]:
         set_dropped_capabilities(draft, pod.steps if draft is drafts[0] else ())
         _set_mode(draft)
         _set_constraints(draft)
+        _set_services(draft)
         grace = pod.spec.at("terminationGracePeriodSeconds")
         draft.put("stop_grace_s", grace.whole(30), grace)
     main, *sidecars = drafts
@@ -102,6 +106,8 @@ def _set_update(draft: Draft) -> None:
         if spec.at(given).is_given:
             draft.put(f"update.{field}", spec.at(given).whole(), spec.at(given))
     strategy = spec.at("strategy") or spec.at("updateStrategy")
+    if pod.key.kind == "StatefulSet" and not pod.containers[1:]:  # a second copy would get another number
+        draft.put("update.order", "stop-first", strategy)
     way = strategy.at("type").choice("RollingUpdate", "Recreate", "OnDelete")
     if way == "Recreate":
         draft.put("update.order", "stop-first", strategy)
@@ -118,7 +124,10 @@ def _stops_first(draft: Draft) -> bool:
     """Return whether the old copy of a replica has something that the new one needs."""
     has_host_port = any("host" in port for port in draft.fields.get("ports", ()))
     needs = {"volumes", "devices", "network"} & draft.fields.keys()
-    return bool(needs or has_host_port or draft.pod.containers[1:]) or draft.pod.key.kind == "DaemonSet"
+    return bool(needs or has_host_port or draft.pod.containers[1:]) or draft.pod.key.kind in {
+        "DaemonSet",
+        "StatefulSet",
+    }
 
 
 # ---- nodes
@@ -180,20 +189,35 @@ def _set_network(draft: Draft) -> None:
     for setting in spec.at("securityContext", "sysctls").items():
         draft.enter("container.sysctls", setting.at("name").text(), setting.at("value").text(), setting)
     if draft.sources.namespace.is_together(pod):
-        _set_names(draft)
+        _set_together(draft)
 
 
-def _set_names(draft: Draft) -> None:
+def _set_together(draft: Draft) -> None:
     pod, namespace = draft.pod, draft.sources.namespace
     draft.put("together", {}, pod.top.at("metadata"))
-    if pod.replicas > 1:
-        spreading = f'the annotation  {tables.TOGETHER}: "false"  spreads them, without the names of Services'
+    if pod.replicas > 1 and (pod.containers[1:] or namespace.why_together(pod)):
+        spreading = f'{namespace.why_together(pod)}; the annotation  {tables.TOGETHER}: "false"  spreads them'
         advice = "pods of several containers are not spread" if pod.containers[1:] else spreading
-        _count_of(pod).warn(f"all run on the one node of the namespace, where Services have names; {advice}")
-    for service in (service for service in namespace.services if service.selects(pod)):
-        draft.sources.uses.add(service.key)
-        for name in service.names:
+        _count_of(pod).warn(f"all run on one node: {advice}")
+    for service in namespace.services:
+        for name in service.names if service.selects(pod) and namespace.has_engine_name(service, pod) else ():
             draft.add("together.names", name, pod.template.at("metadata", "labels"))
+
+
+def _set_services(draft: Draft) -> None:
+    """Set the Services of a pod at its first container, and their variables at each."""
+    pod, namespace = draft.pod, draft.sources.namespace
+    if not namespace.options.deployed.is_updated:
+        return
+    links = pod.spec.at("enableServiceLinks")
+    draft.put("pod.service_links", links.flag() or not links.is_given, links)
+    if draft.container is not pod.containers[0]:
+        return
+    draft.put("pod.as_before", namespace.is_as_before(pod), pod.top)
+    draft.put("pod.external_names", dict(islice(namespace.external_names.items(), MOST_EXTERNAL)), pod.top)
+    services = [one for one in namespace.services if one.selects(pod) and is_node_name(one.key.name)]
+    for service in services:
+        draft.add("pod.services", service.entry_for(pod), pod.template.at("metadata", "labels"))
 
 
 def _set_ports(draft: Draft) -> None:
@@ -229,7 +253,9 @@ def _set_sidecars(main: Draft, sidecars: list[Draft]) -> None:
         draft.put("together", {"sidecar_of": name, "after": {name: "started"}}, draft.container)
     _share_volumes([main, *sidecars])
     if sidecars:
-        fields = [draft.fields | {"replicas": 1} for draft in sidecars]
+        fields = [{**draft.fields, "replicas": 1} for draft in sidecars]
+        for own in fields:  # which restarts nothing
+            own.pop("pod", None)
         digest = sha256_hex(msgspec.json.encode(fields, order="sorted"))[:16]
         main.enter("env", _SIDECARS, digest, main.container)
 

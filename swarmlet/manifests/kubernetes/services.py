@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
-from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.names import Key, host_names, is_usable_ip, service_variables
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
 
@@ -36,8 +36,45 @@ class Service:
     @cached_property
     def names(self) -> tuple[str, ...]:
         """The host names of the Service."""
-        name, within = self.key.name, f"{self.key.name}.{self.key.namespace}"
-        return name, within, f"{within}.svc", f"{within}.svc.cluster.local"
+        return host_names(self.key.name, self.key.namespace)
+
+    @cached_property
+    def is_headless(self) -> bool:
+        """Whether it has no address, and its name stands for the addresses of its pods."""
+        return self.spec.at("clusterIP").text() == "None"
+
+    @cached_property
+    def has_udp(self) -> bool:
+        """Whether it has a port of UDP, which no service address carries."""
+        return any(map(protocol_of, self.ports))
+
+    @cached_property
+    def variables(self) -> dict[str, str]:
+        """The variables of the Service for ``$(NAME)``, with its name in place of its address."""
+        if self.is_headless or self.type == "ExternalName":
+            return {}
+        ports = ((port.at("name").text(), port.at("port").whole()) for port in self.ports)
+        return service_variables(self.key.name, ports, self.key.name)
+
+    def entry_for(self, pod: Pod) -> dict[str, object]:
+        """Return the Service as a pod that it selects has it in its specification."""
+        ports = [
+            {
+                "port": port.at("port").whole(),
+                "target": target_of(port, pod) or None,
+                "name": port.at("name").text(),
+            }
+            for port in self.ports
+            if not protocol_of(port)
+        ]
+        chosen = self.spec.at("clusterIP").text()
+        return {
+            "name": self.key.name,
+            "ports": ports,
+            "cluster_ip": chosen if self.is_headless or is_usable_ip(chosen) else "",
+            "unready": self.spec.at("publishNotReadyAddresses").flag(),
+            "udp": self.has_udp,
+        }
 
     @cached_property
     def ports(self) -> list[Part]:
@@ -54,7 +91,9 @@ class Service:
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         """Return whether the Service leads to the pods of its namespace that have these labels."""
-        return bool(self._selector) and self._selector.items() <= labels.items()
+        return (
+            self.type != "ExternalName" and bool(self._selector) and self._selector.items() <= labels.items()
+        )
 
     def place_of(self, port: Part) -> Place:
         """Return where an entry of ``ports`` is published; the number is 0 if it is not."""

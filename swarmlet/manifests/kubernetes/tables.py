@@ -54,7 +54,7 @@ KINDS: Final[Mapping[str, KindRow]] = {
     "Job": KindRow("batch", _kept("`mode: batch`")),
     "CronJob": KindRow("batch", _kept("`mode: cron`")),
     "Pod": KindRow("", _kept("`mode: service`, or `batch` unless its `restartPolicy` is `Always`")),
-    "Service": KindRow("", _kept("names and published ports of the workloads that it selects")),
+    "Service": KindRow("", _kept("a service address and published ports for the pods that it selects")),
     "ConfigMap": KindRow("", _kept("variables and files of the workloads that use it")),
     "Secret": KindRow("", _kept("a secret `NAMESPACE.NAME.KEY` of the cluster for each key")),
     "PersistentVolumeClaim": KindRow("", _kept("a volume of the workloads that mount it")),
@@ -77,7 +77,7 @@ KINDS: Final[Mapping[str, KindRow]] = {
     "PriorityClass": KindRow("scheduling.k8s.io", _warned("use  priority  of a deploy file")),
     "NetworkPolicy": KindRow(
         "networking.k8s.io",
-        _warned("the pods of a namespace reach each other, and all that their node reaches"),
+        _warned("pods reach the Services of all namespaces, and all that their node reaches"),
     ),
     "Ingress": KindRow("networking.k8s.io", _NO_HTTP),
     "IngressClass": KindRow("networking.k8s.io", _NO_HTTP),
@@ -160,7 +160,9 @@ CONTROLLERS: Final[Mapping[str, Mapping[str, Row]]] = {
 }
 
 _ALONE: Final = _refused("a container sees only itself: leave it out")
-_SPREAD: Final = _warned("pods may share a node, and those that run together do; nodeSelector chooses nodes")
+_SPREAD: Final = _warned(
+    "replicas spread over the nodes, and share one where they must; nodeSelector chooses nodes"
+)
 POD: Final[Mapping[str, Row]] = {
     "containers": _kept("a workload each: `NAME`, and its sidecars `NAME-CONTAINER`"),
     "initContainers": _kept(
@@ -185,7 +187,7 @@ POD: Final[Mapping[str, Row]] = {
     "priorityClassName": KINDS["PriorityClass"].row,
     "topologySpreadConstraints": _SPREAD,
     "dnsConfig": _warned("containers ask the name servers of their node"),
-    "subdomain": _warned("a pod has the names of its Services"),
+    "subdomain": _kept("a pod is found as `HOSTNAME.SERVICE` by each of its headless Services"),
     "resources": _warned("each container has limits of its own"),
     "shareProcessNamespace": _ALONE,
     "hostPID": _ALONE,
@@ -194,7 +196,9 @@ POD: Final[Mapping[str, Row]] = {
     "resourceClaims": _refused("ask for  nvidia.com/gpu  in the limits, or for  devices  in a deploy file"),
     "serviceAccount": _NO_API,
     "automountServiceAccountToken": _NO_API,
-    "enableServiceLinks": _warned("no variable such as NAME_SERVICE_HOST is set: use the Service's name"),
+    "enableServiceLinks": _kept(
+        "`NAME_SERVICE_HOST`, `NAME_SERVICE_PORT` and `..._PORT_NAME`, but no `NAME_PORT`"
+    ),
     "dnsPolicy": _warned("containers ask the name servers of their node", "ClusterFirst", "Default"),
     "hostUsers": _kept("the engine of the node decides; `false` gets a warning"),
     "os": _warned("nodes run containers of Linux", "linux"),
@@ -293,16 +297,18 @@ OTHER_VOLUME: Final = _refused("a volume lies on the disk of its node: use a per
 SERVICE: Final[Mapping[str, Row]] = {
     "selector": _kept("the workloads that get its names and ports"),
     "type": _kept("`LoadBalancer` publishes each `port` at the coordinator, `NodePort` each `nodePort`"),
-    "ports": _kept("a name leads to the `targetPort`; variables and arguments are changed to say that port"),
-    "externalName": _warned("its name is not found: let programs ask for the external name itself"),
+    "ports": _kept("`port` leads to the `targetPort` of a ready pod"),
+    "externalName": _kept(
+        "its name has the IPv4 address that the node finds for this host, or is that Service"
+    ),
     "externalIPs": _warned("ports open at the coordinator, with type LoadBalancer"),
     "loadBalancerIP": _warned("ports open at the addresses of the coordinator"),
     "loadBalancerSourceRanges": _refused("a published port is open to all: limit it by a firewall"),
     "clusterIP": _kept(
-        "shown, and chosen if it is missing; nothing answers there, so your own gets a warning"
+        "answers pods; your own may be of `10.96.0.0/12` or `10.43.0.0/16`, else it gets a warning"
     ),
     "externalTrafficPolicy": _warned("a program sees its visitor where the node allows  ports", "Cluster"),
-    "internalTrafficPolicy": _warned("a name leads to all of its pods", "Cluster"),
+    "internalTrafficPolicy": _warned("pods of the same node come first, and then all others", "Cluster"),
     "healthCheckNodePort": _warned("no port tells the health of a Service"),
     **dict.fromkeys(
         ("ipFamilies", "ipFamilyPolicy"),
@@ -310,6 +316,6 @@ SERVICE: Final[Mapping[str, Row]] = {
     ),
     "loadBalancerClass": _warned("ports open at the addresses of the coordinator"),
     "sessionAffinity": _warned("each connection may lead to another pod", "None"),
-    "publishNotReadyAddresses": _kept("a name always leads to pods that are not ready too"),
+    "publishNotReadyAddresses": _kept("pods get connections before they are ready"),
     **_silent("allocateLoadBalancerNodePorts clusterIPs sessionAffinityConfig trafficDistribution"),
 }

@@ -163,7 +163,7 @@ def _expanded(draft: Draft, word: Part, variables: dict[str, _Variable]) -> str:
         word.refuse(f"{HIDDEN} stands for a value that was not shown: write the value")
 
     def value(match: re.Match[str]) -> str:
-        variable = variables.get(match[1] or "")
+        variable = variables.get(match[1] or "") or _of_service(draft, match[1], word)
         if variable is None:
             return match[0] if match[1] else "$"
         if variable.is_secret:
@@ -182,22 +182,36 @@ def _expanded(draft: Draft, word: Part, variables: dict[str, _Variable]) -> str:
     return _REFERENCE.sub(value, text)
 
 
+def _of_service(draft: Draft, name: str | None, origin: Part) -> _Variable | None:
+    """Return a variable of a Service, as a pod finds it in ``$(NAME)``."""
+    namespace = draft.sources.namespace
+    if name not in namespace.variables or namespace.is_as_before(draft.pod):
+        return None
+    text, key = namespace.variables[name]
+    draft.sources.uses.add(key)
+    return _Variable(text, origin)
+
+
 def _with_target_ports(draft: Draft, text: str, origin: Part) -> str:
     """Return a text with the ports at which Services are reached; warn of names that are not found."""
-    namespace = draft.sources.namespace
-    for match in _SERVICE.finditer(text):
+    namespace, pod = draft.sources.namespace, draft.pod
+    is_updated = namespace.options.deployed.is_updated
+    for match in () if is_updated else _SERVICE.finditer(text):
         if match[1] != namespace.name:
-            origin.warn(f"{match[0]} is not found: a pod finds the Services of its own namespace alone")
+            origin.warn(f"{match[0]} is not found until the coordinator and all agents are of 0.3.0")
     for service in namespace.services:
         if service.key.name not in text or not service.is_named_in(text):
             continue
         draft.sources.uses.add(service.key)
-        if namespace.why_not_found(service):
-            if service.type != "ClusterIP" and not service.selects(draft.pod):
-                origin.warn(f"the name {service.key.name} is not found: {namespace.why_not_found(service)}")
-        elif namespace.is_together(draft.pod):
+        if reason := namespace.why_not_found(service):
+            if service.type not in {"ClusterIP", "ExternalName"} and not service.selects(pod):
+                origin.warn(f"the name {service.key.name} is not found: {reason}")
+        elif namespace.has_engine_name(service, pod):
             text = service.redirected(text, namespace.selected(service)[0])
-        else:
-            reason = draft.pod.why_apart or SPREAD
-            origin.warn(f"the name {service.key.name} is not found: {draft.pod.key} {reason}")
+        elif pod.is_process and is_updated:
+            origin.warn(
+                f"a process finds {service.key.name} in a variable $SWARM_SERVICE_..., not by its name"
+            )
+        elif pod.spec.at("hostNetwork").flag() or not is_updated:
+            origin.warn(f"the name {service.key.name} is not found: {pod.key} {pod.why_apart or SPREAD}")
     return text

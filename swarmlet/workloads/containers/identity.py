@@ -12,7 +12,7 @@ import msgspec
 
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.spec import as_hashed
-from swarmlet.model.workload import Assignment, OnPartition, WorkloadSpec
+from swarmlet.model.workload import LONGEST_LABEL, Assignment, OnPartition, WorkloadSpec, replica_hostname
 from swarmlet.workloads.driver_protocol import Node
 
 LABEL_ASSIGNMENT = "stratoswarm.assignment"
@@ -46,8 +46,6 @@ LABEL_ON_PARTITION = "stratoswarm.on-partition"
 #: States of an ended container. Podman before 5.6 reports ``stopped`` until it has cleaned up.
 ENDED = frozenset({"exited", "dead", "stopped"})
 
-#: Most characters between two dots of a host name (RFC 1035, 2.3.4).
-_LONGEST_LABEL = 63
 _NOT_IN_NAMES = re.compile(r"[^a-zA-Z0-9_.-]+")
 
 
@@ -141,11 +139,7 @@ def helper_names(container_id: str) -> tuple[str, str]:
 
 def hostname_of(assignment: Assignment) -> str | None:
     """Return the name that a container has for itself; ``None`` if the engine chooses it."""
-    options = assignment.spec.container
-    if not options or not options.numbered:
-        return options.hostname if options else None
-    name, number = options.hostname or _NOT_IN_NAMES.sub("-", assignment.spec.own_name), assignment.replica
-    return f"{name[: _LONGEST_LABEL - len(str(number)) - 1]}-{number}"
+    return replica_hostname(assignment.spec, assignment.replica)
 
 
 def aliases_of(assignment: Assignment, names: Sequence[str]) -> list[str]:
@@ -154,7 +148,7 @@ def aliases_of(assignment: Assignment, names: Sequence[str]) -> list[str]:
     own = [f"{hostname_of(assignment)}.{name}" for name in names] if options and options.numbered else []
     # What Docker Compose calls the container.
     numbered = [f"{assignment.spec.app}-{name}-{assignment.replica + 1}" for name in names[:1]]
-    return [*names, *own, *(name for name in numbered if len(name) <= _LONGEST_LABEL)]
+    return [*names, *own, *(name for name in numbered if len(name) <= LONGEST_LABEL)]
 
 
 def read_found(listed: Mapping[str, Any]) -> Found:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import errno
+import fcntl
 import os
 import re
 import shutil
@@ -40,6 +41,7 @@ _LOOK_S: Final = 0.01
 #: Unanswered requests; so many fit into the buffers of the connection.
 _AT_ONCE: Final = 64
 _INT: Final = struct.Struct("=i")
+_GET_INDEX: Final = 0x8933  # netdevice(7)
 
 
 def reason_of(failure: BaseException) -> str:
@@ -77,6 +79,11 @@ class SocketHelper:
         """Return a new socket of the helper's network, which does not block."""
         (descriptor,) = await self.ask(kind)
         return socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK, 0, descriptor)
+
+    async def interface(self) -> int:
+        """Return the index of the interface that leads out of the helper's network."""
+        with await self.tcp_socket() as probe:
+            return int(_INT.unpack_from(fcntl.ioctl(probe, _GET_INDEX, b"eth0".ljust(40, b"\0")), 16)[0])
 
     async def configure(self, *messages: bytes) -> None:
         """Change the helper's network by messages of rtnetlink; what they add may exist already."""
@@ -145,12 +152,16 @@ class SocketHelpers:
             self._own = await _inspect_self(self._engine)
         return self._own
 
+    async def engine_path(self, folder: Path) -> str:
+        """Return the path at which the engine finds a folder of this agent."""
+        return _as_engine_sees(folder, (await self._own_container()).get("Mounts") or ())
+
     async def beside(self, container_id: str, name: str, *, configures: bool) -> SocketHelper:
         """Start a helper in the network of a container; it ends with its connection."""
         host = {"NetworkMode": f"container:{container_id}", "CapAdd": ["NET_ADMIN"] * configures}
         try:
-            # An engine mounts the hosts file as it mounts the root.
-            return await self._start(name, {}, host | {"ReadonlyRootfs": configures})
+            # With a read-only root the engine would mount the hosts file so too.
+            return await self._start(name, {}, host)
         finally:
             self.forget(name)
 
@@ -187,7 +198,7 @@ class SocketHelpers:
         self._directory.mkdir(0o700, exist_ok=True)
         folder.mkdir()
         folder.chmod(0o777)
-        source = _as_engine_sees(folder, (await self._own_container()).get("Mounts") or ())
+        source = await self.engine_path(folder)
         body = {
             "Image": image,
             "Entrypoint": ["/socket-helper"],

@@ -10,6 +10,8 @@ from ipaddress import IPv4Address, IPv4Network
 from itertools import islice
 from typing import Final, NamedTuple
 
+from swarmlet.link.network_messages import Route
+
 #: Seconds for which a port holds connections after its last replica went: the next one may be on its way.
 HOLD_S: Final = 5.0
 #: The most open ports of a node. Each application has its own, so a shared network has their square.
@@ -48,6 +50,11 @@ class OpenPorts:
         """Return the open ports of an application's services, or of one of them."""
         return [port for port in self._by_app.get(app, ()) if service in {None, port.service}]
 
+    def main(self, route: Route, port: int = 0) -> ServicePort | None:
+        """Return a port of a route if it is open; by default its main one."""
+        wanted, ports = port or route.port, self.of(route.app, route.service)
+        return min((one for one in ports if wanted in {0, one.port}), default=None)
+
 
 def allocated(
     known: Mapping[str, str], services: Collection[str], subnet: str, taken: Collection[str | None]
@@ -69,14 +76,16 @@ def allocated(
 
 
 def with_names(hosts: str, names: Mapping[str, str], ours: Collection[str]) -> str:
-    """Return a hosts file in which the addresses in ``ours`` have just these names.
+    """Return a hosts file with these names, in place of the lines with an address or a name in ``ours``.
 
     A name that the file has at another address stays there, such as the container's own.
     """
     lines, present = list[str](), set[str]()
     for line in hosts.splitlines():
         address, *given = line.partition("#")[0].split() or [""]
-        if address not in ours or all(names.get(name) == address for name in given):
+        if (address not in ours and " ".join(given) not in ours) or all(
+            names.get(name) == address for name in given
+        ):
             lines.append(line)
             present.update(name.lower() for name in given)
     lines += (f"{address}\t{name}" for name, address in names.items() if name not in present)

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import fcntl
 import socket
-import struct
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from ipaddress import IPv4Network
 from typing import Final, NamedTuple
@@ -22,6 +20,7 @@ from swarmlet.workloads.containers.networks import ApplicationNetworks
 from swarmlet.workloads.containers.socket_helper import FAILURES, SocketHelper, SocketHelpers, reason_of
 from swarmlet.workloads.drivers import Spawn
 from swarmlet.workloads.network.addresses import OpenPorts, ServicePort, allocated
+from swarmlet.workloads.network.external_names import ExternalNames
 from swarmlet.workloads.network.forwarder import Forwarder
 from swarmlet.workloads.network.table import Table
 
@@ -29,7 +28,6 @@ from swarmlet.workloads.network.table import Table
 RETRY_S: Final = (0.5, 60.0)
 #: Pauses for which a connection waits until its container is known, where that matters.
 _PAUSES: Final = 15
-_GET_INDEX: Final = 0x8933  # netdevice(7)
 
 
 class Parts(NamedTuple):
@@ -41,6 +39,7 @@ class Parts(NamedTuple):
     table: Table
     open_ports: OpenPorts
     forwarder: Forwarder
+    external: ExternalNames
     spawn: Spawn
     changed: Callable[[], None]
 
@@ -54,12 +53,13 @@ class ApplicationAddresses:
         self.helper: SocketHelper | None = None
         #: Why its containers find no names; empty while they do.
         self.trouble = ""
-        #: The services for which the helper was set up.
-        self._prepared: set[str] = set()
+        #: The services for which the helper was set up, each with its cluster IP.
+        self._prepared: Mapping[str, str] = {}
+        self.subnet = ""
         self._containers = range(0)
         #: The ids of the workloads at each address of the network.
         self.callers: Mapping[str, set[str]] = {}
-        self._listeners: dict[ServicePort, asyncio.Task[None]] = {}
+        self._listeners: dict[tuple[ServicePort, str], asyncio.Task[None]] = {}
         self._listening = asyncio.Lock()
         self._repair: asyncio.Task[None] | None = None
         self._pause_s = RETRY_S[0]
@@ -72,11 +72,22 @@ class ApplicationAddresses:
 
     def names(self, member: Member, *, is_together: bool) -> dict[str, str]:
         """Return the host names of a container, each with its address."""
+        addresses, external = self.addresses, self._parts.external.addresses
         return {
-            name: self.addresses[route.service]
+            form: address
             for route in sorted(self._parts.table.routes_of(member), key=lambda route: route.service)
+            if (address := external.get(route.external) if route.external else addresses.get(route.service))
             for name in route.names
-            if route.service in self.addresses and not (is_together and name in route.of_engine)
+            if not (is_together and name in route.of_engine)
+            for form in ((name, f"{name}.") if name.endswith(".cluster.local") else (name,))
+        }
+
+    def variables(self, member: Member) -> dict[str, str]:
+        """Return the variables of the Services that a pod has."""
+        routes = self._parts.table.routes_of(member) if member.service_links else ()
+        known = (route for route in routes if route.service in self.addresses)
+        return {
+            name: text or self.addresses[one.service] for one in known for name, text in one.variables.items()
         }
 
     def follow(self) -> None:
@@ -108,23 +119,29 @@ class ApplicationAddresses:
         """Give each service an address, and listen there; the caller holds the network."""
         parts, app = self._parts, self._app
         if not self._is_prepared:
-            services, subnet = set(parts.table.routes.get(app, ())), await parts.networks.subnet(app)
+            services, subnet = self._services(), await parts.networks.subnet(app)
+            self.subnet = subnet
             parts.table.addresses[app] = allocated(
                 self.addresses, services, subnet, await parts.networks.taken(app)
             )
             parts.changed()
             network = IPv4Network(subnet)
             self._containers = range(int(network[2]), int(network[-1]))  # the first is the device's
-            await self._configure(await self._running_helper())
+            await self._configure(await self._running_helper(), filter(None, services.values()))
             self._prepared = services
-            lacking = sorted(services - self.addresses.keys())
+            lacking = sorted(services.keys() - self.addresses.keys())
             self.trouble = f"its network has no address left for {lacking[0]}" if lacking else ""
         await self._listen()
 
     @property
     def _is_prepared(self) -> bool:
-        services = self._parts.table.routes.get(self._app, {}).keys()
-        return self.helper is not None and not self._has_failed and services <= self._prepared
+        is_whole = self._services().items() <= self._prepared.items()
+        return self.helper is not None and not self._has_failed and is_whole
+
+    def _services(self) -> dict[str, str]:
+        """Return the services that need an address, each with its cluster IP."""
+        routes = self._parts.table.routes.get(self._app, {}).values()
+        return {route.service: route.cluster_ip for route in routes if not route.external}
 
     async def _catch_up(self) -> None:
         try:
@@ -141,7 +158,7 @@ class ApplicationAddresses:
         self._parts.changed()
 
     def _failed(self, failure: BaseException) -> None:
-        self.trouble, self._prepared, self._has_failed = reason_of(failure), set(), True
+        self.trouble, self._prepared, self._has_failed = reason_of(failure), {}, True
         self._parts.changed()
 
     async def _running_helper(self) -> SocketHelper:
@@ -156,43 +173,45 @@ class ApplicationAddresses:
         return self.helper
 
     def _lost(self, _ended: object) -> None:
-        self.helper, self._prepared = None, set()
+        self.helper, self._prepared = None, {}
         self.shut()
         self._parts.changed()
 
-    async def _configure(self, helper: SocketHelper) -> None:
-        with await helper.tcp_socket() as probe:
-            (interface,) = struct.unpack_from(
-                "=i", fcntl.ioctl(probe, _GET_INDEX, b"eth0".ljust(40, b"\0")), 16
-            )
+    async def _configure(self, helper: SocketHelper, cluster_ips: Iterable[str]) -> None:
+        interface = await helper.interface()
         # Containers remember the hardware address of the last helper for up to a minute.
         hardware = b"\x06" + sha256(self._app.encode()).digest()[:5]
-        further = (netlink.further_address(interface, address) for address in self.addresses.values())
+        further = (
+            netlink.further_address(interface, address)
+            for address in (*self.addresses.values(), *cluster_ips)
+        )
         await helper.configure(netlink.hardware_address(interface, hardware), *further)
 
-    def _wanted(self) -> set[ServicePort]:
-        services = self._prepared & self.addresses.keys() & self._parts.table.routes.get(self._app, {}).keys()
-        return {port for port in self._parts.open_ports.of(self._app) if port.service in services}
+    def _wanted(self) -> set[tuple[ServicePort, str]]:
+        """Return the ports at which to listen, each with each of its addresses."""
+        addresses, ready = self.addresses, dict(self._services().items() & self._prepared.items())
+        ports = (port for port in self._parts.open_ports.of(self._app) if port.service in ready)
+        return {(one, at) for one in ports for at in (addresses.get(one.service), ready[one.service]) if at}
 
     async def _listen(self) -> None:
         async with self._listening:
             wanted = self._wanted()
-            for port in self._listeners.keys() - wanted:
-                self._listeners.pop(port).cancel()
-            for port in wanted - self._listeners.keys():
+            for place in self._listeners.keys() - wanted:
+                self._listeners.pop(place).cancel()
+            for port, address in wanted - self._listeners.keys():
                 if (helper := self.helper) is not None:
-                    self._open(port, helper, await helper.tcp_socket())
+                    self._open(port, address, helper, await helper.tcp_socket())
 
-    def _open(self, port: ServicePort, helper: SocketHelper, server: socket.socket) -> None:
+    def _open(self, port: ServicePort, address: str, helper: SocketHelper, server: socket.socket) -> None:
         with contextlib.ExitStack() as unfinished:
             unfinished.enter_context(server)
             server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            server.bind((self.addresses[port.service], port.port))
+            server.bind((address, port.port))
             server.listen(BACKLOG)
             if helper is self.helper:
                 accepting = self._parts.forwarder.accept(server, port.service, partial(self._serve, port))
-                self._listeners[port] = self._parts.spawn(accepting)
-                self._listeners[port].add_done_callback(lambda _: server.close())
+                self._listeners[port, address] = self._parts.spawn(accepting)
+                self._listeners[port, address].add_done_callback(lambda _: server.close())
                 unfinished.pop_all()
 
     async def _serve(self, port: ServicePort, client: socket.socket) -> None:

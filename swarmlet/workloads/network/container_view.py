@@ -42,17 +42,24 @@ class ContainerView:
         #: Why the agent cannot look into it, and why it does not see its visitors.
         self.trouble = self.visitors_trouble = ""
         self._hosts: int | None = None
+        self._routed = frozenset[str]()
+        #: The names outside the cluster that its hosts file has had.
+        self.external_names: set[str] = set()
         self._written: Mapping[str, str] | None = None
         self._looking: asyncio.Task[None] | None = None
         self._visitors: SocketHelper | None = None
         self._inviting: asyncio.Task[None] | None = None
         self._invite_after = self._wait_until = 0.0
 
-    def look(self, *, inside: bool) -> None:
-        """Begin to find its addresses; with ``inside`` also its sockets and its hosts file."""
-        is_due = self.addresses is None or (inside and self.sockets is None)
+    def look(self, *, inside: bool, networks: frozenset[str] = frozenset()) -> None:
+        """Begin to find its addresses; with ``inside`` also its sockets and its hosts file.
+
+        It gets a route to each of ``networks``, whose addresses the helper of its application has.
+        """
+        unrouted = frozenset() if self._run.network_of else networks - self._routed
+        is_due = self.addresses is None or (inside and self.sockets is None) or unrouted
         if is_due and (self._looking is None or self._looking.done()):
-            self._looking = self._parts.spawn(self._look(inside=inside))
+            self._looking = self._parts.spawn(self._look(unrouted, inside=inside or bool(unrouted)))
 
     def write_names(self, names: Mapping[str, str], ours: Collection[str]) -> None:
         """Bring its hosts file up to date, in place: the engine has mounted that very file."""
@@ -60,7 +67,9 @@ class ContainerView:
             return
         with contextlib.suppress(OSError):  # a full disk; the next look tries again
             before = os.pread(self._hosts, _MOST_HOSTS, 0)
-            after = with_names(before.decode("latin-1"), names, ours).encode("latin-1")
+            after = with_names(before.decode("latin-1"), names, {*ours, *self.external_names}).encode(
+                "latin-1"
+            )
             if after != before and len(before) < _MOST_HOSTS:
                 os.ftruncate(self._hosts, os.pwrite(self._hosts, after, 0))
             self._written = names
@@ -93,16 +102,16 @@ class ContainerView:
             os.close(self._hosts)
         self.sockets = self._visitors = self._hosts = None
 
-    async def _look(self, *, inside: bool) -> None:
+    async def _look(self, networks: frozenset[str], *, inside: bool) -> None:
         pause_s = RETRY_S[0]
         while not self._is_closed:
             try:
                 inspected = await self._parts.engine.ask(f"/containers/{self._holder}/json")
-                networks = inspected["NetworkSettings"].get("Networks") or {}
-                self.addresses = {name: str(one.get("IPAddress") or "") for name, one in networks.items()}
+                joined = inspected["NetworkSettings"].get("Networks") or {}
+                self.addresses = {name: str(one.get("IPAddress") or "") for name, one in joined.items()}
                 self._parts.changed()
                 if inside:
-                    await self._look_inside()
+                    await self._look_inside(networks)
             except FAILURES as failure:
                 self.trouble = reason_of(failure) if pause_s > RETRY_S[0] else ""  # it may just have ended
                 await asyncio.wait([self._run.ended], timeout=pause_s)
@@ -112,14 +121,19 @@ class ContainerView:
                 break
         self._settle()
 
-    async def _look_inside(self) -> None:
+    async def _look_inside(self, networks: frozenset[str]) -> None:
         name, _ = helper_names(self._run.container_id)
         with contextlib.closing(
-            await self._parts.helpers.beside(self._holder, name, configures=False)
+            await self._parts.helpers.beside(self._holder, name, configures=bool(networks))
         ) as helper:
-            (kernel,) = await helper.ask(socket_helper.DIAGNOSIS)
-            self.sockets = SocketTable(socket.socket(fileno=kernel))
-            if not self._run.network_of:
+            with contextlib.suppress(OSError):  # it still has its names
+                for network in networks:
+                    await helper.configure(netlink.on_link(await helper.interface(), network))
+            self._routed |= networks
+            if self.sockets is None:
+                (kernel,) = await helper.ask(socket_helper.DIAGNOSIS)
+                self.sockets = SocketTable(socket.socket(fileno=kernel))
+            if self._hosts is None and not self._run.network_of:
                 with contextlib.suppress(OSError):  # it keeps the names that it began with
                     (self._hosts,) = await helper.ask(socket_helper.HOSTS)
         await self._parts.engine.remove(name)

@@ -7,11 +7,13 @@ import contextlib
 import socket
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from pathlib import Path
 from typing import Any, Final
 
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.link.network_messages import Member
+from swarmlet.link.network_messages import Member, Route
 from swarmlet.link.stream_targets import PortTarget
+from swarmlet.model.network_spec import CLUSTER_IPS
 from swarmlet.model.spec import Isolation
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.containers import identity
@@ -21,6 +23,7 @@ from swarmlet.workloads.containers.socket_helper import FAILURES, reason_of
 from swarmlet.workloads.driver_protocol import Run
 from swarmlet.workloads.network.application import RETRY_S, ApplicationAddresses, Parts
 from swarmlet.workloads.network.container_view import VISITED, ContainerView
+from swarmlet.workloads.network.table import is_own
 from swarmlet.workloads.streams.stream_router import connected
 
 _BRIDGED: Final = "it finds no names: the agent's own container needs  --network host"
@@ -46,7 +49,8 @@ class ContainerAddresses:
         """
         spec, app, networks = assignment.spec, member.app, self._parts.networks
         application = self._application(app)
-        if not spec.together and await self._parts.helpers.is_agent_bridged():
+        has_services = any(route.variables for route in self._parts.table.routes_of(member))
+        if not (spec.together or has_services) and await self._parts.helpers.is_agent_bridged():
             return None
         async with contextlib.AsyncExitStack() as stack:
             try:
@@ -58,15 +62,9 @@ class ContainerAddresses:
                 return None
             await application.prepare()
             address = await networks.address(app, assignment)
-            names = application.names(member, is_together=bool(spec.together))
-            if address and (own := self._parts.table.route(app, spec.name)):  # programs listen at their names
-                names |= dict.fromkeys(names.keys() & own.names, address)
-            given = {
-                one.lower()
-                for one in (body.get("Hostname", ""), *(spec.container.hosts if spec.container else ()))
-            }
-            hosts = body["HostConfig"].setdefault("ExtraHosts", [])
-            hosts += (f"{host}:{at}" for host, at in names.items() if host not in given)
+            await self._parts.external.settled()
+            self._add_hosts(member, assignment, address, body)
+            self.add_variables(member, body)
             body["HostConfig"]["NetworkMode"] = networks.name_of(app)
             body["Labels"] = {identity.LABEL_APP: app, identity.LABEL_NAMES: ""} | body["Labels"]
             aliases = identity.aliases_of(assignment, spec.together.names) if spec.together else ()
@@ -74,13 +72,49 @@ class ContainerAddresses:
                 body | {"NetworkingConfig": networks.endpoint(app, address, aliases)}, name
             )
 
+    def _add_hosts(
+        self, member: Member, assignment: Assignment, address: str | None, body: dict[str, Any]
+    ) -> None:
+        """Add its names to the request for a container; programs listen at their own ones."""
+        spec, hostname = assignment.spec, body.get("Hostname", "")
+        names = self._application(member.app).names(member, is_together=bool(spec.together))
+        hosts = body["HostConfig"].setdefault("ExtraHosts", [])
+        for route in self._parts.table.routes_of(member) if address else ():
+            replica = route.backends[0].replica if is_own(route, member.workload_id) else -1
+            if replica == assignment.replica:  # the first line with its host name is what  hostname -f  says
+                hosts += [f"{name} {hostname}:{address}" for name in route.names if name.endswith(".local")][
+                    :1
+                ]
+            if replica == assignment.replica or route.service == spec.name:
+                names |= dict.fromkeys(names.keys() & route.names, str(address))
+        given = {one.lower() for one in (hostname, *(spec.container.hosts if spec.container else ()))}
+        hosts += (f"{host}:{at}" for host, at in names.items() if host not in given)
+
+    def add_variables(self, member: Member, body: dict[str, Any]) -> None:
+        """Add the variables of Services to the request for a container, but for those that it has."""
+        given = {entry.partition("=")[0] for entry in body["Env"]}
+        variables = self._application(member.app).variables(member)
+        body["Env"] += (f"{name}={text}" for name, text in variables.items() if name not in given)
+
+    async def engine_path(self, folder: Path) -> str:
+        """Return the path at which the engine finds a folder of this agent."""
+        return await self._parts.helpers.engine_path(folder)
+
+    def subnet(self, app: str) -> str:
+        """Return the subnet of an application's network, if it has one with service addresses."""
+        return self._applications[app].subnet if app in self._applications else ""
+
     def follow(self, running: Iterable[tuple[Member, WorkloadSpec, Run, bool]]) -> None:
         """Follow the table for the running containers; the last value says whether one runs for long."""
         table, callers = self._parts.table, defaultdict[str, dict[str, set[str]]](dict)
         for member, spec, run, lasts in running:
             view, application = self.view(run), self._application(member.app)
-            view.look(inside=lasts)
+            routes = table.routes_of(member)
+            view.look(
+                inside=lasts, networks=_networks_of(routes) if self._address(member, view) else frozenset()
+            )
             if address := self._address(member, view):
+                view.external_names.update(name for one in routes if one.external for name in one.names)
                 callers[member.app].setdefault(address, set()).add(member.workload_id)
                 application.follow()
                 names = application.names(member, is_together=bool(spec.together))
@@ -98,19 +132,28 @@ class ContainerAddresses:
             run.ended.add_done_callback(lambda _: self._views.pop(run).close())
         return self._views[run]
 
-    def problems(self, member: Member | None, spec: WorkloadSpec, run: Run) -> Iterator[str]:
+    def problems(self, member: Member | None, run: Run) -> Iterator[str]:
         """Yield sentences about what a container lacks."""
         view = self.view(run)
         if view.visitors_trouble:
             yield f"it sees all visitors under one address: {view.visitors_trouble}"
         if member is None:
             return
-        own = self._parts.table.route(member.app, spec.name)
-        if own is not None and own.declared and view.sockets is not None:
+        routes = self._parts.table.routes_of(member)
+        declared = {
+            backend.target_of(port)
+            for route in routes
+            for backend in route.backends
+            if backend.workload_id == member.workload_id
+            for port in route.declared
+        }
+        if declared and view.sockets is not None:
             with contextlib.suppress(OSError):
-                for port in sorted(view.sockets.listening_on_loopback() & {*own.declared}):
+                for port in sorted(view.sockets.listening_on_loopback() & declared):
                     yield f"it listens at port {port} on 127.0.0.1 alone, where nobody comes: use 0.0.0.0"
-        others = {route.workload_id for route in self._parts.table.routes_of(member)} - {member.workload_id}
+        for route in (route for route in routes if self._parts.external.is_unknown(route.external)):
+            yield f"{route.names[0]} is not found: this node finds no IPv4 address of {route.external}"
+        others = any(not is_own(route, member.workload_id) for route in routes)
         if trouble := self._application(member.app).trouble:
             yield f"it finds no names of other nodes and applications: {trouble}"
         elif others and view.addresses is not None and not self._address(member, view):
@@ -187,3 +230,9 @@ class ContainerAddresses:
         finally:
             self._leaving.discard(app)
             self._parts.changed()
+
+
+def _networks_of(routes: Iterable[Route]) -> frozenset[str]:
+    """Return the networks with the cluster IPs of some routes; those of ``10.`` were chosen one by one."""
+    addresses = (route.cluster_ip for route in routes if route.cluster_ip)
+    return frozenset(address if address.startswith("10.") else CLUSTER_IPS for address in addresses)

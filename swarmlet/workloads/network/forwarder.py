@@ -8,7 +8,7 @@ import logging
 import os
 import socket
 from collections import Counter
-from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Hashable, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 from itertools import islice
@@ -18,7 +18,7 @@ from swarmlet._native import NativeError
 from swarmlet.errors import SwarmletError
 from swarmlet.link.engine import MOST_CONNECTIONS
 from swarmlet.link.happy_eyeballs import PAUSE_S, TRIES, Attempt, in_rounds
-from swarmlet.link.network_messages import Endpoint, NodePort, Route
+from swarmlet.link.network_messages import Backend, Endpoint, NodePort, Route, route_ports
 from swarmlet.link.port_shares import ShareKey
 from swarmlet.link.proxy_protocol import header_of, visitor_of
 from swarmlet.link.published_sockets import Acceptor, prepare, reset
@@ -38,6 +38,7 @@ _SHUNNED_S: Final = 15.0
 
 _T = TypeVar("_T")
 OpenTarget = Callable[[ReplicaTarget], AbstractAsyncContextManager[StreamDescriptors]]
+Replicas = dict[str, dict[str, tuple[int, ...]]]
 Serve = Callable[[socket.socket], Coroutine[Any, Any, None]]
 
 
@@ -49,7 +50,9 @@ class Forwarder:
         self.open_target = open_target
         self._spawn = spawn
         #: The ready replicas of this node with their ports, by the ids of workload and assignment.
-        self.ready: dict[str, dict[str, tuple[int, ...]]] = {}
+        self.ready: Replicas = {}
+        #: The others that run, where a route leads to those too.
+        self.unready: Replicas = {}
         self.relayed = Relayed()
         self.direct: Direct | None = None
         self.splices = Splices()
@@ -60,7 +63,8 @@ class Forwarder:
 
     async def accept(self, server: socket.socket, share: ShareKey, serve: Serve) -> None:
         """Let ``serve`` handle each connection to a socket, until cancelled."""
-        prepare(server)  # its connections inherit that
+        if server.family != socket.AF_UNIX:
+            prepare(server)  # its connections inherit that
         while True:
             try:
                 await self._acceptor.run(server, share, lambda client: self._spawn(serve(client)))
@@ -73,8 +77,25 @@ class Forwarder:
 
     def served(self, route: Route) -> set[int]:
         """Return the ports of a service at which this node reaches a ready replica."""
-        elsewhere = (one.ports or () for one in route.endpoints if self.relayed.send or self._is_direct(one))
-        return set[int]().union(*self.ready.get(route.workload_id, {}).values(), *elsewhere)
+        served = set[int]()
+        for backend in route.backends:
+            elsewhere = (
+                one.ports or () for one in backend.endpoints if self.relayed.send or self._is_direct(one)
+            )
+            served |= route_ports(
+                set[int]().union(*self._own(backend).values(), *elsewhere), dict(backend.ports)
+            )
+        return served & {*route.declared} if route.is_declared_only else served
+
+    def _own(self, backend: Backend) -> Mapping[str, tuple[int, ...]]:
+        """Return the replicas of this node that count for a backend, with their ports."""
+        own = self.ready.get(backend.workload_id, {})
+        if backend.unready:
+            own = own | self.unready.get(backend.workload_id, {})
+        if backend.replica is None:
+            return own
+        prefix = f"{backend.workload_id}.{backend.replica}."
+        return {name: ports for name, ports in own.items() if name.startswith(prefix)}
 
     async def to_service(self, client: socket.socket, wanted: ServicePort) -> None:
         """Pass a connection to a replica of a service: one of this node, else one of another node."""
@@ -113,15 +134,19 @@ class Forwarder:
                 reset(client)
 
     def _ways(self, client: socket.socket, route: Route, port: int, full: set[str]) -> Iterator[Attempt]:
-        here = [one for one, ports in self.ready.get(route.workload_id, {}).items() if port in ports]
-        for assignment_id in self._in_turn((route.service, port, "here"), here):
-            yield partial(self._here, client, PortTarget(assignment_id, port, by_name=True), b"")
+        backends = [(backend, backend.target_of(port)) for backend in route.backends]
+        here = [(name, to) for one, to in backends for name, ports in self._own(one).items() if to in ports]
+        for assignment_id, to in self._in_turn((route.service, port, "here"), here):
+            yield partial(self._here, client, PortTarget(assignment_id, to, by_name=True), b"")
         now = asyncio.get_running_loop().time()
-        others = self._in_turn(
-            (route.service, port), [one for one in route.endpoints if port in (one.ports or ())]
-        )
-        for endpoint in sorted(others, key=lambda one: self._shunned_until.get(one.node_uid, 0.0) > now):
-            target = PortTarget(endpoint.assignment_id, port, by_name=True)
+        others = [
+            (one, to) for backend, to in backends for one in backend.endpoints if to in (one.ports or ())
+        ]
+        others = self._in_turn((route.service, port), others)
+        for endpoint, to in sorted(
+            others, key=lambda one: self._shunned_until.get(one[0].node_uid, 0.0) > now
+        ):
+            target = PortTarget(endpoint.assignment_id, to, by_name=True)
             if self.direct is not None and self._is_direct(endpoint):
                 yield partial(self._directly, self.direct, client, endpoint.node_uid, target)
             if self.relayed.send and endpoint.node_uid not in full:

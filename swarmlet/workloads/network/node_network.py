@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
-from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import cache
 from itertools import islice
@@ -19,22 +18,25 @@ from swarmlet.link.stream_targets import PortTarget
 from swarmlet.model.spec import Network
 from swarmlet.model.workload import MOST_PORTS, Assignment, Kind, WorkloadSpec, ends_by_itself, main_port
 from swarmlet.system.open_files import most_connections
-from swarmlet.workloads.driver_protocol import Run, Settings
+from swarmlet.workloads.driver_protocol import Job, Run, Settings
 from swarmlet.workloads.drivers import Drivers, Spawn
 from swarmlet.workloads.lifecycle.order import is_ready
 from swarmlet.workloads.lifecycle.replica import Key, Replica
 from swarmlet.workloads.network.addresses import MOST_OPEN, OpenPorts, ServicePort
-from swarmlet.workloads.network.forwarder import Forwarder
+from swarmlet.workloads.network.external_names import ExternalNames
+from swarmlet.workloads.network.forwarder import Forwarder, Replicas
 from swarmlet.workloads.network.node_ports import NodePorts
 from swarmlet.workloads.network.processes import ProcessAddresses
 from swarmlet.workloads.network.remote import Direct, Send
 from swarmlet.workloads.network.table import Table
+from swarmlet.workloads.resources.grants import Grant
 from swarmlet.workloads.runner import Runner
 from swarmlet.workloads.tasks import guarded, lasting
 
 if TYPE_CHECKING:
     from swarmlet.workloads.containers.driver import ContainerDriver, Created
     from swarmlet.workloads.network.containers import ContainerAddresses
+    from swarmlet.workloads.network.proxy_sockets import ProxySockets
     from swarmlet.workloads.processes.driver import ProcessDriver
 
 #: Seconds between two looks at what listens: for so long after a change of a replica, and later.
@@ -80,7 +82,9 @@ class NodeNetwork:
         self._node_ports = NodePorts(self.forwarder, parts.spawn, self._is_due.set)
         driver = cast("ProcessDriver", parts.drivers[Kind.PROCESS])
         self._processes = ProcessAddresses(self.table, self._open_ports, self.forwarder, driver, parts.spawn)
+        self._external = ExternalNames(parts.spawn, self._is_due.set)
         self._containers: ContainerAddresses | None = None
+        self._proxies: ProxySockets | None = None
         #: The messages that the coordinator should have, and those that it has, by workload.
         self._news: dict[str, net.ToCoordinator] = {}
         self._sent: dict[str, net.ToCoordinator] = {}
@@ -88,8 +92,10 @@ class NodeNetwork:
         self._changed_s = self._connected_s = self._began_s = self._now()
         self._recalled = {key for key, member in self.table.members.items() if member.serves}
         parts.drivers.providers.add(self._processes)
+        parts.drivers.providers.add(self)
         parts.drivers.create_member = self._create
         parts.drivers.reserved = lambda app: self.table.addresses.get(app, {}).values()
+        self._follow_external()
         parts.spawn(self._run())
         parts.spawn(lasting(self._report))
 
@@ -104,6 +110,7 @@ class NodeNetwork:
         for key in message.rows.keys() & self._sent.keys():
             del self._sent[key]
         self.table.apply(message)
+        self._follow_external()
         self._is_due.set()
 
     def connected(self, send: Send | None) -> None:
@@ -124,15 +131,51 @@ class NodeNetwork:
         """Remove all rows of the table."""
         self.handle(net.NetworkRows(dict.fromkeys(self.table.neighbours), anew=True))
 
+    def _follow_external(self) -> None:
+        routes = (route for of_app in self.table.routes.values() for route in of_app.values())
+        self._external.follow({route.external for route in routes if route.external})
+
+    # ---- the proxy (:class:`~swarmlet.workloads.resources.grants.ResourceProvider`)
+
+    async def grant(self, job: Job) -> Grant:
+        """Return the sockets of a proxy."""
+        return await self._of_proxies().grant(job) if job.assignment.spec.proxy else Grant()
+
+    async def recall(self, job: Job, labels: Mapping[str, str]) -> None:
+        """Do nothing: the folder of a proxy is found by its name."""
+
+    async def take_back(self, assignment_id: str) -> None:
+        """Remove the sockets of a proxy."""
+        if self._proxies is not None:
+            await self._proxies.take_back(assignment_id)
+
+    def _of_proxies(self) -> ProxySockets:
+        if self._proxies is None:
+            from swarmlet.workloads.network.proxy_sockets import ProxySockets
+
+            self._proxies = ProxySockets(
+                self._parts.settings.data_dir,
+                self.table,
+                self._open_ports,
+                self.forwarder,
+                self._parts.spawn,
+                lambda folder: self._of_containers().engine_path(folder),
+            )
+        return self._proxies
+
     # ---- connections
 
     def serves(self, workloads: Collection[str], target: PortTarget) -> bool:
-        """Return whether a target is a port of a ready replica of one of these workloads."""
-        ready = (self.forwarder.ready.get(key, {}).get(target.assignment_id, ()) for key in workloads)
-        return target.by_name and not target.visitor and any(target.port in ports for ports in ready)
+        """Return whether a target is an open port of a replica of one of these workloads."""
+        both = self.forwarder.ready, self.forwarder.unready
+        open_ports = (known.get(key, {}).get(target.assignment_id, ()) for key in workloads for known in both)
+        return target.by_name and not target.visitor and any(target.port in ports for ports in open_ports)
 
     async def dial(self, assignment: Assignment, run: Run, target: PortTarget) -> socket.socket | None:
         """Return a connection to a replica from within its network, if it has one that a helper reaches."""
+        if assignment.spec.proxy:  # no user can ask for its configuration by name
+            is_open = target.port != net.ADMIN_PORT or target.by_name
+            return self._of_proxies().dial(assignment.assignment_id, target.port or 0 if is_open else 0)
         if not _has_own_network(assignment.spec):
             return None
         member = self.table.members.get(assignment.workload_id)
@@ -140,8 +183,10 @@ class NodeNetwork:
 
     async def _create(self, assignment: Assignment, body: dict[str, Any], name: str) -> Created | None:
         spec, member = assignment.spec, self.table.members.get(assignment.workload_id)
-        has_other_network = spec.sidecar_of or (spec.together and spec.together.network_of)
-        if member is None or has_other_network or not _has_own_network(spec):
+        if member is None or not _has_own_network(spec):
+            return None
+        if spec.sidecar_of or (spec.together and spec.together.network_of):
+            self._of_containers().add_variables(member, body)
             return None
         return await self._of_containers().create(member, assignment, body, name)
 
@@ -155,7 +200,7 @@ class NodeNetwork:
             parts, engine = self._parts, self._parts.drivers.engine()
             networks = cast("ContainerDriver", parts.drivers[Kind.CONTAINER]).networks
             helpers = SocketHelpers(engine, parts.settings.node, parts.settings.data_dir)
-            own = self.table, self._open_ports, self.forwarder, parts.spawn, self._is_due.set
+            own = self.table, self._open_ports, self.forwarder, self._external, parts.spawn, self._is_due.set
             self._containers = ContainerAddresses(Parts(engine, networks, helpers, *own))
         return self._containers
 
@@ -189,6 +234,9 @@ class NodeNetwork:
         self._follow_replicas(running)
         self._node_ports.follow(table.node_ports if self._parts.settings.opens_ports else ())
         self._processes.follow()
+        proxies = [one.assignment.assignment_id for one, _ in running if one.assignment.spec.proxy]
+        if proxies or self._proxies is not None:
+            self._of_proxies().follow(proxies)
         containers = [
             (
                 member,
@@ -222,14 +270,15 @@ class NodeNetwork:
     def _follow_replicas(self, running: list[tuple[Replica, Run]]) -> None:
         """Find the ports of the ready replicas, and with them the service ports that are open."""
         of_device = cache(lambda: self._processes.sockets.listening(on_loopback=True))
-        ready = defaultdict[str, dict[str, tuple[int, ...]]](dict)
+        ready, unready = Replicas(), Replicas()
         for replica, run in running:
-            assignment = replica.assignment
-            if is_ready(replica) and not run.ended.done():
-                member = self.table.members.get(assignment.workload_id)
+            assignment, member = replica.assignment, self.table.members.get(replica.assignment.workload_id)
+            counts_anyway = member and member.unready and not (replica.step or replica.ending)
+            if (is_ready(replica) or counts_anyway) and not run.ended.done():
                 ports = self._ports(assignment, run, of_device) if member and member.serves else ()
-                ready[assignment.workload_id][assignment.assignment_id] = tuple(sorted(ports)[:MOST_PORTS])
-        self.forwarder.ready = dict(ready)
+                of_workload = (ready if is_ready(replica) else unready).setdefault(assignment.workload_id, {})
+                of_workload[assignment.assignment_id] = tuple(sorted(ports)[:MOST_PORTS])
+        self.forwarder.ready, self.forwarder.unready = ready, unready
         routes = (route for of_app in self.table.routes.values() for route in of_app.values())
         served = (
             ServicePort(one.app, one.service, port) for one in routes for port in self.forwarder.served(one)
@@ -261,25 +310,25 @@ class NodeNetwork:
             for text in () if replica.step or run.ended.done() else self._problems(replica.assignment, run):
                 problems.setdefault(replica.assignment.workload_id, []).append(text)
         for key, texts in problems.items():
-            ready = (item for item in self.forwarder.ready.get(key, {}).items() if item[1])
             distinct = dict.fromkeys(
                 text[: net.MOST_TEXT] for text in (*texts, *self._node_ports.problems(key))
             )
-            some = dict(islice(ready, net.MOST_ENDPOINTS))
-            if some or self._now() - self._began_s > _RECALL_S:
+            ready, unready = (_listening(one, key) for one in (self.forwarder.ready, self.forwarder.unready))
+            member = self.table.members.get(key)
+            subnet = self._containers.subnet(member.app) if self._containers and member else ""
+            if ready or unready or self._now() - self._began_s > _RECALL_S:
                 self._recalled.discard(key)
             if key not in self._recalled:  # else other nodes would shut its addresses
-                yield net.NetworkReport(
-                    key, some, self._node_ports.opened(key), tuple(distinct)[: net.MOST_PROBLEMS]
-                )
+                opened, said = self._node_ports.opened(key), tuple(distinct)[: net.MOST_PROBLEMS]
+                yield net.NetworkReport(key, ready, opened, said, unready, subnet)
 
     def _problems(self, assignment: Assignment, run: Run) -> Iterator[str]:
         member = self.table.members.get(assignment.workload_id)
         if self._containers is not None and _has_own_network(assignment.spec):
-            yield from self._containers.problems(member, assignment.spec, run)
+            yield from self._containers.problems(member, run)
         if member is None:
             return
-        if not assignment.spec.kind.needs_engine:
+        if not (assignment.spec.kind.needs_engine or assignment.spec.proxy):
             yield from self._processes.problems(member, assignment.assignment_id)
         if member.app in self._open_ports.lacking:
             yield f"some ports of others refuse it: the node passes on at most {self._open_ports.limit} ports"
@@ -307,4 +356,12 @@ class NodeNetwork:
 
 
 def _has_own_network(spec: WorkloadSpec) -> bool:
-    return spec.kind.has_own_network and spec.network is Network.DEFAULT
+    """Return whether a workload may be in the network of its application; the proxy needs none."""
+    return spec.kind.has_own_network and spec.network is Network.DEFAULT and not spec.proxy
+
+
+def _listening(replicas: Replicas, workload_id: str) -> dict[str, tuple[int, ...]]:
+    """Return as many replicas of a workload as a report has, of those that listen."""
+    return dict(
+        islice((item for item in replicas.get(workload_id, {}).items() if item[1]), net.MOST_ENDPOINTS)
+    )

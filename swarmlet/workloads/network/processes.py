@@ -18,7 +18,7 @@ from swarmlet.workloads.driver_protocol import Job
 from swarmlet.workloads.drivers import Spawn
 from swarmlet.workloads.network.addresses import OpenPorts, ServicePort, variable_of
 from swarmlet.workloads.network.forwarder import Forwarder
-from swarmlet.workloads.network.table import Table
+from swarmlet.workloads.network.table import Table, is_own
 from swarmlet.workloads.processes.driver import ProcessDriver
 from swarmlet.workloads.resources.grants import Grant
 
@@ -102,10 +102,10 @@ class ProcessAddresses:
     async def grant(self, job: Job) -> Grant:
         """Return the variables for the services that a process finds."""
         spec, member = job.assignment.spec, self._table.members.get(job.assignment.workload_id)
-        if member is None or spec.kind.needs_engine:
+        if member is None or spec.kind.needs_engine or spec.proxy:
             return Grant()
         env, routes = dict[str, str](), self._table.routes_of(member)
-        for route in routes:
+        for route in (route for route in routes if route.backends):
             for port in {0, *route.declared, *self._forwarder.served(route)}:
                 key = ServicePort(member.app, route.service, port)
                 address = self._addresses[key] = self._addresses.get(key) or _Address()
@@ -137,7 +137,7 @@ class ProcessAddresses:
     def problems(self, member: Member, assignment_id: str) -> Iterator[str]:
         """Yield why a process does not reach the services of its application."""
         known = self._callers[assignment_id].names if assignment_id in self._callers else frozenset()
-        others = (route for route in self._table.routes_of(member) if route.workload_id != member.workload_id)
+        others = (route for route in self._table.routes_of(member) if not is_own(route, member.workload_id))
         if missing := sorted({name for route in others for name in route.names} - known):
             yield f"it began before there was ${variable_of(missing[0])}, and gets that at its next start"
         if member.app in self._with_drops:
@@ -159,10 +159,7 @@ class ProcessAddresses:
     def _target(self, key: ServicePort) -> ServicePort | None:
         """Return the open port to which an address leads."""
         route = self._table.route(key.app, key.service)
-        if route is None:
-            return None
-        wanted, ports = key.port or route.port, self._open_ports.of(key.app, key.service)
-        return min((one for one in ports if wanted in {0, one.port}), default=None)
+        return self._open_ports.main(route, key.port) if route else None
 
     async def _serve(self, key: ServicePort, client: socket.socket) -> None:
         with client:

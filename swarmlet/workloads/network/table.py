@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 import msgspec
 from msgspec.structs import replace
 
-from swarmlet.link.network_messages import Member, Neighbour, NetworkRows, NodePort, Route, Row
+from swarmlet.link.network_messages import Endpoint, Member, Neighbour, NetworkRows, NodePort, Route, Row
 
 
 class _Stored(msgspec.Struct):
@@ -61,7 +61,7 @@ class Table:
     def routes_of(self, member: Member) -> list[Route]:
         """Return the routes that one workload may use."""
         routes = self.routes.get(member.app, {}).values()
-        return [route for route in routes if route.workload_id not in member.barred]
+        return [route for route in routes if route.service not in member.barred]
 
     def callers(self, app: str, service: str) -> set[str] | None:
         """Return the ids of the workloads that may use a route; ``None`` if all of its application may."""
@@ -69,15 +69,13 @@ class Table:
             return None
         route = self.route(app, service)
         members = [member for member in self.members.values() if member.app == app]
-        allowed = {
-            member.workload_id for member in members if route and route.workload_id not in member.barred
-        }
+        allowed = {member.workload_id for member in members if route and service not in member.barred}
         return None if len(allowed) == len(members) else allowed
 
     def stored(self) -> bytes:
         """Return what a node needs without a coordinator; other nodes change too often for an SD card."""
         rows: dict[str, Row] = {
-            key: replace(row, endpoints=()) if isinstance(row, Route) else row
+            key: _with_endpoints(row, lambda _: ()) if isinstance(row, Route) else row
             for key, row in self._rows.items()
             if not isinstance(row, Neighbour)
         }
@@ -88,6 +86,18 @@ class Table:
 
 def _with_known_ports(route: Route, before: Row | None) -> Route:
     """Return a route whose replicas keep their ports while a new coordinator has not heard of them."""
-    known = {one.assignment_id: one.ports for one in before.endpoints} if isinstance(before, Route) else {}
-    endpoints = (replace(one, ports=one.ports or known.get(one.assignment_id)) for one in route.endpoints)
-    return replace(route, endpoints=tuple(endpoints))
+    earlier = before.backends if isinstance(before, Route) else ()
+    known = {one.assignment_id: one.ports for backend in earlier for one in backend.endpoints}
+    return _with_endpoints(
+        route, lambda given: (replace(one, ports=one.ports or known.get(one.assignment_id)) for one in given)
+    )
+
+
+def _with_endpoints(route: Route, changed: Callable[[Iterable[Endpoint]], Iterable[Endpoint]]) -> Route:
+    backends = (replace(backend, endpoints=(*changed(backend.endpoints),)) for backend in route.backends)
+    return replace(route, backends=tuple(backends))
+
+
+def is_own(route: Route, workload_id: str) -> bool:
+    """Return whether a route has the names of a workload itself, and not those of a Service."""
+    return not route.cluster_ip and [backend.workload_id for backend in route.backends] == [workload_id]

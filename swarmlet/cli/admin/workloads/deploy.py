@@ -61,10 +61,12 @@ def add_deploy(parser: Parser) -> None:
     parser.add_argument(
         "--together",
         action="store_true",
-        help="run the pods of manifests on one node, where they find their Services by name",
+        help="run the pods of manifests on one node, where they reach each other by their own addresses too",
     )
     parser.add_argument(
-        "--spread", action="store_true", help="spread the pods of manifests over nodes, without those names"
+        "--spread",
+        action="store_true",
+        help="spread the pods of manifests over nodes, also those that would run together",
     )
     parser.add_argument(
         "--adopt",

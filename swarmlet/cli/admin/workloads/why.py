@@ -50,7 +50,8 @@ def about_network(network: NetworkView) -> Iterator[str]:
     for reach in network.reaches:
         other = reach.workload + ("" if reach.names == (reach.workload,) else f" as {', '.join(reach.names)}")
         ports = f"port{'s' * (len(reach.ports) > 1)} {few([*map(str, reach.ports)], 10)}"
-        yield f"it does not reach {other}: {reach.why}" if reach.why else f"it reaches {other} at {ports}"
+        place = reach.external or ports
+        yield f"it does not reach {other}: {reach.why}" if reach.why else f"it reaches {other} at {place}"
     if network.reaches:
         yield "it finds no other names, and other ports refuse it; other applications share names as  /NAME"
     yield from network.problems

@@ -99,7 +99,11 @@ def _placed(spec: WorkloadSpec, names: Mapping[str, str], *, is_spread: bool) ->
     if together:
         found_as = tuple(dict.fromkeys((spec.name, *together.names)))
         together = UNSET if is_spread else replace(together, names=found_as)
-    return replace(_renamed(spec, names), service=service, together=together)
+    options = spec.container
+    is_pod = spec.pod and not spec.pod.as_before
+    if service and is_pod and options and options.numbered and not options.hostname:  # nodes know only `name`
+        options = replace(options, hostname=spec.name)
+    return replace(_renamed(spec, names), service=service, together=together, container=options)
 
 
 def why_spread(cluster: ClusterState, app: str, joining: Collection[str]) -> str:
@@ -117,7 +121,7 @@ def why_spread(cluster: ClusterState, app: str, joining: Collection[str]) -> str
         return ""
     _, name, number = homes[-1]
     return (
-        f"no names lead to or from {few(sorted(joining), 5)}: names need one node, and the data is on"
+        f"{few(sorted(joining), 5)} cannot run together: that needs one node, and the data is on"
         f" {few(sorted(nodes), 5)}; bring it together, as by  stratoswarm migrate {app}/{name} --replica"
         f" {number} --to {nodes[0]}  and deploy again (with kubectl: delete the Service, and apply it again)"
     )

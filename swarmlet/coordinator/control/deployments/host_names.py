@@ -9,7 +9,8 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
-from swarmlet.coordinator.state.service_directory import ServiceDirectory, serves, shared_names
+from swarmlet.coordinator.state.service_directory import ServiceDirectory, shared_names
+from swarmlet.coordinator.state.targets import serves
 from swarmlet.errors import invalid_request
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.workload import MOST_NAMES, WorkloadSpec

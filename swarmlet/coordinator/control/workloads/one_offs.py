@@ -47,6 +47,7 @@ _SINGLE_RUN: Final = {
     "deadline_s": None, "schedule": None, "on_partition": OnPartition.KEEP, "update": UpdatePolicy(),
     "port": None, "ports": (), "health": None, "logs": None, "backup": UNSET, "before": UNSET, "pull": UNSET,
     "app": "", "service": UNSET, "together": UNSET, "outputs": UNSET, "outputs_keep_s": UNSET,
+    "pod": UNSET, "domains": UNSET, "proxy": UNSET,
 }  # fmt: skip
 
 

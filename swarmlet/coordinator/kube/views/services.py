@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from ipaddress import ip_address
 
-from swarmlet.coordinator.kube.cluster_ips import cluster_ip
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.records import Record
 from swarmlet.coordinator.kube.views.plain_objects import stored_view
 from swarmlet.coordinator.kube.views.values import condition, mapping
-from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.names import Key, cluster_ip
 from swarmlet.manifests.kubernetes.object_reader import Part, part_of
 from swarmlet.manifests.kubernetes.services import Service
 
@@ -22,7 +21,8 @@ def service_view(key: Key, record: Record, host: str, why_closed: Callable[[Serv
     if service.ports:
         spec["ports"] = [_port(service, port) for port in service.ports if port]
     if service.type != "ExternalName":
-        address = cluster_ip(key, record)
+        chosen = service.spec.at("clusterIP").text()
+        address = chosen if service.is_headless else cluster_ip(key.name, key.namespace, chosen)
         spec |= {"clusterIP": address, "clusterIPs": [address]}
     status: Object = {"loadBalancer": {}}
     if why := why_closed(service):

@@ -33,6 +33,7 @@ from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS, Deployed
 from swarmlet.manifests.kubernetes.differences import NO_PARTITION
 from swarmlet.manifests.kubernetes.files import unrendered
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, app_of, namespace_of, secret_name
+from swarmlet.manifests.kubernetes.namespaces import NO_PODS
 from swarmlet.manifests.kubernetes.object_reader import Remark
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
 from swarmlet.model.membership import PAST
@@ -159,9 +160,8 @@ class Reconciler:
             unchanged = self._options._replace(renewed=())
             known = (await asyncio.to_thread(converted, self._before, [key], unchanged))[key].warnings
             known = tuple(remark for remark in known if not (is_changed and remark.text == NO_PARTITION))
-        staging.warnings += map(
-            str, (*result.waits, *(item for item in result.warnings if item not in known))
-        )
+        news = (item for item in result.warnings if item not in known and not item.text.endswith(NO_PODS))
+        staging.warnings += map(str, (*result.waits, *news))
         if key.kind == "Secret":
             await self._set_secrets(result, before)
         staging.records[key] = self._records[key]

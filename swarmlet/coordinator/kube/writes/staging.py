@@ -16,7 +16,6 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.control.workloads import scaling, submissions
-from swarmlet.coordinator.kube.cluster_ips import with_free_ips
 from swarmlet.coordinator.kube.records import Record, fingerprint_of, sealed
 from swarmlet.coordinator.kube.views.values import template_in
 from swarmlet.coordinator.kube.writes.authors import check_configs, with_authors
@@ -243,7 +242,6 @@ class Staging:
         for key, record in self.records.items():
             if record is not None and key.kind in WORKLOAD_KINDS:
                 self.records[key] = with_authors(record, stored.get(key), access, self.sent)
-        self.records.update(with_free_ips(self.records, stored))
         check_configs(services.cluster, stored, self.records, access)
         steps = (
             *sorted(self._steps, key=lambda step: not isinstance(step, StopWorkload)),

@@ -6,8 +6,8 @@ from ipaddress import ip_address
 from typing import Any
 
 import pytest
-
 from swarmlet.coordinator.kube.cluster_ips import RANGE, cluster_ip, with_free_ips
+
 from swarmlet.coordinator.kube.records import Record
 from swarmlet.manifests.kubernetes.names import Key
 from tests.integration.harness import free_port
