@@ -60,7 +60,8 @@ def limited(kind: type[msgspec.Struct]) -> type[msgspec.Struct]:
         for field in sorted(msgspec.structs.fields(kind), key=lambda field: not field.required)
         if SET_BY_COORDINATOR not in get_args(field.type)
     ]
-    return msgspec.defstruct(kind.__name__, fields, forbid_unknown_fields=True)
+    names = {field.name: field.encode_name for field in msgspec.structs.fields(kind)}
+    return msgspec.defstruct(kind.__name__, fields, forbid_unknown_fields=True, rename=names)
 
 
 def _with_limits(hint: Any) -> Any:
@@ -159,7 +160,7 @@ def _check_parts(
 def _check_fields(
     kind: type[msgspec.Struct], value: dict[str, Any], prefix: str, path: tuple[str | int, ...]
 ) -> Iterator[InvalidField]:
-    known = {field.name: field for field in msgspec.structs.fields(kind)}
+    known = {field.encode_name: field for field in msgspec.structs.fields(kind)}
     for key, item in value.items():
         if key in known:
             yield from _check(known[key].type, item, prefix + key, "", (*path, key))
@@ -213,12 +214,13 @@ def _accepted(kind: Any, rules: Mapping[str, Any]) -> str:  # noqa: PLR0911 - on
         return f"{least} {rules['max_length']} entries"
     if issubclass(kind, enum.Enum):
         return ", ".join(str(member.value) for member in kind)
-    return f"an object with the fields {', '.join(kind.__struct_fields__)}"
+    names = (field.encode_name for field in msgspec.structs.fields(kind))
+    return f"an object with the fields {', '.join(names)}"
 
 
 def _rows(kind: type[msgspec.Struct], prefix: str) -> Iterator[tuple[str, str, str]]:
     for field in msgspec.structs.fields(kind):
-        name = prefix + field.name
+        name = prefix + field.encode_name
         inner, rules = core_of(field.type)
         if isinstance(inner, type) and issubclass(inner, msgspec.Struct):
             yield from _rows(inner, f"{name}.")
