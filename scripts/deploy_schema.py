@@ -17,7 +17,7 @@ import msgspec
 from swarmlet.manifests import body
 from swarmlet.manifests.deploy_file import workloads
 from swarmlet.manifests.short_forms import RESTARTS
-from swarmlet.model.workload_requests import MOST_WORKLOADS, SubmitRequest
+from swarmlet.model.workload_requests import MOST_WORKLOADS, NOT_IN_FILES, SubmitRequest
 
 Schema = dict[str, Any]
 
@@ -58,10 +58,7 @@ _FILE: Final = {
 #: Fields that a file writes otherwise than a request has them; ``None`` for those that a file lacks.
 _OF_FILE: Final[Mapping[str, Mapping[str, Schema | None]]] = {
     "SubmitRequest": {
-        "name": None,
-        "packages": None,
-        "lease_s": None,
-        "one_per_core": None,
+        **dict.fromkeys(NOT_IN_FILES),
         "source": _TEXT,
         "requirements": _TEXTS,
         "python_version": _TEXT,
@@ -69,6 +66,7 @@ _OF_FILE: Final[Mapping[str, Mapping[str, Schema | None]]] = {
     },
     "Volume": {"initial": _TEXT, "listing": None, "earlier": None, "overwrite": None},
     "Folder": {"source": None},
+    "Domain": {"name": _TEXT, "path": _TEXT, "implied": None},
 }
 
 
@@ -78,6 +76,9 @@ def text(manual: str) -> str:
     workload = _value(body.limited(SubmitRequest), types)
     top = types["SubmitRequest"]
     top["properties"]["count"] = dict(top["properties"]["replicas"])
+    domains = top["properties"]["domains"]
+    types["Domain"] |= {"type": ["object", "string"], "required": ["name"]}
+    top["properties"]["domain"] = top["properties"]["domains"] = {"anyOf": [domains["items"], domains]}
     del top["required"]  # the kind follows from the other fields
     for name, heading in _SECTIONS.items():
         for field, meaning in _meanings(manual, heading).items():

@@ -11,6 +11,7 @@ import msgspec
 
 from swarmlet.errors import invalid_request
 from swarmlet.manifests.contradictions import FieldFault, contradictions
+from swarmlet.manifests.domain_validation import domain_faults
 from swarmlet.manifests.output_validation import output_faults
 from swarmlet.manifests.step_validation import step_faults, variable_faults
 from swarmlet.model.assignment_size import fits
@@ -43,7 +44,8 @@ def workload_spec(request: SubmitRequest, workload_id: str, app: str = "") -> Wo
     spec = request.spec(request.name or _generated_name(request, workload_id), app)
     if spec.node_type is not None:  # by the name that nodes use
         spec = msgspec.structs.replace(spec, node_type=parse_class(spec.node_type))
-    assignment = Assignment(_LONG_ID, _LONG_ID, spec.replicas, 1 << 63, spec)
+    for_size = msgspec.structs.replace(spec, domains=msgspec.UNSET)  # no node gets them with a replica
+    assignment = Assignment(_LONG_ID, _LONG_ID, spec.replicas, 1 << 63, for_size)
     if not fits(assignment):
         raise invalid_request(
             "the workload with its command and environment is larger than 58 KiB",
@@ -73,6 +75,7 @@ def refusals(request: SubmitRequest) -> Iterator[FieldFault]:
     yield from variable_faults(request.secret_env or {}, request.env, "secret_env", "secret_env")
     yield from step_faults(request)
     yield from output_faults(request)
+    yield from domain_faults(request)
     for text in request.constraints:
         try:
             parse_constraint(text)

@@ -45,6 +45,9 @@ def test_examples_templates_and_the_manual_validate(name: str) -> None:
         "volumes: [{name: conf, path: /etc/app, initial: ./conf, size: 1.5g}]",
         "deadline_s: 3600, resources: {memory_mb: 256}, stop_grace: 250ms, logs: {keep: 7d}",
         "command: sleep 5, env: {PORT: 80, DEBUG: true}, restart: unless-stopped, constraints: zone==garden",
+        "domain: Shop.example.com:9000/admin",
+        "domain: {name: shop.local, path: /admin, from: 10.0.0.0/8}",
+        "domains: [shop.local, {name: shop.example.com, upstream: h2c}]",
     ],
 )
 def test_short_forms_and_units_validate(fields: str) -> None:
@@ -54,6 +57,8 @@ def test_short_forms_and_units_validate(fields: str) -> None:
 @pytest.mark.parametrize(
     ("fields", "named"),
     [
+        ("domain: {name: shop.local, implied: true}", "is not valid under any"),
+        ("proxy: {}", "'proxy' was unexpected"),
         ("replica: 3", "'replica' was unexpected"),
         ("health: {evrey: 3s}", "'evrey' was unexpected"),
         ("mode: servise", "'servise' is not one of"),

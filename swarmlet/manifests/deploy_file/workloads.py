@@ -28,11 +28,14 @@ from swarmlet.manifests.budget import (
     TooLargeError,
 )
 from swarmlet.manifests.deploy_file import backups
+from swarmlet.manifests.deploy_file.domains import TRUTH, with_domains
 from swarmlet.manifests.document import Fault, Value, spend_on
+from swarmlet.manifests.domains import with_domain_ports
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.short_forms import RESTARTS, folder_of, published, volume_of
 from swarmlet.manifests.validation import refusals, workload_spec
 from swarmlet.manifests.values import parts_of
+from swarmlet.model.network_spec import Domain
 from swarmlet.model.spec import Folder, Port, Volume
 from swarmlet.model.workload_requests import MOST_WORKLOADS, NOT_IN_FILES, SubmitRequest
 from swarmlet.tokens.durations import length_of_time
@@ -44,7 +47,6 @@ _NUMBER: Final = re.compile(
 )
 _THOUSANDTHS: Final = re.compile(r"([0-9]{1,9})ms\Z")
 _MEGABYTES: Final = {name: size / 10**6 for name, size in SIZES.items() if name[0] in "mgt"}
-_TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 #: An option of ``run``, which the coordinator's sentences name beside a field.
 _OPTION: Final = re.compile(r" \((?:--[a-z-]+|after --|IMAGE)\)")
 
@@ -174,7 +176,8 @@ def _workload(name: str, value: Value, app: str, faults: list[Fault]) -> SubmitR
         faults.append(value.fault("it has to be a map, such as {image: ...}"))
         return None
     found: list[Fault] = []
-    fields = _with_replicas(dict(value.content), found)
+    value = value._replace(content=with_domains(value.content, found))
+    fields = _with_replicas(dict(parts_of(value)), found)
     decoded = _struct(body.limited(SubmitRequest), value._replace(content=fields), found)
     decoded.setdefault("mode", "cron" if "schedule" in fields else "service")
     if "kind" not in fields:
@@ -184,7 +187,7 @@ def _workload(name: str, value: Value, app: str, faults: list[Fault]) -> SubmitR
     if not found and not {"image", "command"} & fields.keys():
         found.append(value.fault("it has neither image, command nor source"))
     valid = decoded if not found else _without_faulty(decoded, value, found)
-    request = decoding.convert({"kind": "process", **valid, "name": name}, SubmitRequest)
+    request = with_domain_ports(decoding.convert({"kind": "process", **valid, "name": name}, SubmitRequest))
     # A workload with faulty fields gets only those contradictions that concern its other fields.
     reported = {value.path, *(fault.path for fault in found)} if found else set()
     found += [fault for fault in contradictions(request, value, app) if fault.path not in reported]
@@ -266,7 +269,9 @@ def _struct(kind: type[msgspec.Struct], value: Value, faults: list[Fault]) -> di
     also_known: tuple[str, ...] = ()
     if kind is body.limited(SubmitRequest):
         known = {name: hint for name, hint in known.items() if name not in NOT_IN_FILES}
-        also_known = BROUGHT
+        also_known = (*BROUGHT, "domain")
+    elif kind is body.limited(Domain):
+        del known["implied"]
     decoded: dict[str, Any] = {}
     if not isinstance(value.content, dict):
         faults.append(value.fault(f"it has to be a map of {', '.join(map(_written, known))}"))
@@ -474,5 +479,5 @@ SHORT: Final[Mapping[type, Callable[[str], msgspec.Struct]]] = {
 _READERS: Final[Mapping[type, tuple[Callable[[str], Any], str]]] = {
     int: (_whole, "{!r} is not a whole number such as 3"),
     float: (_number, "{!r} is not a number such as 0.5"),
-    bool: (lambda text: _TRUTH.get(text.lower()), "{!r} is neither true nor false"),
+    bool: (lambda text: TRUTH.get(text.lower()), "{!r} is neither true nor false"),
 }

@@ -164,7 +164,9 @@ def test_the_manual_names_every_field_and_none_that_there_is_not() -> None:
     manual = (ROOT / "docs/deploying.md").read_text()
     table, *parts = re.split(r"^## ", manual.partition("\n## The file\n")[2], flags=re.MULTILINE)
     named = set(re.findall(r"^\| `([a-z_]+)`", table, re.MULTILINE))
-    assert named == written(limited(SubmitRequest)) - {"name", "packages", "lease", "one_per_core"} | {
+    in_no_file = {"name", "packages", "lease", "one_per_core", "pod", "proxy"}
+    assert named == written(limited(SubmitRequest)) - in_no_file - {"domains"} | {
+        "domain",
         "count",
         "source",
         "requirements",

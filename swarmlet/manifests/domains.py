@@ -1,0 +1,97 @@
+"""Reads domains as people write them: ``shop.local``, ``https://Shop.example.com:9000/admin/``. Pure."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from msgspec.structs import replace
+
+from swarmlet.model.address import is_ip
+from swarmlet.model.network_spec import DOMAIN, Domain
+from swarmlet.model.workload import Kind
+from swarmlet.model.workload_requests import SubmitRequest
+
+_MOST_NAME: Final = 254
+_PATH: Final = r"/[\w.~!$&'()+,;=:@/-]{0,511}\Z"
+_HINT: Final = "write shop.example.com, or with the program's port and a path shop.example.com:9000/admin"
+
+
+def domain_of(text: str, *, exact: bool = False) -> Domain:
+    """Return the domain that ``NAME[:PORT][/PATH]`` stands for; the port is that of the program.
+
+    Raises:
+        ValueError: It stands for none, with the reason.
+    """
+    address, _, path = re.sub(r"(?i)\Ahttps?://", "", text.strip()).partition("/")
+    host, colon, port = address.partition(":")
+    if is_ip(host) or host.startswith("["):
+        raise ValueError(f"{address[:45]!r} is an address: write a name such as shop.local")
+    name = normal_name(host)
+    if colon and not (re.match(r"[0-9]{1,5}\Z", port) and 0 < int(port) < 65536):
+        raise ValueError(f"{text[:60]!r} has no port from 1 to 65535 behind its colon: {_HINT}")
+    return Domain(name, normal_path(path, exact=exact), exact, int(port) if colon else None)
+
+
+def normal_name(text: str) -> str:
+    """Return a name as DNS has it: in small letters and punycode, without a last dot.
+
+    Raises:
+        ValueError: It is no name.
+    """
+    name = text.lower()
+    if not name.isascii() and len(name) <= _MOST_NAME:
+        name = _in_punycode(name)
+    name = name.removesuffix(".")
+    if not re.match(DOMAIN, name):
+        raise ValueError(f"{text[:60]!r} is no domain: write a name such as shop.example.com")
+    return name
+
+
+def _in_punycode(name: str) -> str:
+    """Encode a name as browsers do; the codec ``idna`` would turn ``ß`` into the other name with ``ss``."""
+    import unicodedata  # noqa: PLC0415 - few names need it
+
+    composed = unicodedata.normalize("NFKC", name).lower().replace("\u3002", ".")
+    if any(not letter.isascii() and unicodedata.category(letter)[0] not in "LMN" for letter in composed):
+        return name
+    labels = composed.split(".")
+    return ".".join(
+        label if label.isascii() else f"xn--{label.encode('punycode').decode()}" for label in labels
+    )
+
+
+def normal_path(text: str, *, exact: bool = False) -> str:
+    """Return a path that begins with a slash, and ends with one only if it is exact.
+
+    Raises:
+        ValueError: It is no path.
+    """
+    path = "/" + (text if exact else text.rstrip("/")).removeprefix("/")
+    if not re.match(_PATH, path):
+        raise ValueError(f"{path[:60]!r} is no plain path: write /admin, which includes all paths below it")
+    return path
+
+
+def is_network(text: str) -> bool:
+    """Return whether a text is an IP address, or one with the length of its prefix."""
+    address, slash, bits = text.partition("/")
+    if "%" in address or not is_ip(address):
+        return False
+    most = 128 if ":" in address else 32
+    return not slash or (re.match(r"(0|[1-9][0-9]{0,2})\Z", bits) is not None and int(bits) <= most)
+
+
+def port_choices(request: SubmitRequest) -> list[int]:
+    """Return the TCP ports in ``ports`` of a container that has no ``port``."""
+    if request.kind is not Kind.CONTAINER or request.port:
+        return []
+    return sorted({entry.port for entry in request.ports if entry.port and not entry.is_udp})
+
+
+def with_domain_ports(request: SubmitRequest) -> SubmitRequest:
+    """Give the only port of a container to its domains that name none."""
+    if not request.domains or len(ports := port_choices(request)) != 1:
+        return request
+    domains = (replace(domain, port=domain.port or ports[0]) for domain in request.domains)
+    return replace(request, domains=tuple(domains))
