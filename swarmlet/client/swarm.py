@@ -35,7 +35,7 @@ _Input = TypeVar("_Input")
 _Result = TypeVar("_Result")
 
 #: The fields that say how long a workload lives; without any it runs once, to its end.
-_LIFE: Final = frozenset({"mode", "restart", "schedule", "replicas"})
+_LIFE: Final = frozenset({"mode", "restart", "schedule", "replicas", "domain", "domains"})
 #: Only output that the coordinator keeps is whole, however fast a task writes.
 _KEPT: Final = {"keep": "10m"}
 _EVENTS_AT_ONCE: Final = 1000
@@ -115,7 +115,8 @@ class Swarm:
             command: A program with its arguments, or the arguments of ``python``. A text is split into words.
             python: A script of this machine, which comes with the modules and packages that it imports.
             name: The name of the workload; by default the cluster chooses one.
-            fields: Fields of a deploy file, with its units, such as ``resources={"memory": "1g"}``.
+            fields: Fields of a deploy file, with its units, such as ``resources={"memory": "1g"}``. With
+                ``domain="shop.example.com"`` it is a service.
 
         Raises:
             UsageError: A field is unknown, or has a wrong value.
@@ -303,7 +304,8 @@ def _workload_fields(
     command: Sequence[AnyPath] | str, python: AnyPath | None, name: str | None, fields: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return the fields that a deploy file would have for the arguments of :meth:`Swarm.run`."""
-    given: dict[str, Any] = {} if _LIFE & fields.keys() else {"mode": "batch", "logs": _KEPT}
+    named = {field for field, value in fields.items() if value or field not in {"domain", "domains"}}
+    given: dict[str, Any] = {} if _LIFE & named else {"mode": "batch", "logs": _KEPT}
     if python is not None:
         if isinstance(command, str):
             raise usage_error("the arguments of a script are a list", 'run(["--all"], python="report.py")')

@@ -15,6 +15,7 @@ from swarmlet.cli.parser import Parser
 from swarmlet.config.parse import SIZES, in_units
 from swarmlet.config.text_decoding import trimmed, unbent
 from swarmlet.errors import usage_error
+from swarmlet.manifests.domains import domain_of
 from swarmlet.manifests.short_forms import (
     RESTARTS,
     folder_of,
@@ -23,6 +24,7 @@ from swarmlet.manifests.short_forms import (
 )
 from swarmlet.model.cron import read
 from swarmlet.model.devices import name_of
+from swarmlet.model.network_spec import Domain
 from swarmlet.model.spec import Folder, Isolation, Mode, Network, Overlap, Port, Volume
 from swarmlet.model.workload import OnPartition, RestartPolicy
 from swarmlet.tokens.durations import length_of_time
@@ -132,6 +134,15 @@ def add_options(parser: Parser) -> None:
         metavar="[PUBLISHED:]PORT",
         help="pass a port of the coordinator on to this port of the replicas that are well (repeat for more);"
         " a port of the node itself is  host:  in a deploy file",
+    )
+    add(
+        "--domain",
+        dest="domains",
+        **_MANY,
+        type=_domain,
+        metavar="NAME[:PORT][/PATH]",
+        help="run it as a service that visitors reach under this name by HTTPS; PORT is that of its program "
+        "(repeat for more)",
     )
     add(
         "--entrypoint",
@@ -429,6 +440,13 @@ def _port(text: str) -> Port:
         return published(text)
     except ValueError as why:
         raise usage_error(f"--publish {text[:40]}: {why}", "--publish 8080:80") from None
+
+
+def _domain(text: str) -> Domain:
+    try:
+        return domain_of(_pasted(text))
+    except ValueError as why:
+        raise usage_error(f"--domain {why}", "--domain shop.example.com") from None
 
 
 def _folder(text: str) -> Folder:

@@ -17,6 +17,7 @@ from swarmlet.config.parse import in_units
 from swarmlet.config.text_decoding import is_bent, trimmed, unbent
 from swarmlet.config.variables import NAME
 from swarmlet.errors import usage_error
+from swarmlet.manifests.domains import with_domain_ports
 from swarmlet.manifests.short_forms import (
     DOCKER_BYTES,
     OPEN_SCRATCH,
@@ -54,10 +55,12 @@ def build_request(
         fields |= {"mode": Mode.BATCH, "replicas": args.count}
     elif args.schedule is not None:
         fields.setdefault("mode", Mode.CRON)
+    elif args.domains:
+        fields.setdefault("mode", Mode.SERVICE)
     if "health" in fields and not {"http", "tcp", "grpc", "command"} & fields["health"].keys():
         detail = "the options give times for a health check, but no health check"
         raise usage_error(detail, "--health-http /healthz, --health-tcp or --health-cmd")
-    return msgspec.convert(fields, SubmitRequest)
+    return with_domain_ports(msgspec.convert(fields, SubmitRequest))
 
 
 def _check_program(args: argparse.Namespace, command: tuple[str, ...]) -> None:
