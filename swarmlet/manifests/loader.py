@@ -106,6 +106,10 @@ def _from_compose(project: Project, files: Files, options: LoadOptions) -> Bundl
         requests=(
             replace(
                 bundle.requests[0],
+                workloads=tuple(
+                    replace(workload, domains=converted.implied.get(workload.name, workload.domains))
+                    for workload in bundle.requests[0].workloads
+                ),
                 app_volumes=converted.volumes or UNSET,
                 compose=placing,
                 unquoted=dict(converted.unquoted) or UNSET,

@@ -110,8 +110,18 @@ class Difference(enum.Enum):
     LOG_DRIVER = "logging.driver", "for another place", (
         _NOT + "its output is in  stratoswarm logs,  and only there"
     )
-    PROXY_LABELS = "labels", "for Traefik or Caddy", (
-        _NOT + "no proxy finds the service by them. Name it in the proxy's own settings, or give it  ports"
+    PROXY_LABELS = "labels", "for Traefik or Caddy that name no route of HTTP", (
+        _NOT + "no proxy finds the service by them. Give it  x-domain,  or  ports  for other protocols"
+    )
+    NO_DOMAIN = "labels environment", "with a route that no domain can keep", (
+        "gives no domain for {}. To serve it, write  x-domain"
+    )
+    SHORTER_GUARD = "labels", "with a list of addresses for a path", (
+        "limits the visitors of its path and of those below it. A longer name, as  /admin.php  beside "
+        " /admin,  is open: name it in  x-domain"
+    )
+    PROXY = "image", "of a proxy with the engine's socket, in a file with domains", (
+        "is left out, with its ports and settings: the cluster's own proxy serves the domains of this file"
     )
     QUICK_CHECK = "healthcheck.interval", "below a second", _NOT + "the check runs once a second"
     RESTART_LIMIT = "restart", "with a number", f"sets no limit here: {_ENDLESS}"

@@ -8,20 +8,16 @@ from typing import Final
 
 from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.document import Fault, Value
-from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
+from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.spec import NETWORK_CAPABILITIES, capability_name
 
 #: ``ping`` as a program, not as in ``redis-cli ping``.
 _PING: Final = r"(\A|CMD |CMD-SHELL |-c |[;&|\n] ?|\b(?:do|until|while) |bin/)['\"]?f?ping6? "
 _MONITORS: Final = r"(\A|/)(librenms|smokeping|upsnap|uptime-kuma|zabbix-(proxy|server)-\w+)([:@]|\Z)"
-_PROXY_LABEL: Final = r"traefik\.|caddy([._]|\Z)"
 
 
 def hints(keys: Mapping[str, Value], ports: Iterable[Value]) -> Iterator[Fault]:
     """Yield the warnings for the keys of a service and the ports that it publishes."""
-    labels = {name: text_of(value).lower() for name, value in pairs_of(keys.get("labels"))}
-    if labels.get("traefik.enable") != "false" and any(re.match(_PROXY_LABEL, name) for name in labels):
-        yield Difference.PROXY_LABELS.at(keys["labels"])
     yield from (Difference.MAIL.at(port) for port in ports if text_of(port).endswith((":25", ":25/tcp")))
     if any(
         capability_name(text_of(entry)) in NETWORK_CAPABILITIES for entry in items_of(keys.get("cap_add"))

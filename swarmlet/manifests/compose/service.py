@@ -9,7 +9,7 @@ from __future__ import annotations
 import posixpath
 import re
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import ClassVar, Final
 
@@ -359,6 +359,13 @@ class Service(Placement):
                 self.optional.add(name)
             if text_of(parts_of(entry).get("restart")).lower() == "true":
                 self.restart_with[name] = entry
+
+    def forget(self, services: Iterable[str]) -> None:
+        """Stop waiting for services that are left out."""
+        for name in services:
+            self.after.pop(name, None)
+            self.restart_with.pop(name, None)
+            self.optional.discard(name)
 
     def _on_container_name(self, value: Value) -> None:
         self._add_name(self._name, text_of(value), value)

@@ -14,6 +14,9 @@ from typing import Final, NamedTuple
 from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.compose.build import Build, build_of
 from swarmlet.manifests.compose.colocation import connected, is_spread, unordered, with_names
+from swarmlet.manifests.compose.differences import Difference
+from swarmlet.manifests.compose.domains.containers import containers_of, replaceable
+from swarmlet.manifests.compose.domains.translation import explicit_domains, implied_domains, with_explicit
 from swarmlet.manifests.compose.fields import Ask, ProjectContext
 from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.compose.keys import misspelt
@@ -26,6 +29,7 @@ from swarmlet.manifests.deploy_file.workloads import count_workloads, too_many
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.names import to_node_name
+from swarmlet.model.network_spec import Domain
 
 _PROJECT: Final = "COMPOSE_PROJECT_NAME"
 
@@ -36,7 +40,8 @@ class Converted(NamedTuple):
     ``secrets`` has, by their names in the cluster, the secrets whose values come from here; ``builds``, by
     workload, the images that are built here; ``asks`` what owners of devices have to allow;
     ``volumes`` the names of the volumes that belong to the whole project; ``spare`` as in
-    ``volumes.Placed``; ``unquoted`` as in ``DeployRequest``.
+    ``volumes.Placed``; ``unquoted`` as in ``DeployRequest``; ``implied``, by workload, the domains that
+    labels for other proxies ask for, which no deploy file can hold.
     """
 
     root: Value
@@ -48,6 +53,7 @@ class Converted(NamedTuple):
     volumes: tuple[str, ...] = ()
     spare: Mapping[Fault, bool] = MappingProxyType({})
     unquoted: Mapping[str, tuple[str, ...]] = MappingProxyType({})
+    implied: Mapping[str, tuple[Domain, ...]] = MappingProxyType({})
 
 
 def is_compose(root: Value) -> bool:
@@ -105,26 +111,11 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         budget,
     )
     ending = set(_ending(services))
-    workloads: dict[str, Value] = {}
-    node_names: dict[str, Value] = {}
-    readers: dict[str, Service] = {}
+    readers = {name: Service(name, value, context, ends=name in ending) for name, value in running.items()}
     builds: dict[str, Build] = {}
-    for name, value in running.items():
-        service = readers[name] = Service(name, value, context, ends=name in ending)
-        node_name = to_node_name(name) or name
-        if node_name in node_names:
-            faults.append(value.fault(f"it would have the name of {node_names[node_name].path}: {node_name}"))
-        node_names[node_name] = value
-        fields = service.workload(parts_of(value))
-        if build := fields.pop("build", None):
-            lose = lambda entry: lost.append(entry.fault("is not kept"))  # noqa: E731
-            builds[node_name] = build_of(build, variables, lose)
-        elif not text_of(fields.get("image")):
-            written = text_of(parts_of(value).get("image"))
-            lack = f"its image {written[:80]} has no value" if written else "it has neither image nor build"
-            faults.append(value.fault(lack))
-            fields["image"] = value._replace(content="missing")  # the one fault is enough
-        workloads[name] = value._replace(content=fields)
+    workloads, implied = _workloads(running, readers, context, builds)
+    readers = {name: readers[name] for name in workloads}
+    faults += _same_names(workloads)
     lost += left_out
     free_ports = {name: service.free_ports for name, service in readers.items()}
     workloads = with_free_ports(workloads, free_ports, lambda: taken(text_of(app)), lost)
@@ -145,6 +136,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     used = {
         text_of(name) for fields in workloads.values() for name in items_of(parts_of(fields).get("secrets"))
     }
+    used |= {text_of(one.get(key)) for one in explicit_domains(workloads) for key in ("certificate", "key")}
     typos = list(misspelt(root))
     places = {value.path for value in typos}
     return Converted(
@@ -157,7 +149,59 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         named,
         spare,
         unquoted={to_node_name(name) or name: one.unquoted for name, one in readers.items() if one.unquoted},
+        implied={to_node_name(name) or name: domains for name, domains in implied.items()},
     )
+
+
+def _workloads(
+    services: Mapping[str, Value],
+    readers: Mapping[str, Service],
+    context: ProjectContext,
+    builds: dict[str, Build],
+) -> tuple[dict[str, Value], dict[str, tuple[Domain, ...]]]:
+    """Return the workloads of services and their implied domains; domains take the place of proxies."""
+    containers = containers_of(services, context.variables)
+    proxies = replaceable(containers)
+
+    def workload(name: str) -> Value:
+        fields = _workload(name, services[name], readers[name], context, builds)
+        return with_explicit(fields, containers[name], context.secrets, context.faults)
+
+    workloads = {name: workload(name) for name in services if name not in proxies}
+    networks_of = {name: text_of(readers[name].network_of) for name in workloads}
+    implied = implied_domains(containers, workloads, networks_of, context.lost)
+    if not (implied or any(explicit_domains(workloads))):
+        return {name: workloads.get(name) or workload(name) for name in services}, {}
+    context.lost.extend(Difference.PROXY.at(services[name]) for name in services if name in proxies)
+    for reader in readers.values():
+        reader.forget(proxies)
+    return workloads, implied
+
+
+def _workload(
+    name: str, service: Value, reader: Service, context: ProjectContext, builds: dict[str, Build]
+) -> Value:
+    """Return the workload of a service, and add the image that it builds to ``builds``."""
+    fields = reader.workload(parts_of(service))
+    if build := fields.pop("build", None):
+        lose = lambda entry: context.lost.append(entry.fault("is not kept"))  # noqa: E731
+        builds[to_node_name(name) or name] = build_of(build, context.variables, lose)
+    elif not text_of(fields.get("image")):
+        written = text_of(parts_of(service).get("image"))
+        lack = f"its image {written[:80]} has no value" if written else "it has neither image nor build"
+        context.faults.append(service.fault(lack))
+        fields["image"] = service._replace(content="missing")  # the one fault is enough
+    return service._replace(content=fields)
+
+
+def _same_names(workloads: Mapping[str, Value]) -> Iterator[Fault]:
+    """Yield a fault for each service whose workload would have the name of an earlier one."""
+    paths: dict[str, str] = {}
+    for name, workload in workloads.items():
+        node_name = to_node_name(name) or name
+        if node_name in paths:
+            yield workload.fault(f"it would have the name of {paths[node_name]}: {node_name}")
+        paths[node_name] = workload.path
 
 
 def grouped(notices: Iterable[Fault]) -> Iterator[Fault]:

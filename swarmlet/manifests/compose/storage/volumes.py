@@ -26,8 +26,8 @@ from swarmlet.model.volume_paths import free_name, name_of
 from swarmlet.model.workload import MOST_VOLUMES
 
 _ENGINE: Final = (
-    "with the engine's socket it could do anything on the device. Instead,  ports  publishes services, "
-    " stratoswarm ui  shows them, and  stratoswarm deploy --pull --every night  updates them"
+    "with the engine's socket it could do anything on the device. Instead,  ports  and  x-domain  publish"
+    " services,  stratoswarm ui  shows them, and  stratoswarm deploy --pull --every night  updates them"
 )
 _MEASURED: Final = "the cluster measures its nodes itself:  stratoswarm top, and its metrics for Prometheus"
 #: Endings of names that files have, and folders do not.

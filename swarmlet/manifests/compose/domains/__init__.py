@@ -1,0 +1,1 @@
+"""Gives the services of a Compose file their domains, also from labels for other proxies. Pure."""
