@@ -8,6 +8,7 @@ from typing import Final, get_args
 from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
+from swarmlet.model.names import few
 from swarmlet.model.oci import untagged
 from swarmlet.model.pulls import Finding
 from swarmlet.model.requests import DeployRequest
@@ -64,8 +65,8 @@ def _request_of(spec: WorkloadSpec, own_names: Mapping[str, str]) -> SubmitReque
 def as_copy(request: DeployRequest, name: str, images: Mapping[str, str]) -> DeployRequest:
     """Return the request for a copy of an application that changes nothing outside itself.
 
-    It pulls no images and makes no backups by itself, and only reads lent folders. ``images`` has its own
-    names for pushed images.
+    It pulls no images and makes no backups by itself, gets no visitors of domains, and only reads lent
+    folders. ``images`` has its own names for pushed images.
     """
     workloads = tuple(
         replace(
@@ -81,6 +82,8 @@ def as_copy(request: DeployRequest, name: str, images: Mapping[str, str]) -> Dep
             backup=BackupPolicy(workload.backup.command)
             if workload.backup and workload.backup.command
             else UNSET,
+            domains=UNSET,
+            proxy=UNSET,
         )
         for workload in request.workloads
     )
@@ -92,12 +95,17 @@ def differences_of_copy(request: DeployRequest) -> list[str]:
     folders = sorted(
         {one.name for workload in request.workloads for one in workload.folders or () if not one.read_only}
     )
+    domains = sorted({domain.name for workload in request.workloads for domain in workload.domains or ()})
     sentences = {
         "the copy does not pull new images by itself": request.every,
         "the copy makes no backups by itself": any(
             one.backup and one.backup.schedule for one in request.workloads
         ),
         f"the copy can only read the lent folders of the original: {', '.join(folders)}": folders,
+        f"the copy has no domains, so that visitors stay with the original: {few(domains, 5)}": domains,
+        "the copy is not the proxy of the cluster's domains": any(
+            workload.proxy for workload in request.workloads
+        ),
     }
     return [sentence for sentence, applies in sentences.items() if applies]
 
@@ -119,6 +127,6 @@ def _renamed(request: DeployRequest, name: str) -> DeployRequest:
 
 
 def unpublished(request: DeployRequest) -> DeployRequest:
-    """Return a request whose workloads open no ports, at the coordinator or at their nodes."""
-    workloads = (replace(workload, ports=()) for workload in request.workloads)
+    """Return a request whose workloads have no domains, and open no ports at the coordinator or at nodes."""
+    workloads = (replace(workload, ports=(), domains=UNSET) for workload in request.workloads)
     return replace(request, workloads=tuple(workloads))

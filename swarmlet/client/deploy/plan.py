@@ -28,7 +28,7 @@ from swarmlet.model.file_volumes import (
     written_files,
 )
 from swarmlet.model.names import few
-from swarmlet.model.requests import DeployRequest
+from swarmlet.model.requests import DeployRequest, Placing
 from swarmlet.system import portable
 from swarmlet.system.pip_commands import missing_package
 
@@ -206,12 +206,14 @@ def _prepared(plan: Plan, request: DeployRequest) -> DeployRequest:
 
 def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> DeployRequest:
     """Return a request without the fields that a coordinator of ``32b09f17`` lacks, if it is one."""
-    if request.compose:
+    if request.compose or any(workload.domains for workload in request.workloads):
+        probe = DeployRequest(workloads=(), dry_run=True, compose=request.compose or Placing.FITTING)
         try:
-            api.deployments.apply(DeployRequest(workloads=(), dry_run=True, compose=request.compose))
+            api.deployments.apply(probe)
         except SwarmletError as refusal:
             if refusal.code != Code.REQUEST_REFUSED:
                 raise
+            request = _without_domains(request)
             for workload in filter(written_files, request.workloads):
                 reporter.warn(why_not_kept(workload.name or "", written_files(workload)))
             for workload in filter(listed_paths, request.workloads):
@@ -229,6 +231,19 @@ def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> De
             known = (replace(item, together=item.together and item.together.for_node()) for item in plain)
             return _with_old_starts(api, replace(request, compose=UNSET, workloads=tuple(known)), reporter)
     return request
+
+
+def _without_domains(request: DeployRequest) -> DeployRequest:
+    """Return a request without the domains that labels imply, for a coordinator of ``32b09f17``.
+
+    Raises:
+        SwarmletError: ``SWL-400`` if the file asks for a domain itself.
+    """
+    domains = (domain for workload in request.workloads for domain in workload.domains or ())
+    if names := sorted({domain.name for domain in domains if not domain.implied}):
+        detail = f"the coordinator is too old for domains, and the file asks for {few(names, 5)}"
+        raise usage_error(detail, "stratoswarm cluster update")
+    return replace(request, workloads=tuple(replace(item, domains=UNSET) for item in request.workloads))
 
 
 def _with_old_starts(api: Api, request: DeployRequest, reporter: Reporter) -> DeployRequest:

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from swarmlet.manifests import body
 from swarmlet.manifests.validation import workload_spec
-from swarmlet.model.redeploy_request import as_copy, deployment_of
+from swarmlet.model.redeploy_request import as_copy, deployment_of, differences_of_copy, unpublished
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import BackupPolicy, Secret, Volume
 
@@ -66,3 +66,19 @@ def test_a_copy_is_a_valid_request_that_makes_no_backups_and_writes_to_no_folder
     spec = workload_spec(workload, "0" * 16, "copy")
     assert (spec.image, spec.folders[0].read_only) == ("db:16-copy", True)
     assert (spec.backup or None) == (BackupPolicy(("dump",)) if command else None)
+
+
+def test_a_copy_leaves_visitors_to_the_original() -> None:
+    fields = {
+        "kind": "container",
+        "image": "web",
+        "domains": [{"name": "a.local", "from": ["::1"]}],
+        "proxy": {},
+    }
+    request = deployment_of(specs_of(msgspec.json.encode({"workloads": [{"name": "web", **fields}]})))
+    (original,), (copy,) = request.workloads, as_copy(request, "copy", {}).workloads
+    assert (original.domains[0].visitors, bool(original.proxy)) == (("::1",), True)
+    assert not any((copy.domains, copy.proxy, unpublished(request).workloads[0].domains))
+    domains, proxy = differences_of_copy(request)
+    assert domains.endswith("visitors stay with the original: a.local")
+    assert "not the proxy" in proxy
