@@ -9,7 +9,7 @@ from typing import Final
 from swarmlet.link.metadata_block import NEW_RULE, attribute, request
 
 _SET_LINK, _NEW_ADDRESS, _NEW_ROUTE = 19, 20, 24
-_LOOPBACK: Final = 1
+LOOPBACK: Final = 1
 #: The kernel's table of local routes, and one that programs are unlikely to use.
 _LOCAL_TABLE, _OWN_TABLE = 255, 247
 
@@ -27,12 +27,12 @@ def further_address(interface: int, address: str) -> bytes:
     )
 
 
-def on_link(interface: int, network: str) -> bytes:
-    """Return ``ip route add NETWORK dev INTERFACE``."""
+def on_link(interface: int, network: str, source: str = "") -> bytes:
+    """Return ``ip route add NETWORK dev INTERFACE [src SOURCE]``."""
     (address, _, length), main, static, link, unicast = network.partition("/"), 254, 4, 253, 1
     head = struct.pack("=8BI", socket.AF_INET, int(length or 32), 0, 0, main, static, link, unicast, 0)
     way = attribute(1, socket.inet_aton(address)) + attribute(4, struct.pack("=I", interface))
-    return request(_NEW_ROUTE, head + way)
+    return request(_NEW_ROUTE, head + way + (attribute(7, socket.inet_aton(source)) if source else b""))
 
 
 def answers_stay_here(address: str) -> tuple[bytes, ...]:
@@ -57,4 +57,4 @@ def answers_stay_here(address: str) -> tuple[bytes, ...]:
 def _local_route(destination: bytes, length: int, table: int) -> bytes:
     static, host, local = 4, 254, 2
     head = struct.pack("=8BI", socket.AF_INET, length, 0, 0, table, static, host, local, 0)
-    return request(_NEW_ROUTE, head + attribute(1, destination) + attribute(4, struct.pack("=I", _LOOPBACK)))
+    return request(_NEW_ROUTE, head + attribute(1, destination) + attribute(4, struct.pack("=I", LOOPBACK)))

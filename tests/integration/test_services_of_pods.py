@@ -162,5 +162,6 @@ def test_the_pods_of_a_stateful_set_keep_their_names(cluster: Home, namespace: s
         until_answer(cluster, "web", f"{full}:8080", full)
     listed = cluster.kubectl.json("get", "pods", "-n", namespace)["items"]
     assert len({pod["spec"]["nodeName"] for pod in listed}) == len(nodes)
-    assert inside(cluster, f"{namespace}/twin", "httpd -p $(hostname).twin:7000 && echo bound") == "bound"
+    own = "httpd -p $(hostname -i):7000 -h /tmp/w && wget -qO- $(hostname).twin:7000"
+    assert inside(cluster, f"{namespace}/twin", own).startswith("twin-")
     cluster.kubectl("delete", "namespace", namespace, "--wait=false")

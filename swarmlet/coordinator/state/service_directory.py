@@ -243,7 +243,8 @@ def _named(holders: Mapping[str, Target]) -> Iterator[Target]:
 
 def needs(caller: WorkloadRecord, target: Target) -> bool:
     """Return whether a workload finds a target by a service address; it needs none for itself."""
-    has_all = is_together(caller.spec) and {*target.names} <= {*target.of_engine} and not target.cluster_ip
+    has_more = target.cluster_ip or target.kind is TargetKind.REPLICA  # from which it has its full host name
+    has_all = is_together(caller.spec) and {*target.names} <= {*target.of_engine} and not has_more
     is_itself = target.kind is TargetKind.WORKLOAD and caller.workload_id == target.row.workload_id
     return finds_names(caller.spec) and not (has_all or is_itself)
 

@@ -16,6 +16,9 @@ from swarmlet.link.network_messages import Route
 HOLD_S: Final = 5.0
 #: The most open ports of a node. Each application has its own, so a shared network has their square.
 MOST_OPEN: Final = 4096
+#: Podman masquerades all that leaves a subnet, also on its bridge, which would hide who connects to a cluster
+#: IP. So its containers do that from their address with this first number.
+MIRROR: Final = "248"
 
 
 class ServicePort(NamedTuple):
@@ -73,6 +76,11 @@ def allocated(
         if address := next(free, None) or (away and addresses.pop(away.pop())):
             addresses[service] = address
     return addresses
+
+
+def with_first_number(address: str, of: str) -> str:
+    """Return an address that begins as another one does."""
+    return f"{of.partition('.')[0]}.{address.partition('.')[2]}"
 
 
 def with_names(hosts: str, names: Mapping[str, str], ours: Collection[str]) -> str:

@@ -19,7 +19,7 @@ from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.networks import ApplicationNetworks
 from swarmlet.workloads.containers.socket_helper import FAILURES, SocketHelper, SocketHelpers, reason_of
 from swarmlet.workloads.drivers import Spawn
-from swarmlet.workloads.network.addresses import OpenPorts, ServicePort, allocated
+from swarmlet.workloads.network.addresses import MIRROR, OpenPorts, ServicePort, allocated, with_first_number
 from swarmlet.workloads.network.external_names import ExternalNames
 from swarmlet.workloads.network.forwarder import Forwarder
 from swarmlet.workloads.network.table import Table
@@ -181,11 +181,12 @@ class ApplicationAddresses:
         interface = await helper.interface()
         # Containers remember the hardware address of the last helper for up to a minute.
         hardware = b"\x06" + sha256(self._app.encode()).digest()[:5]
+        mirrors = netlink.on_link(interface, f"{MIRROR}.0.0.0/8")
         further = (
             netlink.further_address(interface, address)
             for address in (*self.addresses.values(), *cluster_ips)
         )
-        await helper.configure(netlink.hardware_address(interface, hardware), *further)
+        await helper.configure(netlink.hardware_address(interface, hardware), mirrors, *further)
 
     def _wanted(self) -> set[tuple[ServicePort, str]]:
         """Return the ports at which to listen, each with each of its addresses."""
@@ -222,6 +223,7 @@ class ApplicationAddresses:
 
     async def _may_use(self, port: ServicePort, source: str) -> bool:
         """Return whether an address is that of a container which may reach a service."""
+        source = with_first_number(source, self.subnet) if source.startswith(f"{MIRROR}.") else source
         if int.from_bytes(socket.inet_aton(source)) not in self._containers:
             return False
         for _ in range(_PAUSES):

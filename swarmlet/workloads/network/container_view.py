@@ -15,7 +15,7 @@ from swarmlet.workloads.containers import socket_helper
 from swarmlet.workloads.containers.identity import helper_names
 from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.containers.socket_helper import FAILURES, SocketHelper, reason_of
-from swarmlet.workloads.network.addresses import with_names
+from swarmlet.workloads.network.addresses import MIRROR, with_first_number, with_names
 from swarmlet.workloads.network.application import RETRY_S, Parts
 
 #: The address at which a container sees visitors arrive, which no host has (RFC 7600).
@@ -127,8 +127,7 @@ class ContainerView:
             await self._parts.helpers.beside(self._holder, name, configures=bool(networks))
         ) as helper:
             with contextlib.suppress(OSError):  # it still has its names
-                for network in networks:
-                    await helper.configure(netlink.on_link(await helper.interface(), network))
+                await self._route(helper, networks)
             self._routed |= networks
             if self.sockets is None:
                 (kernel,) = await helper.ask(socket_helper.DIAGNOSIS)
@@ -138,6 +137,14 @@ class ContainerView:
                     (self._hosts,) = await helper.ask(socket_helper.HOSTS)
         await self._parts.engine.remove(name)
         self._written = None  # Podman rewrites the file when a container leaves
+
+    async def _route(self, helper: SocketHelper, networks: Collection[str]) -> None:
+        own = next(filter(None, (self.addresses or {}).values()), "")
+        source = with_first_number(own, MIRROR) if networks and own and self._parts.engine.podman else ""
+        if source:
+            await helper.configure(netlink.further_address(netlink.LOOPBACK, source))
+        for network in networks:
+            await helper.configure(netlink.on_link(await helper.interface(), network, source))
 
     async def _invite(self) -> None:
         _, name = helper_names(self._run.container_id)
