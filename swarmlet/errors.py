@@ -778,6 +778,12 @@ class Code:
         "the workload stays, and the cluster goes on trying to open the port",
         "free the port, or publish another one; to look again:  stratoswarm why {workload}",
     )
+    PROXY_NOT_SERVING: Final = _entry(
+        "SWL-551", WorkError, Exit.FAILED,
+        "the proxy serves no domain: {detail}",
+        "it stays, and goes on trying",
+        "mend that, and look again:  stratoswarm domains;  its output:  stratoswarm logs domains",
+    )
     PORT_ITSELF: Final = _entry(
         "SWL-534", LocalError, Exit.FAILED,
         "port {port} is that of {workload} itself, which runs on this machine and can be reached there",

@@ -36,6 +36,9 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 def _run(words: list[str]) -> int:
     parser = build()
+    after = (*words, "-")[1] if words[:1] == ["domains"] else ""
+    if after.startswith("-") and after not in {"-h", "--help"}:
+        words = ["domains", "ls", *words[1:]]
     args, rest = parse(parser, words)
     args.rest = rest
     render = renderer(args, "stratoswarm", build)
@@ -101,6 +104,7 @@ def build() -> Parser:
         "admin.workloads.deploy.add_deploy",
         "start and update the workloads that a file describes",
     )
+    _domains(commands)
     _images(commands)
     _volumes(commands)
     _secrets(commands)
@@ -231,6 +235,21 @@ def _cluster(commands: argparse._SubParsersAction[Parser]) -> None:
     _admin(token, "inspect", "admin.tokens.add_inspect", "show one join token")
     _admin(
         token, "revoke", "admin.tokens.add_revoke", "revoke a join token, which then admits no more devices"
+    )
+
+
+def _domains(commands: argparse._SubParsersAction[Parser]) -> None:
+    group = add_group(commands, "domains", "serve workloads under their domains, with HTTPS")
+    _admin(
+        group, "ls", "admin.domains.add_ls", "list domains and their certificates; so does  domains  alone"
+    )
+    _admin(group, "on", "admin.domains.add_on", "start the proxy that serves them, or change or move it")
+    _admin(group, "off", "admin.domains.add_off", "stop the proxy; its certificates stay")
+    _admin(
+        group,
+        "root",
+        "admin.domains.add_root",
+        "print the certificate that browsers need for https://NAME.local",
     )
 
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from msgspec import UNSET
 
 from swarmlet._native import ServerTls
-from swarmlet.coordinator import pending_objects
+from swarmlet.coordinator import pending_objects, proxy_start
 from swarmlet.coordinator.api import https_setup
 from swarmlet.coordinator.api.https_setup import ApiWish
 from swarmlet.coordinator.api.server import served
@@ -28,9 +28,11 @@ from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.leaf import Leaf
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.control.context import Services
+from swarmlet.coordinator.control.domains import domains_of
 from swarmlet.coordinator.control.images.pull_loop import PullLoop
 from swarmlet.coordinator.control.workloads import leased
 from swarmlet.coordinator.discovery.announcer import Announcing
+from swarmlet.coordinator.discovery.mdns import LocalName
 from swarmlet.coordinator.downloads.agent_files import signing_keys
 from swarmlet.coordinator.downloads.server import Downloads
 from swarmlet.coordinator.host.addresses import reached_at
@@ -64,6 +66,7 @@ from swarmlet.coordinator.scheduling.load_sampler import LoadSampler
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.service_relay import ServiceRelay
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.domains import local_names
 from swarmlet.coordinator.state.housekeeping import Housekeeping
 from swarmlet.coordinator.state.repeat_counter import RepeatCounter
 from swarmlet.coordinator.state.state_writer import StateWriter
@@ -197,7 +200,7 @@ class Coordinator:
             self._announcement,
             config.options.bind,
             clock,
-            lambda: self._publishing.names(),  # noqa: PLW0108 - made later
+            self._local_names,
         )
         self._downloads = Downloads(config.agents_dir, keys.tokens)
         self._mint = Minter(
@@ -295,7 +298,7 @@ class Coordinator:
                 api, self._services(), self._api_authority, self._api_hosts
             )
             loops += [start(PullLoop(services).run()), start(self._transfers.run())]
-            loops.append(start(leased.run(services)))
+            loops += [start(leased.run(services)), start(proxy_start.run(services))]
             loops += [start(self._node_updates.run()), start(pending_objects.run(services))]
             if self._group is not None:
                 self._group.on_changed = self._members.resettle
@@ -481,6 +484,12 @@ class Coordinator:
         )
         return await overview(facts, self._cluster, self._planning, self._clock, self._stats)
 
+    def _local_names(self) -> dict[str, LocalName]:
+        """Return the names in ``.local``: those of published ports, and the domains that end so."""
+        directory = self._members.network.state.directory
+        names = {name: LocalName(port) for name, port in self._publishing.names().items()}
+        return names | local_names(self._cluster, directory.proxies, directory.sites)
+
     def _troubles(self) -> tuple[str, ...]:
         """Return the current problems that can be solved while this coordinator runs."""
         machine = "" if self._group is None else f"the coordinator {self._group.own_name()}: "
@@ -490,6 +499,8 @@ class Coordinator:
         troubles = [*clock, *network, *(note for notes in notes_of_parts for note in notes)]
         troubles += (*self._node_updates.notes(), *self._publishing.notes())
         troubles += () if self._group is None else self._group.notes()
+        if self._members.network.state.directory.proxies:
+            troubles += domains_of(self._services()).warnings()
         if self._store.short_of_room:
             path = self._config.directory
             kinds = "removals, revocations, states of nodes and their certificates"

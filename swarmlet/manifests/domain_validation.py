@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final
 
 from swarmlet.manifests.contradictions import FieldFault
 from swarmlet.manifests.domains import is_network, port_choices
 from swarmlet.model.names import few
-from swarmlet.model.network_spec import Domain
+from swarmlet.model.network_spec import Domain, is_private
 from swarmlet.model.spec import Isolation, Mode, Network
 from swarmlet.model.workload import Kind, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest
-
-#: The endings of names whose certificates the proxy issues itself.
-_PRIVATE: Final = (".local", ".home.arpa", ".internal", ".localhost")
 
 
 def domain_faults(request: SubmitRequest) -> Iterator[FieldFault]:
@@ -62,7 +58,7 @@ def _of_domain(domain: Domain, field: str) -> Iterator[FieldFault]:
     if domain.key and not domain.certificate:
         detail = f"the domain {domain.name} has a key without a certificate: name both secrets"
         yield FieldFault(f"{field}.key", detail, "certificate: SECRET")
-    if domain.name.startswith("*.") and not domain.certificate and not domain.name.endswith(_PRIVATE):
+    if domain.name.startswith("*.") and not domain.certificate and not is_private(domain.name):
         detail = (
             f"{domain.name} needs  certificate,  since authorities issue wildcards only by DNS: name a secret"
             " that has one, or list each name"

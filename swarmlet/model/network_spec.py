@@ -19,8 +19,11 @@ CLUSTER_IPS: Final = "240.0.0.0/5"
 #: The ranges of kubeadm and k3s, from which a manifest may choose an address itself.
 CHOSEN_CLUSTER_IPS: Final = ("10.96.0.0/12", "10.43.0.0/16")
 
-#: The variable in which the proxy finds the folder of its sockets.
-PROXY_VARIABLE: Final = "SWARM_PROXY"
+#: The folder of the proxy's sockets, from the one in which it begins, and the file with ``authority_root``.
+PROXY_FOLDER: Final = "swarmlet-proxy"
+PROXY_ROOT: Final = "authority.pem"
+#: The endings of names for which no public authority issues certificates.
+_PRIVATE: Final = (".local", ".home.arpa", ".internal", ".localhost", ".lan")
 
 #: A name of DNS in small letters, which may begin with ``*.``.
 DOMAIN: Final = (
@@ -114,6 +117,11 @@ class Domain(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     key: Called | None = None
     upstream: Upstream = Upstream.HTTP
     implied: bool = False
+
+
+def is_private(name: str) -> bool:
+    """Return whether a domain is served by plain HTTP too, and gets its certificate from the proxy itself."""
+    return name.endswith(_PRIVATE) or "." not in name
 
 
 class Proxy(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

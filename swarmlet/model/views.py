@@ -327,6 +327,58 @@ class ReachView(msgspec.Struct, frozen=True, gc=False):
     external: str = ""
 
 
+class DomainState(enum.StrEnum):
+    """Whether visitors of a domain get their answers."""
+
+    SERVED = "served"
+    WAITING = "waiting"  # for the proxy, or for a certificate
+    FAILED = "failed"
+
+
+class DomainView(msgspec.Struct, frozen=True, gc=False):
+    """A domain with its path.
+
+    Attributes:
+        name: The domain.
+        path: The path.
+        url: The address for a browser.
+        workloads: Those that get its requests.
+        state: Whether it is served.
+        why: Why it is not, or what will go wrong.
+        issuer: The authority of its certificate.
+        expires_ms: The end of its certificate.
+        networks: The networks from which its containers get the requests.
+    """
+
+    name: str
+    path: str
+    url: str
+    workloads: tuple[str, ...]
+    state: DomainState
+    why: str = ""
+    issuer: str = ""
+    expires_ms: int | None = None
+    networks: tuple[str, ...] = ()
+
+
+class ProxyView(msgspec.Struct, frozen=True, gc=False):
+    """The proxy of domains and its node; ``root`` is the certificate of its own authority, as PEM."""
+
+    workload_id: str
+    node: str
+    addresses: tuple[str, ...]
+    state: DomainState
+    why: str = ""
+    root: str = ""
+
+
+class DomainList(View, frozen=True, kw_only=True):
+    """All domains by name, and their proxy if it is on."""
+
+    proxy: ProxyView | None
+    items: tuple[DomainView, ...]
+
+
 class NetworkView(msgspec.Struct, frozen=True, gc=False):
     """The place of a workload in the cluster's network.
 
@@ -335,12 +387,14 @@ class NetworkView(msgspec.Struct, frozen=True, gc=False):
         reached_by: The applications that find it, each with the names.
         node_ports: The published ports that are open on its nodes, by the names of those.
         problems: Sentences about names and ports that do not work.
+        domains: Its domains.
     """
 
     reaches: tuple[ReachView, ...] = ()
     reached_by: dict[str, tuple[str, ...]] = {}
     node_ports: dict[str, tuple[int, ...]] = {}
     problems: tuple[str, ...] = ()
+    domains: tuple[DomainView, ...] = ()
 
 
 class WorkloadView(View, frozen=True, kw_only=True):

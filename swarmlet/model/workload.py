@@ -382,7 +382,7 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
         names=UNSET,
         pod=UNSET,
         domains=UNSET,
-        proxy=spec.proxy and Proxy(),
+        proxy=spec.proxy and Proxy(authority_root=spec.proxy.authority_root),
         lease_s=UNSET,
         one_per_core=UNSET,
     )

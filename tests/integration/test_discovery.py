@@ -375,7 +375,8 @@ async def main():
     what = Announcement(cluster_id=sys.argv[1] * 32)
     published = await mdns.publish(what, mdns.place("0.0.0.0", interfaces()), 7946)
     while True:
-        print("taken", json.dumps(await published.name(dict.fromkeys(sys.argv[2:], 80))), flush=True)
+        names = dict.fromkeys(sys.argv[2:], mdns.LocalName(80))
+        print("taken", json.dumps(await published.name(names)), flush=True)
         await asyncio.sleep(0.2)
 
 asyncio.run(main())

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from swarmlet.client.api.cluster import ClusterRoutes
     from swarmlet.client.api.coordinators import CoordinatorsRoutes
     from swarmlet.client.api.deployments import DeploymentsRoutes
+    from swarmlet.client.api.domains import DomainsRoutes
     from swarmlet.client.api.images import ImagesRoutes
     from swarmlet.client.api.nodes import NodesRoutes
     from swarmlet.client.api.objects import ObjectsRoutes
@@ -89,6 +90,13 @@ class Api(Transport):
         from swarmlet.client.api.objects import ObjectsRoutes
 
         return ObjectsRoutes(self)
+
+    @cached_property
+    def domains(self) -> DomainsRoutes:
+        """The route of domains."""
+        from swarmlet.client.api.domains import DomainsRoutes
+
+        return DomainsRoutes(self)
 
     @cached_property
     def images(self) -> ImagesRoutes:

@@ -19,13 +19,14 @@ from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Port
 from swarmlet.model.unserved_ports import closed_ports, on_nodes, reached_at
-from swarmlet.model.views import WorkloadView
+from swarmlet.model.views import DomainState, DomainView, WorkloadView
 
 #: Seconds that the programs of a deployment get to listen, and between two tries.
 _LISTEN_S = 3.0
 _PAUSE_S = 0.25
 #: Seconds that a published port gets to open.
 _OPEN_S = 2.0
+_CERTIFICATE_S = 20.0
 #: How nodes say that nothing listens.
 _REFUSED = "connection refused"
 
@@ -47,6 +48,11 @@ def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) 
     """Return the error for published ports that did not open; say the addresses of a new workload."""
     if is_published := any(port.publish for port in item.spec.ports):
         item = _opened(api, item.workload_id)  # the answer to a request is from before the ports were tried
+    if item.spec.domains:
+        item = _certified(api, item)
+    for domain in item.network.domains if item.network else ():
+        is_well = domain.state is not DomainState.FAILED
+        (reporter.say if is_well else reporter.warn)(f"{item.name}: {about_domain(domain)}")
     for problem in item.network.problems if item.network else ():
         reporter.warn(f"{item.name}: {problem}")
     if not is_published:
@@ -64,6 +70,25 @@ def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) 
     if item.unserved:
         return error(Code.PORT_NOT_OPEN, workload=item.name, ports=closed_ports(item.unserved))
     return None
+
+
+def about_domain(domain: DomainView) -> str:
+    """Return a sentence about a domain of a workload."""
+    verbs = {DomainState.SERVED: "is served", DomainState.WAITING: "is not served yet"}
+    return f"{domain.url} {verbs.get(domain.state, 'is not served')}{': ' * bool(domain.why)}{domain.why}"
+
+
+def _certified(api: Api, item: WorkloadView) -> WorkloadView:
+    """Return a workload that runs once its domains are served, or after the usual time for a certificate."""
+    began = time.monotonic()
+    while True:
+        item = api.workloads.get(item.workload_id)
+        states = {domain.state for domain in item.network.domains} if item.network else set()
+        # A program that has just begun may not listen yet.
+        most_s = _CERTIFICATE_S if DomainState.WAITING in states else _LISTEN_S
+        if not item.running or states <= {DomainState.SERVED} or time.monotonic() - began >= most_s:
+            return item
+        time.sleep(_PAUSE_S)
 
 
 def _opened(api: Api, workload_id: str) -> WorkloadView:

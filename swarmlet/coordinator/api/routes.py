@@ -95,6 +95,7 @@ from swarmlet.model.usage import HistoryView, UsageList
 from swarmlet.model.views import (
     AuditList,
     ClusterView,
+    DomainList,
     EventList,
     MintedView,
     NodeList,
@@ -305,6 +306,8 @@ ROUTES: tuple[Route, ...] = (
           "Show how much of a file is uploaded", ContentView, part=True),
     Route("PUT", "/v1/content/{digest}", _OPERATOR, uploads.add,
           "Upload a part of a file", ContentView, bytes, query=("offset", "size"), part=True),
+    Route("GET", "/v1/domains", _VIEWER, cluster.list_domains,
+          "List the domains, with their certificates and their proxy", DomainList),
     Route("GET", "/v1/images", _VIEWER, uploads.list_images,
           "List the pushed images", ImageList),
     Route("POST", "/v1/images", _OPERATOR, uploads.push_image,

@@ -15,6 +15,7 @@ from swarmlet.coordinator.sealing.authority_format import SealError
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import RemoveSecret, SetSecret
 from swarmlet.errors import Code, error, invalid_request
+from swarmlet.model.names import few
 from swarmlet.model.oci import registry_names
 from swarmlet.model.records import SecretRecord
 from swarmlet.model.requests import SecretRequest
@@ -90,6 +91,11 @@ def _is_same(context: Context, record: SecretRecord, value: bytes) -> bool:
 async def remove(context: Context, name: str) -> SecretView:
     """Remove a secret that no workload needs."""
     view = await _read_view(context, name)
+    if domains := domains_with(context, name):
+        detail = f"{name} has the certificate of {few(domains, 3)}"
+        raise invalid_request(
+            detail, "take  certificate  from that domain and deploy it, or stop its workload"
+        )
     await context.writer.apply(
         RemoveSecret(at_ms=context.services.clock.wall_ms(), actor=context.actor, key=context.key, name=name)
     )
@@ -126,6 +132,23 @@ async def with_secrets(
         logins = [REGISTRY + host for host in hosts]
         secrets += [Secret(login) for login in logins if await reader.read(queries.secret, login)][:1]
     return replace(spec, secrets=tuple(dict.fromkeys(secrets)))
+
+
+async def refuse_unset(reader: Reader, spec: WorkloadSpec, renewed: Container[str] = ()) -> None:
+    """Refuse a workload whose domains name a secret that is neither set nor ``renewed``.
+
+    Raises:
+        SwarmletError: ``SWL-540``.
+    """
+    for name in (name for domain in spec.domains or () for name in (domain.certificate, domain.key)):
+        if name and name not in renewed and await reader.read(queries.secret, name) is None:
+            raise error(Code.SECRET_UNKNOWN, name=name)
+
+
+def domains_with(context: Context, name: str) -> list[str]:
+    """Return the domains whose certificate or key a secret has."""
+    domains = (site.domain for site in context.services.network.directory.sites)
+    return sorted({domain.name for domain in domains if name in {domain.certificate, domain.key}})
 
 
 async def _read_view(context: Context, name: str) -> SecretView:

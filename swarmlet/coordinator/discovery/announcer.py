@@ -23,6 +23,7 @@ logger = logging.getLogger("swarmlet.coordinator.announcing")
 
 #: Seconds between two checks of this machine's interfaces: cables and networks come and go.
 LOOK_AGAIN_S = 15.0
+_NAMES_S = 1.0
 
 
 class Announcing:
@@ -32,7 +33,7 @@ class Announcing:
         what: Returns the announcement; its port is the open one.
         bind: The IP address the coordinator listens on.
         clock: The clock for limits.
-        names: Returns further names of this machine, each with its port.
+        names: Returns further names in ``.local``.
     """
 
     def __init__(
@@ -40,7 +41,7 @@ class Announcing:
         what: Callable[[], Announcement],
         bind: str,
         clock: Clock,
-        names: Callable[[], Mapping[str, int]] = dict,
+        names: Callable[[], Mapping[str, mdns.LocalName]] = dict,
     ) -> None:
         self._announcement = what
         self._names = names
@@ -66,10 +67,17 @@ class Announcing:
                     self._tell(await self._announce_once(port))
                 except Exception:
                     logger.exception("could not announce the cluster; trying again")
-                await asyncio.sleep(LOOK_AGAIN_S)
+                await self._pause()
         finally:
             self._responder.close()
             await self._withdraw()
+
+    async def _pause(self) -> None:
+        """Wait until the next check of the interfaces, or until the names have changed."""
+        loop = asyncio.get_running_loop()
+        names, until = self._names(), loop.time() + LOOK_AGAIN_S
+        while (left_s := until - loop.time()) > 0 and names == self._names():  # noqa: ASYNC110 - many things change them
+            await asyncio.sleep(min(left_s, _NAMES_S))
 
     def counts(self) -> dict[str, int]:
         """Return the number of answered broadcast questions, and of the others by reason."""
@@ -112,6 +120,7 @@ class Announcing:
         taken = {} if self._published is None else await self._published.name(self._names())
         return [
             f"{name}.local is not announced, because {address} has that name; choose another one for  mdns:"
+            "  or the domain"
             for name, address in taken.items()
         ]
 

@@ -42,6 +42,13 @@ class AnnouncedAddresses(NamedTuple):
     bound: tuple[str | int, ...]
 
 
+class LocalName(NamedTuple):
+    """The port of a name in ``.local``, and its address if that is not this machine's."""
+
+    port: int
+    address: str = ""
+
+
 def place(bind: str, present: tuple[Interface, ...], own: Collection[Own] = ()) -> AnnouncedAddresses:
     """Return where to announce a coordinator that listens on ``bind``; an empty place means nowhere.
 
@@ -88,9 +95,10 @@ class Published:
         self._announcing = announcing
         self._where = where
         self._named: dict[str, Any] = {}
+        self._meant: dict[str, LocalName] = {}
 
-    async def name(self, names: Mapping[str, int]) -> dict[str, str]:
-        """Announce this machine also as ``NAME.local`` for each name, with the service on its port.
+    async def name(self, names: Mapping[str, LocalName]) -> dict[str, str]:
+        """Announce ``NAME.local`` for each name, with the service on its port.
 
         Returns:
             The names that are not announced because another machine has them, each with its address.
@@ -100,13 +108,14 @@ class Published:
         # A machine that comes later may take a name without asking, or bring it from another network.
         contested = self._holders(self._named, since_ms=0)
         taken = await self._taken([name for name in names if name not in self._named or name in contested])
-        for name, info in list(self._named.items()):
-            if name in taken or names.get(name) != info.port:
+        for name in list(self._named):
+            if name in taken or names.get(name) != self._meant[name]:
                 with contextlib.suppress(Exception):
                     await self._responder.async_unregister_service(self._named.pop(name))
-        for name, port in names.items():
+        for name, (port, other) in names.items():
             if name not in self._named and name not in taken:
-                addresses = [_packed(address) for address in self._where.addresses]
+                self._meant[name] = names[name]
+                addresses = [_packed(address) for address in ((other,) if other else self._where.addresses)]
                 self._named[name] = info = ServiceInfo(
                     _WEB, f"{name}.{_WEB}", port=port, server=f"{name}.local.", addresses=addresses
                 )
@@ -151,7 +160,7 @@ class Published:
                 and record.created >= since_ms
                 and not record.is_expired(current_time_millis())
             }
-            if others := answers - own:
+            if others := answers - own - {meant.address for meant in self._meant.values()}:
                 taken[name] = min(others, key=lambda address: (":" in address, address))
         return taken
 

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import has_failed, is_over
+from swarmlet.coordinator.state.proxy_status import ProxyStatus
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.state.service_directory import ServiceDirectory, acting_scopes, app_of
 from swarmlet.coordinator.state.targets import Backend, Target, serves
@@ -46,6 +47,7 @@ class NetworkState:
     def __init__(self, cluster: ClusterState) -> None:
         self._cluster = cluster
         self.version = 0
+        self.proxy = ProxyStatus()
         #: The workloads that have names or ports, until their last replica has stopped.
         self._workloads: dict[str, WorkloadRecord] = {}
         #: Those among them that have failed: ``why`` still explains their names.

@@ -37,7 +37,7 @@ _SURPLUS: Final = f"an application has at most {MOST_TARGETS} service addresses"
 def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> NetworkView:
     """Return the names and ports of a workload, without the workloads and nodes that ``cluster`` hides."""
     directory, app = network.directory, app_of(row.spec)
-    reach = directory.reach_of(app if finds_names(row.spec) else "")
+    reach = directory.reach_of(app if finds_names(row.spec) and not row.spec.proxy else "")
     barred = directory.barred(row)
     targets = (
         one for one in reach.targets.values() if one.kind is not TargetKind.REPLICA and needs(row, one)

@@ -156,7 +156,6 @@ class NodeNetwork:
             self._proxies = ProxySockets(
                 self._parts.settings.data_dir,
                 self.table,
-                self._open_ports,
                 self.forwarder,
                 self._parts.spawn,
                 lambda folder: self._of_containers().engine_path(folder),

@@ -17,55 +17,51 @@ import os
 import shutil
 import socket
 import stat
-from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterator
 from functools import partial
 from pathlib import Path
-from typing import Final
 
 from swarmlet.link.network_messages import PROXY_APP
 from swarmlet.link.published_sockets import BACKLOG, reset
-from swarmlet.model.network_spec import PROXY_VARIABLE
+from swarmlet.model.network_spec import PROXY_FOLDER, PROXY_ROOT
 from swarmlet.workloads.driver_protocol import Job, is_safe_name
 from swarmlet.workloads.drivers import Spawn
-from swarmlet.workloads.network.addresses import OpenPorts
+from swarmlet.workloads.network.addresses import ServicePort
 from swarmlet.workloads.network.forwarder import Forwarder
 from swarmlet.workloads.network.table import Table
 from swarmlet.workloads.resources.grants import Grant, HostPath
-
-_INSIDE: Final = "swarmlet-proxy"
 
 
 class ProxySockets:
     """Provides the sockets of proxies; ``for_engine`` returns the path of a folder as the engine sees it."""
 
-    def __init__(  # noqa: PLR0913, PLR0917 - the parts of the node's network
+    def __init__(
         self,
         data_dir: str,
         table: Table,
-        open_ports: OpenPorts,
         forwarder: Forwarder,
         spawn: Spawn,
         for_engine: Callable[[Path], Awaitable[str]],
     ) -> None:
         self._home = Path(os.path.realpath(data_dir), "proxy")
         self._table = table
-        self._open_ports = open_ports
         self._forwarder = forwarder
         self._spawn = spawn
         self._for_engine = for_engine
         self._folders: dict[str, Path] = {}
+        self._ports: dict[str, ServicePort] = {}
         self._listeners: dict[tuple[Path, str], asyncio.Task[None]] = {}
 
     async def grant(self, job: Job) -> Grant:
-        """Return the folders of a proxy, and the variable that names them."""
+        """Return the folders of a proxy."""
         is_container, folder = job.assignment.spec.kind.needs_engine, await asyncio.to_thread(self._make, job)
         source = await self._for_engine(folder) if is_container else str(folder)
-        inside = f"/{_INSIDE}" if is_container else _INSIDE
+        inside = f"/{PROXY_FOLDER}" if is_container else PROXY_FOLDER
         places = (
             HostPath(f"{source}/{name}", f"{inside}/{name}", writable=name == "own", relabel=is_container)
             for name in ("own", "services")
         )
-        return Grant({PROXY_VARIABLE: inside}, tuple(places))
+        return Grant(places=tuple(places))
 
     async def take_back(self, assignment_id: str) -> None:
         """Remove the folder of a proxy."""
@@ -74,10 +70,17 @@ class ProxySockets:
             await asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True)
 
     def follow(self, assignment_ids: Collection[str]) -> None:
-        """Listen for these proxies, at a socket for each route."""
-        routes: Mapping[str, object] = self._table.routes.get(PROXY_APP, {})
+        """Listen for these proxies, at a socket for each route with a ready replica.
+
+        Caddy tries again while it finds no socket, also for requests that it must not send twice.
+        """
+        self._ports = {}
+        for route in self._table.routes.get(PROXY_APP, {}).values():
+            served = [port for port in self._forwarder.served(route) if route.port in {0, port}]
+            if served and is_safe_name(route.service):
+                self._ports[route.service] = ServicePort(PROXY_APP, route.service, min(served))
         folders = filter(None, map(self._folder_of, assignment_ids))
-        wanted = {(folder, service) for folder in folders for service in routes if is_safe_name(service)}
+        wanted = {(folder, service) for folder in folders for service in self._ports}
         for key in self._listeners.keys() - wanted:
             self._listeners.pop(key).cancel()
             (key[0] / f"services/{key[1]}.sock").unlink(missing_ok=True)
@@ -121,14 +124,16 @@ class ProxySockets:
         ):
             path.mkdir(exist_ok=True)
             path.chmod(mode)
+        if (proxy := job.assignment.spec.proxy) and proxy.authority_root:
+            (root := folder / "services" / PROXY_ROOT).write_text(proxy.authority_root)
+            root.chmod(0o644)
         if job.uid is not None:  # only its group may pass, so that it replaces neither folder
             os.chown(folder, -1, job.uid)
             folder.chmod(0o710)
         return folder
 
     async def _serve(self, service: str, client: socket.socket) -> None:
-        route = self._table.route(PROXY_APP, service)
-        if route and (port := self._open_ports.main(route)):
+        if port := self._ports.get(service):
             await self._forwarder.to_service(client, port)
         else:
             reset(client)

@@ -76,6 +76,7 @@ def _facts(item: WorkloadView) -> list[tuple[str, str]]:
         *([("update", in_window(item.update))] if item.update and item.update.opens_ms else ()),
         *([("ports", ports.leads(item.spec.ports))] if item.spec.ports else ()),
         *([("address", item.reached)] if item.reached else ()),
+        *(("domain", ports.about_domain(one)) for one in (item.network.domains if item.network else ())),
         ("exit", _exit(item)),
         ("asked", f"{instant(item.created_ms)} by {item.created_by}"),
     ]

@@ -12,6 +12,7 @@ from swarmlet.cli.output import legends, tables
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
+from swarmlet.client.deploy.ports import about_domain
 from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.errors import Exit, SwarmletError
 from swarmlet.model.engines import untested
@@ -43,6 +44,7 @@ def _show_state(item: WorkloadView, render: Renderer) -> None:
 
 def about_network(network: NetworkView) -> Iterator[str]:
     """Yield the sentences about the names of a workload, and about its ports on nodes."""
+    yield from map(about_domain, network.domains)
     if network.node_ports:
         yield f"it is open on its nodes too: {on_nodes(network)}"
     for app, names in network.reached_by.items():

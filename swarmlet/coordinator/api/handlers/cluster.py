@@ -9,6 +9,7 @@ import msgspec
 
 from swarmlet.coordinator.control import (
     cluster,
+    domains,
     events,
     paging,
 )
@@ -18,12 +19,17 @@ from swarmlet.coordinator.mesh.node_events import Happening
 from swarmlet.coordinator.store.audit import AuditRecord
 from swarmlet.model.requests import EventRequest, PairingRequest
 from swarmlet.model.uploads import KeyView
-from swarmlet.model.views import ClusterView, EventList
+from swarmlet.model.views import ClusterView, DomainList, EventList
 
 
 async def status(call: Call[None]) -> ClusterView:
     """``GET /v1/cluster``."""
     return await cluster.status(call.context)
+
+
+async def list_domains(call: Call[None]) -> DomainList:
+    """``GET /v1/domains``."""
+    return await domains.listing(call.context)
 
 
 async def description(_call: Call[None]) -> msgspec.Raw:

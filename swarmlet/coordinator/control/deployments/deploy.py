@@ -13,7 +13,13 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control.access.name_checks import permitted
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments import file_volumes, host_names, idle, volume_users
+from swarmlet.coordinator.control.deployments import (
+    domain_claims,
+    file_volumes,
+    host_names,
+    idle,
+    volume_users,
+)
 from swarmlet.coordinator.control.deployments.applications import (
     in_application,
     limited_neighbours,
@@ -37,7 +43,7 @@ from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.images.deployment_images import NEW, errands_of, fetched, note
 from swarmlet.coordinator.control.images.image_survey import PullTask
 from swarmlet.coordinator.control.images.pushed import with_image
-from swarmlet.coordinator.control.secrets import with_secrets
+from swarmlet.coordinator.control.secrets import refuse_unset, with_secrets
 from swarmlet.coordinator.control.workloads.submissions import submitted_spec
 from swarmlet.coordinator.feasibility.facts import Demand, demand_of
 from swarmlet.coordinator.feasibility.filters import barred, refuse
@@ -261,6 +267,14 @@ async def _completed(
     if replicas := replicas or idle.replicas_of(context.services.cluster, request):
         named = [replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)) for spec in named]
     is_mixed = bool(request.compose and await older_coordinator(context.services))
+    told: list[str] = []
+    if context.access.scope or is_mixed:
+        why = (
+            "a coordinator is too old for it"
+            if is_mixed
+            else "only who may use the whole cluster gives domains"
+        )
+        named, told = domain_claims.without_implied(named, why)
     storable = await for_coordinators(context.services, await permitted(context, named))
     allowed = file_volumes.for_agents(context.services.cluster.whole, request.app, storable)
     volume_users.refuse_apart(context.services.cluster, allowed)
@@ -275,6 +289,10 @@ async def _completed(
     publishing.refuse_taken([*specs, *ending])
     publishing.refuse_shared(specs)
     host_names.refuse_taken(context.services.cluster, [*specs, *ending])
+    specs, lost = domain_claims.claimed(context.services.cluster.whole, specs, [one.name for one in ending])
+    told += lost
+    for spec in specs:
+        await refuse_unset(reader, spec, renewed)
     specs = list(pull_rules.carried(context.services.cluster, request.app, specs, _every(request)))
     if request.compose and request.app:
         specs, warnings = settled(context.services.cluster, request, specs, has_old_coordinator=is_mixed)
@@ -285,8 +303,8 @@ async def _completed(
                 *more,
                 "while a coordinator is older, aliases and  external  networks lead to no other node",
             )
-        return Fitted(specs, (*warnings, *more))
-    return Fitted(specs)
+        return Fitted(specs, (*told, *warnings, *more))
+    return Fitted(specs, tuple(told))
 
 
 def _every(request: DeployRequest) -> tuple[str, str] | None:

@@ -6,6 +6,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.context import Services
+from swarmlet.coordinator.control.domains import domains_of
 from swarmlet.coordinator.port_proxy import forwarded_ports, place_of
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
@@ -47,4 +48,6 @@ def with_network(services: Services, row: WorkloadRecord, view: WorkloadView) ->
     """Return a view with the names of its workload and its ports on nodes, if there is anything to tell."""
     network = network_view(services.cluster, services.network, row)
     network = replace(network, problems=(*services.publishing.full(row), *network.problems))
+    if row.spec.domains:
+        network = replace(network, domains=(*domains_of(services).of(row),))
     return view if network == NetworkView() else replace(view, network=network)

@@ -69,7 +69,7 @@ def show_workload(context: Context, row: WorkloadRecord) -> WorkloadView:
         view = with_left_out(view, cluster, row)
     if context.role >= Role.ADMIN:
         view = replace(view, spec=cluster.whole_spec(row.workload_id, view.version))
-    if (row.spec.app or row.spec.ports) and not row.stopping:
+    if (row.spec.app or row.spec.ports or row.spec.domains) and not row.stopping:
         view = with_network(services, row, view)
     return with_ports(services, row, view) if row.spec.ports else view
 

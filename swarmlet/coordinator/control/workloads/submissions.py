@@ -8,9 +8,10 @@ from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.access.name_checks import permitted
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.deployments import domain_claims
 from swarmlet.coordinator.control.deployments.stored_specs import sealer_for
 from swarmlet.coordinator.control.images.pushed import with_image
-from swarmlet.coordinator.control.secrets import with_secrets
+from swarmlet.coordinator.control.secrets import refuse_unset, with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
 from swarmlet.coordinator.host import time_zones
 from swarmlet.coordinator.sealing.copied_values import FORM
@@ -67,7 +68,8 @@ async def submitted_spec(context: Context, request: SubmitRequest, workload_id: 
     time_zones.refuse_unknown([spec])
     context.services.publishing.refuse_taken([spec])
     context.services.publishing.refuse_shared([spec])
-    return spec
+    await refuse_unset(context.reader, spec)
+    return domain_claims.claimed(context.services.cluster.whole, [spec])[0][0]
 
 
 async def stop(context: Context, ref: str) -> WorkloadView:

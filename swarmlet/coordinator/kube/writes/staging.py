@@ -103,7 +103,8 @@ class Staging:
         versions = await self.context.reader.read(queries.secrets, name)
         stops = (step.workload_id for step in self._steps if isinstance(step, StopWorkload))
         stopped = {services.cluster.workloads[item].spec.name for item in stops}
-        if users := sorted({user for version in versions for user in version.used_by} - stopped):
+        users = sorted({user for version in versions for user in version.used_by} - stopped)
+        if users := users or secrets.domains_with(self.context, name):
             self.warnings.append(
                 f"the secret {name} stays in the cluster, as {', '.join(users[:5])} still has it:"
                 f"  stratoswarm secret rm {name}  removes it afterwards"

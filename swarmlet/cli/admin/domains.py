@@ -1,0 +1,133 @@
+"""``stratoswarm domains``: the domains of workloads, and the proxy that serves them with HTTPS."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+
+from swarmlet.cli.numbers import age
+from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.render import Renderer
+from swarmlet.client.api import Api
+from swarmlet.client.domains import ProxyOptions, turn_off, turn_on
+from swarmlet.clock import SystemClock
+from swarmlet.errors import Exit, usage_error
+from swarmlet.model.names import few
+from swarmlet.model.proxy_workload import IMAGE
+from swarmlet.model.views import DomainList, DomainState, DomainView
+
+_MOST_ROOT = 16_384
+
+
+def add_ls(parser: Parser) -> None:
+    """Add the options of ``domains ls``."""
+    add_common(parser)
+    add_output(parser)
+    parser.set_defaults(run=ls)
+
+
+def add_on(parser: Parser) -> None:
+    """Add the options of ``domains on``."""
+    add_common(parser)
+    parser.add_argument(
+        "node", nargs="?", help="the node to which the ports 80 and 443 of your router lead (that of  up )"
+    )
+    parser.add_argument("--email", metavar="ADDRESS", help="the address that the authority gets")
+    parser.add_argument("--authority", metavar="URL", help="an ACME directory, in place of Let's Encrypt")
+    parser.add_argument(
+        "--authority-root", metavar="FILE", help="the certificate by which that server is trusted"
+    )
+    parser.add_argument("--image", help=f"the image of Caddy, 2.11.2 or newer ({IMAGE})")
+    parser.add_argument(
+        "--program",
+        metavar="PATH",
+        help="run this program of the node, as one without an engine does with  caddy",
+    )
+    parser.add_argument(
+        "--leave-volumes", action="store_true", help="move without the certificates, and order new ones"
+    )
+    parser.set_defaults(run=on)
+
+
+def add_off(parser: Parser) -> None:
+    """Add the options of ``domains off``."""
+    add_common(parser)
+    parser.set_defaults(run=off)
+
+
+def add_root(parser: Parser) -> None:
+    """Add the options of ``domains root``."""
+    add_common(parser)
+    parser.set_defaults(run=root)
+
+
+def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """List the domains, each with its certificate and with what keeps it from being served."""
+    listed, now_ms = api.domains.list(), SystemClock().wall_ms()
+
+    def row(domain: DomainView, *, wide: bool) -> list[str]:
+        left_ms = (domain.expires_ms or 0) - now_ms
+        certificate = f"{domain.issuer}, {age(left_ms)} left" if left_ms > 0 else "-"
+        networks = [", ".join(domain.networks) or "-"] * wide
+        return [domain.url, few(domain.workloads, 3), domain.state, certificate, *networks, domain.why or "-"]
+
+    def table(wide: bool) -> tuple[list[str], list[list[str]]]:
+        headers = ["ADDRESS", "WORKLOAD", "STATE", "CERTIFICATE", *["REQUESTS COME FROM"] * wide, "WHY"]
+        return headers, [row(domain, wide=wide) for domain in listed.items]
+
+    render.emit(listed, args.output, table=table, names=lambda: [domain.url for domain in listed.items])
+    if args.output in {"table", "wide"}:
+        _tell(listed, render)
+    return Exit.DONE
+
+
+def on(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Start the proxy, or change or move it."""
+    given = {name: getattr(args, name) for name in ProxyOptions._fields}
+    if args.authority_root:
+        given["authority_root"] = _certificate_in(args.authority_root)
+    listed = turn_on(api, ProxyOptions(**given), render)
+    render.out("domains are on")
+    _tell(listed, render)
+    if listed.items:
+        render.say("next: stratoswarm domains  shows them, with their certificates")
+    return Exit.DONE
+
+
+def off(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Stop the proxy."""
+    render.out("domains are off; the certificates stay on their node" if turn_off(api) else "domains are off")
+    return Exit.DONE
+
+
+def root(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Print the certificate of the proxy's own authority."""
+    proxy = api.domains.list().proxy
+    if proxy is None or not proxy.root:
+        raise usage_error("no proxy runs, and so there is no authority", "stratoswarm domains on")
+    render.out(proxy.root.strip())
+    return Exit.DONE
+
+
+def _tell(listed: DomainList, render: Renderer) -> None:
+    proxy = listed.proxy
+    if proxy is None:
+        render.say("domains are off; next: stratoswarm domains on")
+    elif proxy.state is DomainState.SERVED:
+        render.say(f"{proxy.node} serves them at its ports 80 and 443 ({few(proxy.addresses, 3)})")
+    else:
+        render.warn(proxy.why)
+    if proxy is not None and not listed.items:
+        render.say("next: give a service  x-domain: shop.example.com  or  shop.local , and deploy it")
+
+
+def _certificate_in(path: str) -> str:
+    try:
+        with Path(path).open(errors="replace") as file:
+            text = file.read(_MOST_ROOT + 1)
+    except OSError as failure:
+        raise usage_error(f"{path} cannot be read: {failure.strerror}", "--authority-root root.pem") from None
+    if "BEGIN CERTIFICATE" not in text or "PRIVATE KEY" in text or len(text) > _MOST_ROOT:
+        detail = f"{path} has to have certificates as PEM, of at most 16 KiB, and no key"
+        raise usage_error(detail, "--authority-root root.pem")
+    return text

@@ -1,0 +1,157 @@
+"""Starts, moves and stops the proxy that serves the domains of a cluster."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from functools import partial
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from swarmlet.client import rollout, transfers
+from swarmlet.client.api import Api
+from swarmlet.client.polling import wait_until
+from swarmlet.client.reporter import Reporter
+from swarmlet.errors import Code, SwarmletError, error, usage_error
+from swarmlet.model import coordinator_paths
+from swarmlet.model.membership import NodeState
+from swarmlet.model.names import few
+from swarmlet.model.network_spec import Proxy
+from swarmlet.model.proxy_workload import IMAGE, proxy_deployment
+from swarmlet.model.requests import DeployRequest, MigrateRequest
+from swarmlet.model.views import DomainList, DomainState, NodeView, ProxyView
+from swarmlet.model.workload import WorkloadSpec
+from swarmlet.system import portable
+
+#: Seconds in which a proxy that runs has to have its ports and its configuration.
+_START_S: Final = 30.0
+
+
+class ProxyOptions(NamedTuple):
+    """How the proxy shall run; what is ``None`` stays as it is.
+
+    Attributes:
+        node: The node to which the ports 80 and 443 of the router lead.
+        image: The image of Caddy.
+        program: The program of Caddy on the node, in place of an image.
+        authority: The address of an ACME directory.
+        authority_root: The certificate by which that server is trusted, as PEM.
+        email: The address that the authority gets.
+        leave_volumes: Whether it moves without its certificates.
+    """
+
+    node: str | None = None
+    image: str | None = None
+    program: str | None = None
+    authority: str | None = None
+    authority_root: str | None = None
+    email: str | None = None
+    leave_volumes: bool = False
+
+
+def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
+    """Start the proxy, or change or move it; return the domains once it serves.
+
+    Raises:
+        SwarmletError: ``SWL-400`` no node is known, or it may not open ports; ``SWL-551`` the proxy runs and
+            does not serve; the failure of its deployment or its move.
+    """
+    present = api.domains.list().proxy
+    before = api.workloads.get(present.workload_id).spec if present else None
+    node = api.nodes.get(options.node or (present and present.node) or _usual_node(api))
+    if "ports" not in node.capabilities:
+        way = f"stratoswarm nodes grant {node.name} --allow ports"
+        raise usage_error(f"{node.name} may not open the ports 80 and 443", way)
+    request = _request_for(options, before, node)
+    if present and present.node not in {"", node.name}:
+        _move(api, present, node.name, request, reporter, leave_volumes=options.leave_volumes)
+    _deploy(api, request(node.name), reporter)
+    return _served(api, reporter)
+
+
+def turn_off(api: Api) -> bool:
+    """Stop the proxy, whose volume keeps the certificates; return whether there was one."""
+    present = api.domains.list().proxy
+    if present is not None:
+        api.workloads.stop(present.workload_id)
+    return present is not None
+
+
+def _usual_node(api: Api) -> str:
+    """Return the node of ``stratoswarm up`` on this machine, or the only one."""
+    if api.data_dir and portable.IS_LINUX:
+        from swarmlet.identity.store import look_at  # noqa: PLC0415 - only Linux has the native extension
+
+        if identity := look_at(f"{os.path.realpath(api.data_dir)}/{coordinator_paths.NODE}"):
+            return identity.memory.node_uid
+    names = [node.name for node in api.nodes.list().items if node.state is NodeState.READY]
+    if len(names) != 1:
+        detail = f"say to which node the ports 80 and 443 lead: {few(names, 8) or 'none is ready'}"
+        raise usage_error(detail, f"stratoswarm domains on {names[0] if names else 'NODE'}")
+    return names[0]
+
+
+def _request_for(
+    options: ProxyOptions, before: WorkloadSpec | None, node: NodeView
+) -> Callable[[str], DeployRequest]:
+    """Return what makes the request for the proxy on a node of some name."""
+    if options.image and options.program:
+        raise usage_error("the proxy runs from an image or as a program", "leave --image or --program out")
+    given = {name: getattr(options, name) for name in Proxy.__struct_fields__}
+    proxy = replace(
+        (before and before.proxy) or Proxy(), **{key: one for key, one in given.items() if one is not None}
+    )
+    has_engine = "docker" in node.capabilities and bool(node.profile.container_engine)
+    image, program = options.image or "", options.program or ""
+    if not (image or program):
+        if before is not None and not before.image:
+            program = before.command[0]
+        elif has_engine:
+            image = (before and before.image) or IMAGE
+    return partial(proxy_deployment, proxy, image=image, program=program)
+
+
+def _deploy(api: Api, request: DeployRequest, reporter: Reporter) -> None:
+    for result in rollout.follow(api, api.deployments.apply(request).items, reporter):
+        if result.failure is not None:
+            raise result.failure
+
+
+def _move(  # noqa: PLR0913 - the two nodes, and how
+    api: Api,
+    present: ProxyView,
+    node: str,
+    request: Callable[[str], DeployRequest],
+    reporter: Reporter,
+    *,
+    leave_volumes: bool,
+) -> None:
+    """Bring the proxy to another node, with its certificates; it stays bound to its node if that fails."""
+    if leave_volumes:
+        api.deployments.apply(request(""))
+        api.workloads.migrate(present.workload_id, MigrateRequest(node=node, leave_volumes=True))
+        return
+    if api.nodes.get(present.node).state is not NodeState.READY:
+        detail = f"{present.node} has the certificates, and does not answer"
+        raise usage_error(detail, f"stratoswarm domains on {node} --leave-volumes  orders new ones")
+    _deploy(api, request(""), reporter)
+    try:
+        if job := transfers.begin_move(api, node, present.workload_id):
+            transfers.follow(api, reporter, job)
+    except BaseException:
+        api.deployments.apply(request(present.node))
+        raise
+
+
+def _served(api: Api, reporter: Reporter) -> DomainList:
+    def failure(listed: DomainList) -> SwarmletError:
+        return error(Code.PROXY_NOT_SERVING, detail=listed.proxy.why if listed.proxy else "it was stopped")
+
+    def is_settled(listed: DomainList) -> bool:
+        return listed.proxy is None or listed.proxy.state is not DomainState.WAITING
+
+    listed = wait_until(api.domains.list, is_settled, timeout_s=_START_S, late=failure, say=reporter.say)
+    if listed.proxy is None or listed.proxy.state is DomainState.FAILED:
+        raise failure(listed)
+    return listed

@@ -1,0 +1,1 @@
+"""Keeps the proxy of domains configured, and watches its certificates. Loaded once a cluster has one."""

@@ -1,0 +1,149 @@
+"""Makes the configuration of Caddy from the domains of the cluster. Pure.
+
+It names sockets of the node, never a replica, so updates and moves change nothing in it (ADR 44).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from swarmlet.coordinator.domains.certificates import KeyPair
+from swarmlet.coordinator.state.domains import Site
+from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
+from swarmlet.model.network_spec import PROXY_FOLDER, PROXY_ROOT, Proxy, Upstream, is_private
+from swarmlet.model.proxy_workload import ADMIN_SOCKET, proxy_socket
+
+Json = dict[str, Any]
+
+#: How long a request waits for a replica: an update may end the old one first.
+HOLD_S: Final = 10
+#: The requests that may be sent again, and so may use a connection that a replica is about to close.
+_REPEATABLE: Final = {"method": ["GET", "HEAD"]}
+
+
+def caddy_config(proxy: Proxy, sites: Sequence[Site], brought: Mapping[str, KeyPair]) -> Json:
+    """Return the configuration; ``brought`` has the usable certificates from secrets, by their domains."""
+    ordered = sorted(sites, key=_precedence)
+    with_secret = {site.domain.name for site in sites if site.domain.certificate}
+    issued = sorted({site.domain.name for site in sites} - with_secret)
+    plain = (_route(site) if is_private(site.domain.name) else _redirect(site) for site in ordered)
+    secure = _server(HTTPS_PORT, [*map(_route, ordered)], ["h1", "h2"])
+    secure["listener_wrappers"].append({"wrapper": "tls"})
+    return {
+        "admin": {"listen": ADMIN_SOCKET},
+        "apps": {
+            "http": {
+                "grace_period": "5s",
+                "servers": {
+                    "http": _server(HTTP_PORT, [*plain], ["h1"]),
+                    "https": secure | {"tls_connection_policies": [{}]},
+                },
+            },
+            "tls": _tls(proxy, issued, brought),
+            "pki": {
+                "certificate_authorities": {
+                    "local": {"install_trust": False, "intermediate_lifetime": "730d"}
+                }
+            },
+        },
+    }
+
+
+def _precedence(site: Site) -> tuple[bool, str, int, bool]:
+    """Return the order in which sites are tried: wildcards last, and long paths first."""
+    domain = site.domain
+    return domain.name.startswith("*"), domain.name, -len(domain.path), not domain.exact
+
+
+def _server(port: int, routes: list[Json], protocols: list[str]) -> Json:
+    failure = _answer("{http.error.status_code}", "{http.request.host} does not answer now")
+    return {
+        "listen": [proxy_socket(port)],
+        "listener_wrappers": [{"wrapper": "proxy_protocol"}],
+        "protocols": protocols,
+        "automatic_https": {"disable": True},
+        "routes": [*routes, {"handle": [_answer("404", "no application has this address")]}],
+        "errors": {"routes": [{"handle": [failure]}]},
+    }
+
+
+def _answer(status: str, text: str) -> Json:
+    headers = {"Content-Type": ["text/plain; charset=utf-8"]}
+    return {"handler": "static_response", "status_code": status, "headers": headers, "body": f"{text}\n"}
+
+
+def _matcher(site: Site) -> Json:
+    name, path = site.domain.name, site.domain.path
+    if site.domain.exact:
+        return {"host": [name], "path": [path]}
+    below = path.rstrip("/")
+    return {"host": [name], **({"path": [below, f"{below}/*"]} if below else {})}
+
+
+def _redirect(site: Site) -> Json:
+    headers = {"Location": ["https://{http.request.host}{http.request.uri}"]}
+    answer = {"handler": "static_response", "status_code": "308", "headers": headers}
+    return {"match": [_matcher(site)], "handle": [answer]}
+
+
+def _route(site: Site) -> Json:
+    return {"match": [_matcher(site)], "handle": [{"handler": "subroute", "routes": [*_steps(site)]}]}
+
+
+def _steps(site: Site) -> Iterator[Json]:
+    if site.domain.visitors:
+        strangers = {"not": [{"remote_ip": {"ranges": [*site.domain.visitors]}}]}
+        yield {"match": [strangers], "handle": [_answer("403", "this address is not open to you")]}
+    is_multiplexed = site.domain.upstream is Upstream.H2C  # which announces the end of a connection
+    if not is_multiplexed:
+        yield {"match": [_REPEATABLE], "handle": [_forward(site, keeps_connections=True)]}
+    yield {"handle": [_forward(site, keeps_connections=is_multiplexed)]}
+
+
+def _forward(site: Site, *, keeps_connections: bool) -> Json:
+    upstream = site.domain.upstream
+    transport: Json = {
+        "protocol": "http",
+        "versions": ["h2c", "2"] if upstream is Upstream.H2C else ["1.1"],
+        "keep_alive": {"idle_timeout": "30s"} if keeps_connections else {"enabled": False},
+    }
+    if upstream is Upstream.HTTPS:
+        transport["tls"] = {"insecure_skip_verify": True, "server_name": "{http.request.host}"}
+    known = {"Host": ["{http.request.hostport}"], "X-Real-Ip": ["{http.request.remote.host}"]}
+    return {
+        "handler": "reverse_proxy",
+        "upstreams": [{"dial": f"unix/{PROXY_FOLDER}/services/{site.target.service}.sock"}],
+        "transport": transport,
+        "headers": {"request": {"set": known, "delete": ["Forwarded"]}},
+        "load_balancing": {
+            "try_duration": f"{HOLD_S}s",
+            "try_interval": "100ms",
+            "retry_match": [_REPEATABLE],
+        },
+        "stream_close_delay": "720h",  # a new configuration would end all WebSockets
+    }
+
+
+def _tls(proxy: Proxy, issued: Sequence[str], brought: Mapping[str, KeyPair]) -> Json:
+    acme = {
+        "ca": proxy.authority,
+        "email": proxy.email,
+        "trusted_roots_pem_files": [f"{PROXY_FOLDER}/services/{PROXY_ROOT}"]
+        if proxy.authority_root
+        else None,
+    }
+    policies: list[Json] = [
+        {"issuers": [{"module": "acme", **{key: acme[key] for key in acme if acme[key]}}]}
+    ]
+    if private := [*filter(is_private, issued)]:  # Caddy's own 12 hours are too short for wrong clocks
+        policies.insert(0, {"subjects": private, "issuers": [{"module": "internal", "lifetime": "90d"}]})
+    pairs = sorted({*brought.values()})
+    certificates = {
+        "automate": issued,
+        "load_pem": [{"certificate": chain, "key": key} for chain, key in pairs],
+    }
+    return {
+        "certificates": {name: items for name, items in certificates.items() if items},
+        "automation": {"policies": policies},
+    }

@@ -1,0 +1,189 @@
+"""Gives the proxy its configuration after each change, and looks at the certificates that it shows."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import socket
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from swarmlet.coordinator.control.context import Services
+from swarmlet.coordinator.domains.caddy_config import caddy_config
+from swarmlet.coordinator.domains.certificates import KeyPair, certificate_of, failures_in, key_pair
+from swarmlet.coordinator.domains.proxy_client import FAILURES, ProxyClient
+from swarmlet.coordinator.state.domains import Site, proxy_replica
+from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store.commands import AnyCommand
+from swarmlet.coordinator.store.results import Result
+from swarmlet.coordinator.store.work_commands import SetSecret
+from swarmlet.errors import SwarmletError
+from swarmlet.model.network_spec import Domain, Proxy, is_private
+from swarmlet.model.text import printable
+
+logger = logging.getLogger("swarmlet.coordinator.domains")
+
+#: Seconds for which changes are collected.
+_COLLECT_S: Final = 0.1
+#: The first and the longest pause while something is missing, and the pause while nothing is.
+_RETRY_S: Final = (0.25, 30.0)
+_AGAIN_S: Final = 600.0
+_LOOKUP_S: Final = 3.0
+#: Domains that are looked at at a time.
+_AT_ONCE: Final = 8
+
+
+class _Answer(msgspec.Struct):
+    error: str = ""
+    root_certificate: str = ""
+
+
+class ProxyLoop:
+    """Keeps the proxy of a cluster up to date, and ``services.network.proxy`` with it."""
+
+    def __init__(self, services: Services) -> None:
+        self._services = services
+        self._status = services.network.proxy
+        self._changed = asyncio.Event()
+        self._secret_changes = 0
+        #: What the running proxy was configured from.
+        self._loaded: object = None
+        #: Whether the next look is at all certificates, and not only at those that lack.
+        self._is_whole = True
+        self._turns = asyncio.Semaphore(_AT_ONCE)
+        services.on_changed(self._note)
+
+    def _note(self, command: AnyCommand, _result: Result) -> None:
+        self._secret_changes += isinstance(command, SetSecret)
+        self._changed.set()
+
+    async def run(self) -> None:
+        """Follow the cluster until cancelled."""
+        loop, tried = asyncio.get_running_loop(), None
+        pause_s, due = _RETRY_S[0], 0.0
+        while True:
+            self._changed.clear()
+            if (inputs := self._inputs()) != tried:
+                tried, pause_s, due = inputs, _RETRY_S[0], 0.0
+            if loop.time() >= due:
+                is_whole = await self._round(inputs)
+                due = loop.time() + (_AGAIN_S if is_whole else pause_s)
+                pause_s = min(1.5 * pause_s, _RETRY_S[1])
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout_at(due):
+                    await self._changed.wait()
+                await asyncio.sleep(_COLLECT_S)
+
+    def _inputs(self) -> object:
+        """Return all on which the configuration of the running proxy depends."""
+        directory = self._services.network.directory
+        replica = proxy_replica(self._services.cluster, directory.proxies)
+        run = replica and (replica.assignment_id, replica.restarts)
+        proxies, domains = (
+            [row.spec.proxy for row in directory.proxies],
+            [one.domain for one in directory.sites],
+        )
+        return run, proxies, domains, self._secret_changes
+
+    async def _round(self, inputs: object) -> bool:
+        """Configure the proxy and look at its certificates; return whether nothing is missing."""
+        services, status = self._services, self._status
+        directory = services.network.directory
+        if (replica := proxy_replica(services.cluster, directory.proxies)) is None:
+            status.trouble, status.loaded = "", frozenset()
+            return True
+        client, proxy = ProxyClient(services.members, replica), directory.proxies[0].spec.proxy or Proxy()
+        try:
+            if inputs != self._loaded and await self._load(client, proxy, directory.sites):
+                self._loaded = inputs
+            return await self._look(client) and inputs == self._loaded
+        except FAILURES as failure:
+            why = (
+                failure.fields.get("detail", failure.what) if isinstance(failure, SwarmletError) else failure
+            )
+            logger.debug("the proxy does not answer", extra={"why": str(why)})
+        except Exception:  # no domain may end the coordinator
+            logger.exception("the proxy could not be configured")
+        return False
+
+    async def _load(self, client: ProxyClient, proxy: Proxy, sites: Sequence[Site]) -> bool:
+        status, brought, unusable = self._status, dict[str, KeyPair](), dict[str, str]()
+        for domain in (site.domain for site in sites if site.domain.certificate):
+            try:
+                brought[domain.name] = brought.get(domain.name) or await self._key_pair(domain)
+            except ValueError as fault:
+                unusable[domain.name] = f"the secret {domain.certificate} {fault}"
+        code, answer = await client.ask(
+            "POST", "/load", msgspec.json.encode(caddy_config(proxy, sites, brought))
+        )
+        if code != 200:
+            status.trouble = f"Caddy refuses its configuration: {printable(_decoded(answer).error, 300)}"
+            return False
+        status.trouble, status.loaded, status.unusable = (
+            "",
+            frozenset(site.domain for site in sites),
+            unusable,
+        )
+        kept = {domain.name for domain in status.loaded} - unusable.keys()
+        status.certificates = {name: one for name, one in status.certificates.items() if name in kept}
+        self._is_whole = True
+        status.root = _decoded((await client.ask("GET", "/pki/ca/local"))[1]).root_certificate
+        return True
+
+    async def _key_pair(self, domain: Domain) -> KeyPair:
+        services, pem = self._services, b""
+        for name in filter(None, (domain.certificate, domain.key)):
+            if (record := await services.store.read(queries.secret, name)) is not None:
+                pem += services.keys.unseal(record.value, "secret", name) + b"\n"
+        return await asyncio.to_thread(key_pair, domain.name, pem)
+
+    async def _look(self, client: ProxyClient) -> bool:
+        """Note the certificate of each domain, and why one lacks it; return whether all are fresh."""
+        status, now_ms = self._status, self._services.clock.wall_ms()
+        names = {domain.name for domain in status.loaded} - status.unusable.keys()
+
+        def lacking() -> list[str]:
+            known = status.certificates
+            return [name for name in names if name not in known or known[name].is_overdue(now_ms)]
+
+        for result in await asyncio.gather(
+            *(self._ask(client, name) for name in (names if self._is_whole else lacking())),
+            return_exceptions=True,
+        ):
+            if isinstance(result, BaseException):
+                raise result
+        missing = lacking()
+        self._is_whole = not missing
+        if missing:
+            failures: Mapping[str, str] = status.failures | failures_in(await client.output())
+            status.failures = {name: failures[name] for name in missing if failures.get(name)}
+            public = [name for name in missing if not (is_private(name) or name.startswith("*"))]
+            status.addresses = dict(
+                zip(public, await asyncio.gather(*map(self._addresses, public)), strict=True)
+            )
+        return not missing
+
+    async def _ask(self, client: ProxyClient, name: str) -> None:
+        async with self._turns:
+            try:
+                self._status.certificates[name] = certificate_of(await client.certificate(name))
+            except ValueError:
+                self._status.certificates.pop(name, None)
+
+    async def _addresses(self, name: str) -> tuple[str, ...]:
+        """Return the addresses to which a name leads from here."""
+        with contextlib.suppress(OSError):
+            async with self._turns, asyncio.timeout(_LOOKUP_S):
+                answers = await asyncio.get_running_loop().getaddrinfo(name, None, type=socket.SOCK_STREAM)
+                return tuple(sorted({str(answer[4][0]) for answer in answers}))
+        return ()
+
+
+def _decoded(answer: bytes) -> _Answer:
+    try:
+        return msgspec.json.decode(answer, type=_Answer)
+    except msgspec.DecodeError:
+        return _Answer(answer.decode(errors="replace"))

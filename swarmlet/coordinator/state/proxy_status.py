@@ -1,0 +1,43 @@
+"""What the coordinator has seen of the proxy of domains. Values only; nothing of it is stored."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from swarmlet.model.network_spec import Domain
+
+
+class Certificate(NamedTuple):
+    """A certificate that the proxy shows, and the times between which it is valid."""
+
+    issuer: str
+    since_ms: int
+    expires_ms: int
+
+    def is_overdue(self, now_ms: int) -> bool:
+        """Return whether a quarter of its time is left; Caddy renews it when a third is."""
+        return 4 * (self.expires_ms - now_ms) < self.expires_ms - self.since_ms
+
+
+@dataclass
+class ProxyStatus:
+    """The state of the proxy; the maps go by the names of domains.
+
+    Attributes:
+        trouble: Why it did not take its last configuration.
+        loaded: The domains that it has.
+        root: The certificate of its own authority, as PEM.
+        certificates: What visitors get.
+        unusable: Why a certificate from a secret is of no use.
+        failures: Why an authority has issued none.
+        addresses: Where the names without a certificate lead.
+    """
+
+    trouble: str = ""
+    loaded: frozenset[Domain] = frozenset()
+    root: str = ""
+    certificates: dict[str, Certificate] = field(default_factory=dict)
+    unusable: dict[str, str] = field(default_factory=dict)
+    failures: dict[str, str] = field(default_factory=dict)
+    addresses: dict[str, tuple[str, ...]] = field(default_factory=dict)
