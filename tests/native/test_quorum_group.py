@@ -210,6 +210,15 @@ def test_one_becomes_three_and_one_of_them_goes(group: Group) -> None:
     group.until(lambda: group.members[2].entries == group.members[3].entries == told)
 
 
+def test_the_only_voter_may_fail_as_soon_as_it_shows_that_three_vote(group: Group) -> None:
+    first, *_ = (group.add(number, [1], [2, 3]) for number in (1, 2, 3))
+    group.keep(b"one")
+    group.spoil = lambda message: [] if first.quorum and first.members == ([1, 2, 3], []) else [message]
+    group.change([1, 2, 3], [])
+    first.stop()
+    group.keep(b"two")
+
+
 def test_a_member_that_lacks_what_is_gone_from_the_log_goes_on_from_a_copy(group: Group) -> None:
     first, newcomer = group.add(1, [1], []), group.add(2, [], [], NOWHERE)
     assert first.quorum is not None

@@ -3,6 +3,7 @@
 //! The library decides. This wrapper protects its rules of order: messages that may leave only after a write wait here
 //! until [`Member::written`].
 
+mod changes;
 mod copies;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -41,6 +42,8 @@ pub struct Member {
     began: Place,
     /// The newest entry when a member last got a copy of the database: the log of that member begins there.
     copied: u64,
+    /// The entry that ended a change of several votes, until a majority knows that it is committed.
+    spreading: Option<u64>,
     has_forgotten: bool,
 }
 
@@ -88,6 +91,7 @@ impl Member {
             shown: start.applied.index,
             began: Place::default(),
             copied: 0,
+            spreading: None,
             has_forgotten: false,
         };
         member.be_patient();
@@ -238,6 +242,7 @@ impl Member {
         work.send.append(&mut self.free);
         self.spare(&mut work.send);
         work.role = self.new_role();
+        self.spreading = self.spreading.filter(|index| self.has_to_spread(*index));
         work
     }
 
@@ -321,17 +326,6 @@ impl Member {
         message.msg_type == MessageType::MsgRequestPreVote && is_quiet && theirs < self.last()
     }
 
-    /// Ends a joint configuration that an earlier leader could not end.
-    fn leave_joint(&mut self) {
-        let raft = &self.raft.raft;
-        let is_joint = !raft.prs().conf().to_conf_state().voters_outgoing.is_empty();
-        if is_joint && raft.pending_conf_index <= raft.raft_log.applied {
-            let _ = self
-                .raft
-                .propose_conf_change(Vec::new(), ConfChangeV2::default());
-        }
-    }
-
     /// Takes one piece of work from the library.
     fn take(&mut self, work: &mut Work) {
         let mut ready = self.raft.ready();
@@ -398,6 +392,9 @@ impl Member {
         let members = is_whole
             .then(|| self.raft.apply_conf_change(&change).ok())
             .flatten();
+        if members.is_some() && change.changes.is_empty() {
+            self.spreading = Some(place.index);
+        }
         Committed {
             place,
             ticket,

@@ -347,6 +347,7 @@ impl State {
                 self.has_others = self.member.has_others();
             }
             self.told.add(work.committed);
+            self.told.is_held = self.member.is_spreading_votes();
             self.lost.extend(work.lost);
             self.reads.extend(work.readable);
             self.post.put(work.send);
@@ -374,6 +375,7 @@ impl State {
             self.has_failed = true;
             self.failure = Some(cause);
             self.write = None;
+            self.told.is_held = false;
         }
     }
 }

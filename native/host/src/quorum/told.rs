@@ -14,6 +14,8 @@ pub(crate) struct Told {
     /// The number of entries that can be returned.
     ready: usize,
     is_between: bool,
+    /// Whether all entries wait: the owner must not show new votes before they can replace this leader.
+    pub is_held: bool,
 }
 
 impl Told {
@@ -28,11 +30,14 @@ impl Told {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.ready == 0
+        self.ready == 0 || self.is_held
     }
 
     /// Returns `most` entries, and those that must go with them.
     pub fn take(&mut self, most: usize) -> Vec<Committed> {
+        if self.is_held {
+            return Vec::new();
+        }
         let (mut count, mut between) = (0, false);
         for one in self.entries.iter().take(self.ready) {
             if count >= most && !between {
