@@ -315,6 +315,11 @@ class Supervisor:
             logger.warning("the journal could not be emptied: %s", failure)
         for kind in self._kinds_seen():
             await self._drivers[kind].sweep(list)
+        if await asyncio.to_thread(Path(self._settings.data_dir, "sockets").exists):  # it had socket helpers
+            from swarmlet.workloads.containers.socket_helper import remove_helpers  # noqa: PLC0415 - only then
+
+            self._drivers[Kind.CONTAINER]  # closes the engine in the end
+            await remove_helpers(self._drivers.engine(), self._settings.node)
         await self.logs.forget()
         if self._store is not None:
             await asyncio.to_thread(self._store.clear)

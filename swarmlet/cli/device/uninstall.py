@@ -32,6 +32,7 @@ _OF_AGENT = frozenset(
         "programs",
         "results",
         "secrets",
+        "sockets",
         "work",
     }
 )

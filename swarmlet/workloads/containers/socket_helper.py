@@ -17,8 +17,10 @@ import struct
 import tarfile
 from collections import deque
 from collections.abc import AsyncIterator, Iterable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import quote
 
 from swarmlet import _native
 from swarmlet.errors import Code, SwarmletError, error
@@ -27,6 +29,7 @@ from swarmlet.model.mounts import parse_mounts
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.engine_errors import GoneError
 from swarmlet.workloads.containers.identity import LABEL_CLUSTER, LABEL_HELPER
+from swarmlet.workloads.containers.images.pulled_images import listed_images
 from swarmlet.workloads.containers.stream import EngineStreamError, Feed
 from swarmlet.workloads.driver_protocol import Node
 
@@ -42,6 +45,8 @@ _LOOK_S: Final = 0.01
 _AT_ONCE: Final = 64
 _INT: Final = struct.Struct("=i")
 _GET_INDEX: Final = 0x8933  # netdevice(7)
+#: The name of a helper's image up to the hash of its program: Podman imports no tags.
+_IMAGE: Final = "localhost/swarmlet-socket-helper-"
 
 
 def reason_of(failure: BaseException) -> str:
@@ -216,7 +221,12 @@ class SocketHelpers:
             **fields,
         }
         try:
-            await self._engine.ask(f"/containers/create?name={name}", "POST", body)
+            create = partial(self._engine.ask, f"/containers/create?name={name}", "POST", body)
+            try:
+                await create()
+            except GoneError:  # another agent of this engine may have removed the image just now
+                await self._image()
+                await create()
             await self._engine.start(name)
             async with asyncio.timeout(_START_S):
                 while True:
@@ -233,7 +243,7 @@ class SocketHelpers:
         program = _native.socket_helper()
         if not program:
             raise error(Code.ENGINE_REFUSED, detail="this agent has no socket helper for its processor")
-        name = f"localhost/swarmlet-socket-helper-{sha256_hex(program)[:12]}"  # Podman imports no tags
+        name = _IMAGE + sha256_hex(program)[:12]
         member = tarfile.TarInfo("socket-helper")
         member.mode, member.size = 0o555, len(program)
         archive = member.tobuf() + program + bytes(-len(program) % tarfile.BLOCKSIZE + 2 * tarfile.BLOCKSIZE)
@@ -243,10 +253,29 @@ class SocketHelpers:
 
         async with self._importing:
             if await self._engine.image(name) is None:
+                await _remove_images(self._engine)  # of other versions
                 target = f"/images/create?fromSrc=-&repo={name}"
                 async with self._engine.stream(target, "POST", feed=Feed(len(archive), pieces)) as answer:
                     await answer.read()
         return name
+
+
+async def remove_helpers(engine: Engine, node: Node) -> None:
+    """Remove the helpers of a node that leaves, and their images, as far as the engine does that."""
+    with contextlib.suppress(*FAILURES):
+        filters = quote(f'{{"label":["{LABEL_HELPER}={node.node_uid}"]}}')
+        for helper in await engine.ask(f"/containers/json?all=1&filters={filters}"):
+            await engine.remove(helper["Id"])
+        await _remove_images(engine)
+
+
+async def _remove_images(engine: Engine) -> None:
+    """Remove the helpers' images of all versions, unless a container uses them."""
+    for image in await listed_images(engine):
+        for tag in image.get("RepoTags") or ():
+            if tag.startswith(_IMAGE):
+                with contextlib.suppress(SwarmletError, GoneError):
+                    await engine.ask(f"/images/{tag}", "DELETE")
 
 
 def _connect(folder: Path) -> SocketHelper:

@@ -55,7 +55,7 @@ async def describe(engine: Engine, name: str, image: Image) -> Fetched | None:
     if not inspected:
         return None
     content, digests = content_of(inspected), registry_digests(inspected, name, containerd=containerd)
-    for listed in await _listed(engine) if containerd and digests else ():
+    for listed in await listed_images(engine) if containerd and digests else ():
         if listed["Id"] != image.identity and digests_of(listed.get("RepoDigests") or (), name):
             other = await _inspect(engine, listed["Id"])
             if other and content_of(other) == content:
@@ -63,7 +63,7 @@ async def describe(engine: Engine, name: str, image: Image) -> Fetched | None:
     return Fetched(content, digests, f"linux/{image.made_for}" if image.made_for else "")
 
 
-async def _listed(engine: Engine) -> Any:
+async def listed_images(engine: Engine) -> Any:
     """Return the engine's images; none if it keeps missing one that is removed while it lists them."""
     for _ in range(_TRIES):
         with contextlib.suppress(GoneError):
@@ -90,7 +90,7 @@ async def tidy(engine: Engine, name: str, keep: Iterable[str], meant: str) -> No
     for image in filter(None, images.values()):
         await mark(engine, name, image)
         kept.add(short_name(_tag_of(name, image)))
-    tags = [tag for listed in await _listed(engine) for tag in listed.get("RepoTags") or ()]
+    tags = [tag for listed in await listed_images(engine) for tag in listed.get("RepoTags") or ()]
     ours = {
         short_name(tag): tag for tag in tags if short_name(tag).startswith(short_name(repository) + _OURS)
     }
