@@ -5,7 +5,7 @@ VENV := .venv/bin
 export PYTHON
 
 .DEFAULT_GOAL := all
-.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-python proof-life proof-month proof-ports proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs python-profile wheels help clean
+.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-python proof-life proof-month proof-network proof-ports proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs python-profile wheels help clean
 
 all: lint test ## Everything CI runs: lint, then all tests
 
@@ -83,6 +83,13 @@ proof-month: setup ## Let three applications live a month, here and under Docker
 	docker image inspect $(BASE) >/dev/null 2>&1 || tests/fixtures/programs/base.sh $(BASE)
 	PROOF_MONTH=$(BASE) STRATOSWARM=$(or $(STRATOSWARM),$(CURDIR)/dist/programs/stratoswarm) \
 		scripts/engines.sh --image $(BASE) $(VENV)/python -m pytest -q -s tests/integration/test_month.py
+
+proof-network: BASE = swarmlet-programs/base:$(shell sha256sum <tests/fixtures/programs/base.sh | cut -c 1-12)
+proof-network: ## Ask three nodes behind two routers 200 times a second, through updates, a move and failures (root)
+	@SWARMLET_PROFILE=release scripts/setup.sh
+	docker image inspect $(BASE) >/dev/null 2>&1 || tests/fixtures/programs/base.sh $(BASE)
+	eval "$$(scripts/caddy.sh)" && PROOF_NETWORK=$(BASE) scripts/engines.sh --image $(BASE) \
+		$(VENV)/python -m pytest -q -s tests/integration/test_network_proof.py
 
 proof-ports: setup ## Ask a published port while a node is silent, and after the leader died
 	PROOF_PORTS=1 $(VENV)/python -m pytest -q tests/integration/test_coordinators_ports.py

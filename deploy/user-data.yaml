@@ -49,8 +49,8 @@ write_files:
       RuntimeDirectoryPreserve=yes
       UMask=0077
 
-      CapabilityBoundingSet=
-      AmbientCapabilities=
+      CapabilityBoundingSet=CAP_NET_BIND_SERVICE
+      AmbientCapabilities=CAP_NET_BIND_SERVICE
       NoNewPrivileges=yes
       ProtectSystem=strict
       ProtectHome=yes

@@ -1066,7 +1066,9 @@ def harden() -> list[str]:
 def clock_is_synchronised() -> bool:
     """Say whether a time service sets this machine's clock now (adjtimex(2)); false where nobody can tell."""
 
-def become_user(uid: int, gid: int, groups: Sequence[int], *, no_new_privileges: bool) -> list[str]:
+def become_user(
+    uid: int, gid: int, groups: Sequence[int], *, no_new_privileges: bool, low_ports: bool = False
+) -> list[str]:
     """Become another user for good: ids, groups, no capability, no way back. Before any thread is made.
 
     Args:
@@ -1074,6 +1076,7 @@ def become_user(uid: int, gid: int, groups: Sequence[int], *, no_new_privileges:
         gid: Its group.
         groups: All of its other groups.
         no_new_privileges: Also let no exec give any, to this process and what it starts.
+        low_ports: Keep ``CAP_NET_BIND_SERVICE``, also through an exec, if this process has it.
 
     Returns:
         What could not be done and is no danger without the rest.

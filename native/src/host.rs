@@ -264,14 +264,15 @@ fn clock_is_synchronised() -> bool {
 }
 
 #[pyfunction]
-#[pyo3(signature = (uid, gid, groups, *, no_new_privileges))]
+#[pyo3(signature = (uid, gid, groups, *, no_new_privileges, low_ports = false))]
 fn become_user(
     uid: u32,
     gid: u32,
     groups: Vec<u32>,
     no_new_privileges: bool,
+    low_ports: bool,
 ) -> PyResult<Vec<String>> {
-    swarmlet_host::become_user(uid, gid, &groups, no_new_privileges).map_err(host_error)
+    swarmlet_host::become_user(uid, gid, &groups, no_new_privileges, low_ports).map_err(host_error)
 }
 
 #[pyfunction]

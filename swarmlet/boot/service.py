@@ -22,7 +22,6 @@ class Needs(NamedTuple):
         root: It uses files that other users cannot read, or is a cluster whose node may use Docker.
         devices: Its workloads use files of ``/dev``.
         groups: The groups of those files.
-        low_port: It listens on a port below 1024.
         paths: The files and directories that it has to see.
         written: The lent folders among them, to which it may write backups.
         processor: That of a one-file program, which may be another than the system's.
@@ -33,7 +32,6 @@ class Needs(NamedTuple):
     root: bool = False
     devices: bool = False
     groups: tuple[int, ...] = ()
-    low_port: bool = False
     paths: tuple[str, ...] = ()
     written: tuple[str, ...] = ()
     processor: str = ""

@@ -84,8 +84,9 @@ UMask=0077
 
 #: The hardening that needs root to be set up, and that which the systemd of any user can apply.
 _SYSTEM: Final = """\
-CapabilityBoundingSet=
-AmbientCapabilities=
+# For published ports below 1024. Workloads do not get this capability.
+CapabilityBoundingSet=CAP_NET_BIND_SERVICE
+AmbientCapabilities=CAP_NET_BIND_SERVICE
 NoNewPrivileges=yes
 ProtectSystem=strict
 ProtectHome=yes
@@ -136,6 +137,7 @@ ExecPaths=%S/swarmlet
 WantedBy=multi-user.target
 """
 
+#: systemd adds these capabilities to that of :data:`_SYSTEM`.
 _AS_ROOT: Final = f"""\
 DynamicUser=no
 # Empty is root. If root is named, systemd 257 takes CAP_SETUID away, and no process workload starts.
@@ -253,8 +255,6 @@ def _exceptions(service: Service) -> Iterator[str]:
         yield "# For the devices that workloads may use.\nPrivateDevices=no\nProtectClock=no\n"
     if needs.groups:
         yield f"SupplementaryGroups={' '.join(map(str, needs.groups))}\n"
-    if needs.low_port:
-        yield "CapabilityBoundingSet=CAP_NET_BIND_SERVICE\nAmbientCapabilities=CAP_NET_BIND_SERVICE\n"
 
 
 def hidden(needs: Needs, properties: str) -> str:

@@ -68,7 +68,7 @@ SETTINGS: tuple[Setting, ...] = (
         "second_port", parse.optional(parse.port(), "off"), "off",
         "a second TCP port with the same service",
         "use 443 for devices in networks that allow no other port; ports below 1024 need "
-        "CAP_NET_BIND_SERVICE",
+        "CAP_NET_BIND_SERVICE, which services of the system have",
         related="must differ from STRATOSWARM_PORT",
         flag="--second-port",
     ),

@@ -40,7 +40,8 @@ def become(credentials: Credentials, data_dir: str, *, for_good: bool) -> list[s
     Args:
         credentials: The new user and its groups.
         data_dir: The new home directory.
-        for_good: Whether to prevent also that programs started from here gain privileges.
+        for_good: Whether this is the agent: it keeps the right to listen below port 1024, and programs that
+            it starts gain no privileges.
 
     Returns:
         Parts of the change that failed without becoming a danger.
@@ -54,7 +55,7 @@ def become(credentials: Credentials, data_dir: str, *, for_good: bool) -> list[s
     programs = {"this program": nearest(__file__), "the Python it runs in": nearest(os.__file__)}
     try:
         unfinished = _native.become_user(
-            user.uid, user.gid, credentials.groups, no_new_privileges=no_new_privileges
+            user.uid, user.gid, credentials.groups, no_new_privileges=no_new_privileges, low_ports=for_good
         )
     except _native.NativeError as failure:
         raise from_native(*failure.args, user=str(user)) from None

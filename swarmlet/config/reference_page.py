@@ -139,6 +139,7 @@ an older agent restores it as a file of the volume |
 
 The agent starts as root to read the token file, to take over `/data` and to learn the group of the engine's socket. Then it changes to the user in
 `SWARM_RUN_AS` for good. If you take capabilities away from the container, leave it `CHOWN`, `DAC_OVERRIDE`, `SETGID` and `SETUID` for that.
+The agent keeps `NET_BIND_SERVICE` alone, for [published ports below 1024](ports.md#ports-below-1024).
 If you start it with `--user 1234`, `/data` and the token file must belong to that user, and to use the engine's socket the container needs `--group-add`.
 The agent warns at each start, and in `swarmlet status`, if the data directory is not a volume or is in memory.
 

@@ -291,7 +291,7 @@ def built_image(
 
 
 #: ``cap_net_bind_service=ep``, as the kernel stores it beside a file.
-_MAY_BIND = "\x01\0\0\x02\0\x04" + "\0" * 14
+MAY_BIND = "\x01\0\0\x02\0\x04" + "\0" * 14
 
 
 def shell_tar(*, with_right: bool = False) -> bytes:
@@ -320,7 +320,7 @@ def shell_tar(*, with_right: bool = False) -> bytes:
         add("etc/group", b"root:x:0:\napp:x:1200:\n", mode=0o644)
         add("bin/busybox", busybox.read_bytes(), mode=0o755)
         if with_right:
-            right = {"SCHILY.xattr.security.capability": _MAY_BIND}
+            right = {"SCHILY.xattr.security.capability": MAY_BIND}
             add("cap", type=tarfile.DIRTYPE, mode=0o755)
             add("cap/busybox", busybox.read_bytes(), mode=0o755, pax_headers=right)
         for tool in sorted({*listed} - {"busybox"}):

@@ -321,7 +321,11 @@ def test_a_container_with_the_hosts_devices_joins_and_gives_up_root_all_the_same
     status = Path(f"/proc/{box.pid}/status").read_text()
     held = dict(line.split(":", 1) for line in status.splitlines())
     assert held["Uid"].split() == ["10001"] * 4
-    assert [int(held[one], 16) for one in ("CapEff", "CapPrm", "CapBnd")] == [0, 0, 0]
+    assert [int(held[one], 16) for one in ("CapEff", "CapPrm", "CapBnd")] == [
+        1 << 10,
+        1 << 10,
+        0,
+    ]  # low ports
 
 
 def test_on_a_bridge_the_coordinator_is_reached_by_the_gateways_address(cluster: Fleet) -> None:

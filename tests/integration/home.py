@@ -12,6 +12,7 @@ import json
 import os
 import signal
 import socket
+import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -27,7 +28,7 @@ class Home(World):
 
     def __init__(self, directory: Path, network: Network | None) -> None:
         super().__init__(directory)
-        self._network = network
+        self.network = network
         self._hosts: dict[str, Host] = {}
         self.desk = self.host("desk")
 
@@ -39,13 +40,16 @@ class Home(World):
 
     def host(self, name: str) -> Host | None:
         """Return the machine with a name."""
-        if self._network is not None and name not in self._hosts:
-            self._hosts[name] = self._network.host(name)
+        if self.network is not None and name not in self._hosts:
+            self._hosts[name] = self.network.host(name)
         return self._hosts.get(name)
 
-    def behind_router(self, name: str) -> Host:
-        """Make the machine with a name one that has a router of its own."""
-        self._hosts[name] = self._network.behind_nat(self.host(f"r{name}"), name)
+    def behind_router(self, name: str, *others: str) -> Host:
+        """Make the machine with a name one that has a router of its own, or shares it with ``others``."""
+        router = self.host(f"r{name}")
+        hosts = self.network.behind(router, [name, *others])
+        self.network.masquerade(router)
+        self._hosts |= dict(zip((name, *others), hosts, strict=True))
         return self._hosts[name]
 
     def start_cluster(self, **env: str) -> Running:
@@ -103,6 +107,12 @@ class Home(World):
         if self.desk is not None:
             host, env = host or self.host(name), {"SWARM_API_PORT": "", **env}
         return super().device(name, *words, token=token, host=host, **env)
+
+    def swarmlet(self, *words: str, timeout_s: float = 60, **env: str) -> subprocess.CompletedProcess[str]:
+        """Run a device's command on the machine of its data directory, else on that of ``up``."""
+        host = self._hosts.get(Path(words[-1]).name, self.desk)
+        command = [*self.of_devices.swarmlet, *words]
+        return self._run(host.command(command) if host else command, {"NO_COLOR": "1", **env}, timeout_s)
 
     def get(self, host: Host | None, address: str, port: int, path: str = "/") -> str:
         """Return the page that a program on ``host`` gets from an address; nothing if none answers."""

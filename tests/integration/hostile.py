@@ -98,13 +98,13 @@ def take_room(place: Path) -> Path:
     return filler
 
 
-def as_stranger(words: Sequence[str], uid: int = STRANGER) -> list[str]:
-    """Return ``words`` made to run as another user; needs root.
+def as_stranger(words: Sequence[str], uid: int = STRANGER, more: str = "") -> list[str]:
+    """Return ``words`` made to run as another user, with ``more`` capabilities (``,+kill``); needs root.
 
     That user may read everything, since the interpreter may lie below a private home, and write nothing that
     is not its own.
     """
-    sees_all = "-all,+dac_read_search"
+    sees_all = f"-all,+dac_read_search{more}"
     return [
         "setpriv", f"--reuid={uid}", f"--regid={uid}", "--clear-groups",
         f"--inh-caps={sees_all}", f"--ambient-caps={sees_all}", *words,

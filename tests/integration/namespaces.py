@@ -95,13 +95,13 @@ class Network:
         """Add a host, plugged in and up."""
         return self._plugged_in(name, f"10.77.0.{len(self.hosts) + 1}", self.switch, "br0")
 
-    def plug_in(self, process: str, address: str) -> None:
+    def plug_in(self, process: str, address: str, interface: str = "eth0") -> None:
         """Plug in the network that a process is in."""
         port = f"v{self.prefix[-4:]}{process}"[:15]
         _ip(
             "link",
             "add",
-            "eth0",
+            interface,
             "netns",
             process,
             "type",
@@ -113,7 +113,7 @@ class Network:
             self.switch,
         )
         _ip("-n", self.switch, "link", "set", port, "master", "br0", "up")
-        for words in (("addr", "add", f"{address}/24", "dev", "eth0"), ("link", "set", "eth0", "up")):
+        for words in (("addr", "add", f"{address}/24", "dev", interface), ("link", "set", interface, "up")):
             subprocess.run(["nsenter", "-t", process, "--net", "--", "ip", *words], check=True, timeout=20)
 
     def behind(self, router: Host, names: Sequence[str]) -> list[Host]:
@@ -133,8 +133,12 @@ class Network:
     def behind_nat(self, router: Host, name: str) -> Host:
         """Add a host that others see under the address of ``router``, and cannot connect to. It needs nft."""
         (host,) = self.behind(router, [name])
-        subprocess.run(router.command(["nft", _MASQUERADE]), check=True, capture_output=True, timeout=20)
+        self.masquerade(router)
         return host
+
+    def masquerade(self, router: Host) -> None:
+        """Let the hosts behind a router go out under its address."""
+        subprocess.run(router.command(["nft", _MASQUERADE]), check=True, capture_output=True, timeout=20)
 
     def _plugged_in(self, name: str, address: str, switch: str, bridge: str) -> Host:
         """Add a host on a bridge in the namespace ``switch``."""

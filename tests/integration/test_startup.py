@@ -26,6 +26,7 @@ IMAGE = {"SWARM_RUN_AS": "10001:10001", "SWARM_DATA_DIR": "/data", "SWARM_API_PO
 JOIN = ("join", "--token-file", "/run/secrets/token")
 AS_1234 = ("setpriv", "--reuid=1234", "--regid=1234", "--clear-groups")
 READY = "accepting work"
+LOW_PORTS = 1 << 10
 
 
 @pytest.fixture(scope="module")
@@ -117,8 +118,9 @@ def test_root_reads_the_token_owns_the_directory_and_is_somebody_else_for_good(b
     assert status["Uid"].split() == ["10001"] * 4
     assert status["Gid"].split() == ["10001"] * 4
     assert status["Groups"] == ""
-    for held in ("CapInh", "CapPrm", "CapEff", "CapBnd", "CapAmb"):
-        assert int(status[held], 16) == 0, held
+    for held in ("CapInh", "CapPrm", "CapEff", "CapAmb"):
+        assert int(status[held], 16) == LOW_PORTS, held
+    assert int(status["CapBnd"], 16) == 0
     # Where filters are counted a workload has more of them: then the agent gives up this, too.
     assert status["NoNewPrivs"] == ("1" if "Seccomp_filters" in status else "0")
     assert bench.owners() == {10001}
@@ -176,10 +178,11 @@ def test_without_the_capabilities_it_needs_it_starts_nothing_and_says_which(benc
     assert not list(bench.data.iterdir())
 
 
-def test_the_capabilities_of_the_compose_file_are_enough(bench: Bench) -> None:
-    few = "-all,+chown,+dac_override,+fowner,+setgid,+setuid"
+@pytest.mark.parametrize(("more", "kept"), [("", 0), (",+net_bind_service", LOW_PORTS)])
+def test_the_capabilities_of_the_compose_file_are_enough(bench: Bench, more: str, kept: int) -> None:
+    few = f"-all,+chown,+dac_override,+fowner,+setgid,+setuid{more}"
     agent = bench.ready(*JOIN, before=("setpriv", f"--bounding-set={few}", "--inh-caps=-all"))
-    assert int(agent.status()["CapEff"], 16) == 0
+    assert int(agent.status()["CapEff"], 16) == kept
 
 
 def test_a_user_who_may_not_read_the_program_is_not_become(bench: Bench, tmp_path: Path) -> None:

@@ -81,6 +81,20 @@ def test_securebits_that_would_keep_the_capabilities_keep_none():
 
 
 @root_only
+@pytest.mark.parametrize("nnp", [False, True])
+def test_the_right_to_low_ports_alone_stays_through_every_exec_where_that_is_asked(nnp):
+    program = f"""
+import os
+from swarmlet import _native
+_native.become_user(10001, 10001, (), no_new_privileges={nnp}, low_ports=True)
+os.execv("/usr/bin/env", ["env", "grep", "^Cap", "/proc/self/status"])
+"""
+    said = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=30)
+    held = {name: int(bits, 16) for name, bits in (line.split(":") for line in said.splitlines())}
+    assert held == {**dict.fromkeys(("CapInh", "CapPrm", "CapEff", "CapAmb"), 1 << 10), "CapBnd": 0}
+
+
+@root_only
 def test_with_no_more_than_it_needs_it_says_what_it_could_not_do():
     caps = "-all,+setuid,+setgid,+chown,+dac_override"
     found = become(prefix=("setpriv", f"--bounding-set={caps}", "--inh-caps=-all"))

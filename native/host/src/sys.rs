@@ -17,7 +17,7 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-pub(crate) use capabilities::drop_capabilities;
+pub(crate) use capabilities::{drop_capabilities, hold_low_ports, keep_only_low_ports};
 pub use datagrams::{receive_datagrams, send_datagrams, Datagram, BATCH};
 pub(crate) use files::{give, has_attribute, is_in_memory, lock, unlock};
 pub use replies::{receive_from, reply, Sender};

@@ -15,7 +15,8 @@ const CAPABILITIES_MAX: libc::c_ulong = 64;
 /// "Leave this one as it is" for `setresuid` and `setresgid`.
 const SAME: u32 = u32::MAX;
 
-/// Becomes user `uid` of group `gid` with no other groups than `groups`, without any capability and without a way back.
+/// Becomes user `uid` of group `gid` with no other groups than `groups`, without a way back. No capability stays,
+/// except with `low_ports` that to listen below port 1024, if this process has it.
 ///
 /// Call this before any thread starts: capabilities belong to threads, and another one would keep its own. Returns the
 /// steps that failed and are no danger by themselves. A step that would leave a way back is a failure, after which the
@@ -25,6 +26,7 @@ pub fn become_user(
     gid: u32,
     groups: &[u32],
     no_new_privileges: bool,
+    low_ports: bool,
 ) -> Result<Vec<String>, HostError> {
     if uid == 0 || uid == SAME || gid == SAME {
         return Err(refused("this is no user to become"));
@@ -40,6 +42,7 @@ pub fn become_user(
     if emulated {
         unfinished.push("the emulator's own thread keeps its user".to_owned());
     }
+    let holds_low_ports = low_ports && sys::hold_low_ports();
     // While it is still allowed: without CAP_SETPCAP no exec can give more than the set holds, which is no more
     // than this process was started with.
     if let Err(cause) = empty_bounding_set() {
@@ -47,7 +50,9 @@ pub fn become_user(
     }
     set_ids(uid, gid, groups)?;
     // A change of user empties the sets in use, but not what exec would inherit, and with some securebits nothing.
-    check(sys::drop_capabilities()).map_err(|cause| failed("dropping capabilities", &cause))?;
+    if !(holds_low_ports && sys::keep_only_low_ports()) {
+        check(sys::drop_capabilities()).map_err(|cause| failed("dropping capabilities", &cause))?;
+    }
     if no_new_privileges {
         give_up_new_privileges().map_err(|cause| failed("giving up new privileges", &cause))?;
     }

@@ -105,7 +105,8 @@ def root(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     proxy = api.domains.list().proxy
     if proxy is None or not proxy.root:
         raise usage_error("no proxy runs, and so there is no authority", "stratoswarm domains on")
-    render.out(proxy.root.strip())
+    for line in proxy.root.splitlines():
+        render.out(line)
     return Exit.DONE
 
 

@@ -74,8 +74,9 @@ services:
     secrets:
       - token
     # The agent starts as root to read the token and take over /data, then changes to its own user for good.
+    # It keeps NET_BIND_SERVICE alone, for published ports below 1024.
     cap_drop: ["ALL"]
-    cap_add: ["CHOWN", "DAC_OVERRIDE", "FOWNER", "SETGID", "SETUID"]
+    cap_add: ["CHOWN", "DAC_OVERRIDE", "FOWNER", "NET_BIND_SERVICE", "SETGID", "SETUID"]
     security_opt: ["no-new-privileges:true"]
     # environment:
     #   SWARM_NODE_NAME: garden-sensor-01

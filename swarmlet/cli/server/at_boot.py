@@ -28,7 +28,6 @@ from swarmlet.client.transport import ELECTING
 from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.config.load import CLUSTER, NODE, Loaded, load
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
-from swarmlet.model.address import parse_address
 from swarmlet.model.views import ClusterView
 from swarmlet.report.local import Command, send_command
 from swarmlet.system.port_holders import holder_of
@@ -38,7 +37,6 @@ _UNDO: Final = "stratoswarm down --not-at-boot"
 _START_S: Final = 180.0
 #: Seconds after which a running coordinator is reported without its node, or without a leader.
 _REST_S: Final = 30.0
-_LOW_PORTS: Final = range(1, 1024)
 
 
 class Steps(NamedTuple):
@@ -111,9 +109,7 @@ def _needs(config: ClusterConfig, given: Given) -> Needs:
     """Return what the service needs; the node of ``up`` may run containers."""
     node = None if "--no-node" in given.switches else load(NODE, {}, None, given.variables).config
     needs = at_boot.needs_of(node, given, (config.api_cert, config.api_key, config.agents_dir))
-    api_port = config.api and parse_address(config.api, 0).port
-    low_port = any(port in _LOW_PORTS for port in (config.port, config.second_port, api_port))
-    return needs._replace(root=needs.root or needs.node, low_port=low_port)
+    return needs._replace(root=needs.root or needs.node)
 
 
 def _check_port(loaded: Loaded[ClusterConfig]) -> None:

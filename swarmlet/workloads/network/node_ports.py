@@ -52,7 +52,7 @@ class NodePorts:
 
     def problems(self, workload_id: str) -> Iterator[str]:
         """Yield a sentence for each port of a workload that takes no connections."""
-        for row, why in self._states.items():
+        for row, why in sorted(self._states.items(), key=lambda state: state[0].port.publish or 0):
             if row.workload_id == workload_id and why:
                 yield f"port {row.port.publish} is {why}; that of the coordinator is not affected"
             elif row.workload_id == workload_id and self._forwarder.is_full(row.port.publish or 0):
@@ -104,5 +104,5 @@ def _why_closed(row: NodePort, failure: OSError) -> str:
         return "taken" + holder_of(row.port.publish or 0, row.port.address or "::", udp=row.port.is_udp)
     if failure.errno == errno.EACCES:
         setting = f"net.ipv4.ip_unprivileged_port_start={row.port.publish}"
-        return f"closed to the agent's user, until  sysctl {setting}"
+        return f"closed to the agent's user, until  sysctl {setting}  or  swarmlet join --at-boot  as root"
     return f"closed ({os.strerror(failure.errno or errno.EIO).lower()})"

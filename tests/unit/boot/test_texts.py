@@ -53,7 +53,6 @@ def test_the_agents_unit_keeps_all_hardening_of_the_pip_form_and_has_no_token():
         ({"needs": Needs(root=True)}, "DynamicUser", "no"),
         ({"needs": Needs(devices=True)}, "PrivateDevices", "no"),
         ({"needs": Needs(groups=(20, 44))}, "SupplementaryGroups", "20 44"),
-        ({"needs": Needs(low_port=True)}, "AmbientCapabilities", "CAP_NET_BIND_SERVICE"),
         ({"needs": Needs(processor="arm64")}, "SystemCallArchitectures", "native arm64"),
         ({"needs": Needs(node=False)}, "MemoryDenyWriteExecute", "yes"),
     ],
@@ -64,9 +63,7 @@ def test_a_unit_opens_what_its_service_needs(changed, name, value):
 
 @pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="systemd-analyze is not installed")
 def test_systemd_accepts_the_units(tmp_path):
-    odd = Service(
-        CLUSTER, ("/bin/true",), ("--config", ODD), "/srv/100% mine", Needs(low_port=True, devices=True)
-    )
+    odd = Service(CLUSTER, ("/bin/true",), ("--config", ODD), "/srv/100% mine", Needs(devices=True))
     texts = (units.system_unit(NODE), units.system_unit(odd), units.user_unit(NODE), units.user_unit(odd))
     texts += tuple(units.user_unit(NODE._replace(needs=Needs(processor=one))) for one in PROCESSORS)
     for number, text in enumerate(texts):
@@ -97,6 +94,16 @@ def test_no_unit_names_root_as_its_user_and_each_lets_the_programs_of_work_start
         assert (last(text, "User"), units.runs_as_root(text)) == ("", True)
         assert last(text, "ExecPaths").endswith("/swarmlet")
     assert not units.runs_as_root(units.system_unit(NODE))
+
+
+def test_every_unit_of_the_system_may_open_low_ports():
+    needs = (Needs(), Needs(root=True), Needs(node=False))
+    texts = [units.system_unit(NODE._replace(needs=need)) for need in needs]
+    texts += [units.AGENT_UNIT + units.CONTAINERS_UNIT, (ROOT / "deploy/stratoswarm.service").read_text()]
+    for text in texts:
+        assert last(text, "AmbientCapabilities") == "CAP_NET_BIND_SERVICE"
+        assert "CapabilityBoundingSet=CAP_NET_BIND_SERVICE" in lines(text)
+        assert "CapabilityBoundingSet=" not in lines(text), "systemd adds lines up, until an empty one"
 
 
 def test_the_addition_for_containers_is_known_as_releases_wrote_it_and_not_after_an_edit():

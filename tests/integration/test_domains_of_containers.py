@@ -1,0 +1,63 @@
+"""The proxy as a container, of Docker and of rootless Podman, for containers on both nodes."""
+
+from __future__ import annotations
+
+import contextlib
+import subprocess
+import uuid
+
+import docker
+import pytest
+
+from tests.fakes.images import remove_image
+from tests.integration.harness import eventually
+from tests.integration.internet import Visitor, caddy, caddy_image
+from tests.integration.two_engines import two_engines
+
+pytestmark = [pytest.mark.docker, pytest.mark.netns, pytest.mark.timeout(400)]
+
+SERVER = "echo -n $SWARM_NODE_NAME >/tmp/index.html; httpd -p 8000 -h /tmp; trap exit TERM; sleep 999 & wait"
+
+
+def test_labels_and_run_give_domains_which_outlive_the_agent_and_a_move(
+    tmp_path, engine: docker.APIClient
+) -> None:
+    caddy()
+    image = f"swarmlet-test-caddy-{uuid.uuid4().hex[:12]}:2"
+    copies = f"localhost/swarmlet/{image.partition(':')[0]}"
+    with contextlib.ExitStack() as stack:
+        caddy_image(engine, image)
+        stack.callback(remove_image, engine, image)
+        stack.callback(
+            lambda: [engine.remove_image(one, force=True) for one in engine.images(copies, quiet=True)]
+        )
+        home = stack.enter_context(two_engines(tmp_path))
+        home.stratoswarm_ok("image", "push", image)
+        home.stratoswarm_ok("domains", "on", "left", "--image", image)
+        web = {"image": home.image, "command": ["sh", "-c", SERVER.replace("$", "$$")]}
+        web["labels"] = ["traefik.http.routers.web.rule=Host(`shop.home.arpa`)"]
+        web["deploy"] = {"placement": {"constraints": ["node.hostname==left"]}}
+        assert "http://shop.home.arpa is served" in home.deploy({"name": "shop", "services": {"web": web}})
+        alone = "--name", "alone", "--constraint", "name==right", "--domain", "alone.internal", home.image
+        home.stratoswarm_ok("run", *alone, "--", "sh", "-c", SERVER)
+        root = home.stratoswarm_ok("domains", "root")
+
+        def answers(node: str) -> list[bytes]:
+            visitor = Visitor(home.host(f"r{node}"), home.host(node).address, root)
+            with contextlib.suppress(OSError):
+                return [visitor.ask(f"https://{name}").body for name in ("shop.home.arpa", "alone.internal")]
+            return []
+
+        eventually(lambda: answers("left") == [b"left", b"right"], "both domains")
+        home.left.kill()
+        home.device("left")
+        eventually(lambda: answers("left") == [b"left", b"right"], "both domains under the next agent")
+        assert home.stratoswarm("port-forward", "domains", "0:2019").returncode
+
+        moved = home.stratoswarm("domains", "on", "right", timeout_s=200)
+        assert "SWL-551" in moved.stderr
+        assert "on right port 80 is closed to the agent's user" in moved.stderr
+        allow = ["sysctl", "-qw", "net.ipv4.ip_unprivileged_port_start=80"]
+        subprocess.run(home.host("right").command(allow), check=True)
+        eventually(lambda: answers("right") == [b"left", b"right"], "both domains, by the same authority")
+        home.stratoswarm_ok("stop", "web", "alone", "domains")
