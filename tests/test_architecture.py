@@ -28,6 +28,7 @@ OWNERS = {
         "coordinator/authority/api_authority.py",
         "coordinator/authority/ca.py",
         "coordinator/backups/key_encryption.py",
+        "coordinator/domains/certificates.py",
         "coordinator/sealing/nodes.py",
         "coordinator/sealing/values.py",
         "dask/keys.py",
@@ -41,7 +42,7 @@ OWNERS = {
     "prometheus_client": {"report/metrics.py", "coordinator/views/metrics.py"},
     # The copier of `transfer/` runs in an image of what it has imported, without the native extension.
     "hashlib": {"model/digest.py", "transfer/", "cli/admin/template_files"},
-    "h11": {"report/http.py"},
+    "h11": {"coordinator/domains/proxy_client.py", "report/http.py"},
     "aiohttp": {f"coordinator/{folder}" for folder in ("api", "dashboard", "http", "kube", "peers")},
     "jsonpatch": {"coordinator/kube/protocol/patches.py"},
     "cffi": {"hardware/nvml.py"},
@@ -49,7 +50,7 @@ OWNERS = {
     "segno": {"cli/admin/tokens.py"},
     "zeroconf": {"coordinator/discovery/mdns.py", "discovery/mdns.py", "link/multicast.py"},
     "dns": {"discovery/dns_txt.py"},
-    "ssl": {"link/tls.py"},
+    "ssl": {"coordinator/domains/proxy_client.py", "link/tls.py"},
 }
 
 

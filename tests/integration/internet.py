@@ -34,7 +34,7 @@ def caddy() -> str:
 
 
 def caddy_image(engine: docker.APIClient, name: str) -> None:
-    """Give an engine an image like Caddy's own: it expects root, and the program may listen below port 1024."""
+    """Give an engine an image like Caddy's own: it expects root, and its program has a capability."""
     listed = subprocess.run(
         ["readelf", "--program-headers", caddy()], capture_output=True, text=True, check=True
     )
@@ -55,7 +55,7 @@ def caddy_image(engine: docker.APIClient, name: str) -> None:
 
 
 def certificate(directory: Path, *names: str) -> tuple[Path, Path]:
-    """Return the files of a certificate that signs itself, for names such as ``DNS:a.example``, and of its key."""
+    """Return the files of a certificate that signs itself and of its key; a name is as ``DNS:a.example``."""
     files = directory / f"{names[0][4:]}.pem", directory / f"{names[0][4:]}.key"
     words = (
         "req",
@@ -139,7 +139,7 @@ class Authority:
         settings = {
             "listenAddress": "0.0.0.0:14000", "managementListenAddress": "0.0.0.0:15000", "httpPort": 80,
             "tlsPort": 443, "certificate": str(self.own), "privateKey": str(key),
-            "domainBlocklist": ["refused.example.com"], 
+            "domainBlocklist": ["refused.example.com"],
         }  # fmt: skip
         (file := home.directory / "pebble.json").write_text(json.dumps({"pebble": settings}))
         quick = {"PEBBLE_VA_NOSLEEP": "1", "PEBBLE_WFE_NONCEREJECT": "0"}

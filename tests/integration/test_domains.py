@@ -112,7 +112,7 @@ def test_a_local_name_is_announced_and_served_with_and_without_the_own_authority
     assert [trusting.ask(f"{scheme}://shop.local").json["name"] for scheme in ("http", "https")] == [
         "web"
     ] * 2
-    script = "import asyncio; from swarmlet.discovery.mdns import look_up; print(asyncio.run(look_up('shop.local', 3)))"
+    script = "import asyncio, swarmlet.discovery.mdns as m; print(asyncio.run(m.look_up('shop.local', 3)))"
     words = cluster.visitor.host.command([sys.executable, "-c", script])
     assert cluster.visitor.address in subprocess.run(words, capture_output=True, text=True, check=True).stdout
 

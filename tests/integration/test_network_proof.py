@@ -1,7 +1,7 @@
-"""``make proof-network``: a web server, an API and PostgreSQL on three nodes behind two routers, under a domain.
+"""``make proof-network``: a web server, an API and PostgreSQL on three nodes behind two routers.
 
-``gate`` and ``one`` share a router, which forwards the ports 80 and 443; ``store`` has another one. An observer
-outside asks 200 times a second, whatever the answers take, and every second request stores an order.
+``gate`` and ``one`` share a router, which forwards the ports 80 and 443; ``store`` has another. An
+observer outside asks their domain 200 times a second, whatever the answers take; half of it stores orders.
 """
 
 from __future__ import annotations
@@ -144,7 +144,7 @@ def test_no_request_fails_through_updates_and_a_move_and_no_order_is_lost(tmp_pa
 
         with names_for([home.desk, outside], {"shop.example.com": router.address}):
             home.start_cluster()
-            token = home.token("--allow", "docker,root,ports", "--max-uses", "3")
+            token = home.token("--allow", "docker,root,ports", "--uses", "3")
             agents = {name: home.device(name, token=token) for name in ("gate", "one", "store")}
             uids = {name: home.wait_state(name, "ready")["node_uid"] for name in agents}
             authority = Authority(home, outside)
