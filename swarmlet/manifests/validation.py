@@ -44,7 +44,7 @@ def workload_spec(request: SubmitRequest, workload_id: str, app: str = "") -> Wo
     spec = request.spec(request.name or _generated_name(request, workload_id), app)
     if spec.node_type is not None:  # by the name that nodes use
         spec = msgspec.structs.replace(spec, node_type=parse_class(spec.node_type))
-    for_size = msgspec.structs.replace(spec, domains=msgspec.UNSET)  # no node gets them with a replica
+    for_size = msgspec.structs.replace(spec, domains=msgspec.UNSET, pod=msgspec.UNSET)  # no replica has them
     assignment = Assignment(_LONG_ID, _LONG_ID, spec.replicas, 1 << 63, for_size)
     if not fits(assignment):
         raise invalid_request(

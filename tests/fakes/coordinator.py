@@ -79,7 +79,7 @@ class Inside:
             profile=given.pop("profile", None) or profile(name),
             capabilities=given.pop("capabilities", ()),
             clamped=(),
-            version="0.1.0",
+            version=given.pop("version", "0.1.0"),
             seen="127.0.0.1:1",
         )
         if state is not NodeState.JOINED:

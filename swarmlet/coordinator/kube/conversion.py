@@ -13,6 +13,7 @@ from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.records import Record
 from swarmlet.manifests.budget import TooLargeError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, convert_all, too_large
+from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS, Deployed
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.namespaces import Namespace
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
@@ -47,9 +48,10 @@ def _manifests(records: Mapping[Key, Record]) -> dict[Key, Object]:
     return manifests
 
 
-def is_together(key: Key, records: Mapping[Key, Record]) -> bool:
+def is_together(key: Key, records: Mapping[Key, Record], *, has_addresses: bool) -> bool:
     """Return whether the records of a namespace ask that the pods of one of them run together."""
-    namespace = Namespace(key.namespace, _manifests(records), Options())
+    deployed = Deployed(versions=() if has_addresses else EARLIER_VERSIONS)
+    namespace = Namespace(key.namespace, _manifests(records), Options(deployed=deployed))
     return any(namespace.is_together(pod) for pod in namespace.pods if pod.key == key)
 
 
@@ -69,7 +71,8 @@ def affected(
 
     These are the pods that changed, name a changed object, are selected by a changed Service, or begin or
     cease to run together. A Service changes with the pods that it selects, a ConfigMap with the Services that
-    it names. All objects are of one namespace.
+    it names. Pods of ``32b09f17`` get their Services with any change, since others need those from then on.
+    All objects are of one namespace.
     """
     namespace = next(iter(changed)).namespace
     old, new = (Namespace(namespace, _manifests(records), options) for records in (before, after))
@@ -92,6 +95,7 @@ def affected(
         or _has(after[pod.key], names | claims | variables)
         or any(service.selects(pod) or service.type == "ExternalName" for service in services)
         or was_together.get(pod.key) != new.is_together(pod)
+        or new.lacks_services(pod)
     }
 
 

@@ -106,13 +106,13 @@ class Objects:
             yield controller_view(owner, statuses, self._why_unnamed(owner))
 
     def _why_unnamed(self, owner: Owner) -> str:
-        """Return why the pods of an object have no names although they should; empty if they have."""
+        """Return why the pods of an object do not run together although they should; empty if they do."""
         if not (owner.rows and owner.is_current) or owner.rows[0].spec.together:
             return ""
         spec, namespace = owner.rows[0].spec, owner.key.namespace
         why = why_spread(self._cluster, spec.app, [spec.own_name]) if spec.volumes else ""
         records = {key: item for key, item in self._records.items() if why and key.namespace == namespace}
-        return why if why and is_together(owner.key, records) else ""
+        return why if why and is_together(owner.key, records, has_addresses=bool(spec.pod)) else ""
 
     def _revisions(self, kinds: Collection[str]) -> Iterator[Object]:
         for owner in self._owners(kinds):

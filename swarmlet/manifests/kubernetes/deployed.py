@@ -31,6 +31,8 @@ class Deployed:
         live = _by_name(running)
         #: Those that a change would start anew.
         self.present = _by_name(ended) | live
+        #: The namespaces whose Services are service addresses already.
+        self.with_addresses = {namespace for (namespace, _), spec in self.present.items() if spec.pod}
         #: With those that were stopped, whose volumes are still there.
         self.known = _by_name(stopped) | self.present
         #: The workload to which each port of the coordinator leads.

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Mapping
 from functools import cache, cached_property
+from itertools import islice
 from typing import Final, NamedTuple
 
 from swarmlet.manifests.budget import Budget
@@ -21,7 +22,7 @@ from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, 
 from swarmlet.manifests.kubernetes.services import Place, Service, protocol_of, target_of
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import is_node_name
-from swarmlet.model.network_spec import CHOSEN_CLUSTER_IPS
+from swarmlet.model.network_spec import CHOSEN_CLUSTER_IPS, MOST_EXTERNAL, MOST_SERVICE_PORTS
 from swarmlet.model.spec import HOSTNAME
 
 #: The reason why a pod that could run together finds no names, and is not found.
@@ -41,6 +42,7 @@ class Options(NamedTuple):
         volumes: The names of the volumes that nodes have for the namespace.
         deployed: The workloads of the cluster.
         renewed: The objects whose pods the user replaces, so that they may get what they lack so far.
+        edited: Those of them whose pods start anew in any case; ``deploy`` renews unchanged ones too.
     """
 
     stored_secrets: Collection[str] = ()
@@ -50,6 +52,7 @@ class Options(NamedTuple):
     volumes: Collection[str] = ()
     deployed: Deployed = Deployed()
     renewed: Collection[Key] = ()
+    edited: Collection[Key] = ()
 
 
 class Namespace:
@@ -60,6 +63,8 @@ class Namespace:
     ) -> None:
         """Keep those of ``objects`` that are in the namespace ``name``; ``budget`` counts references."""
         self.name, self.options, self.budget = name, options, budget or Budget()
+        #: Whether its Services are service addresses; an old agent that joins later takes none away.
+        self.has_addresses = options.deployed.is_updated or name in options.deployed.with_addresses
         #: Returns the digest of a file; many pods may mount the same large one.
         self.digest_of = cache(sha256_hex)
         self.objects = {
@@ -113,24 +118,27 @@ class Namespace:
 
     def why_together(self, pod: Pod) -> str:
         """Return why a pod runs together unless somebody says otherwise; empty if it does not."""
-        deployed = self.options.deployed
-        if not deployed.is_updated:
+        if not self.has_addresses:
             return "Services have names only there, until all is of 0.3.0" if self._has_engine_names else ""
         if self._needs_udp:
             return "a Service has a port of UDP"
         if not pod.chooses_nodes and any(one.is_headless and one.selects(pod) for one in self.services):
             return "pods of a headless Service may tell each other their addresses"
-        # Its node keeps what its image declares as volumes.
-        known = deployed.present.get((self.name, pod.workload_names[0]))
+        # Its node keeps what its image declares as volumes, also after a stop.
+        known = self.options.deployed.known.get((self.name, pod.workload_names[0]))
         return "they were deployed so" if known and known.together else ""
 
     def is_as_before(self, pod: Pod) -> bool:
         """Return whether a pod has what ``32b09f17`` made of Services: it would restart otherwise."""
         present = self.options.deployed.present.get((self.name, pod.workload_names[0]))
-        is_earlier = present is not None and present.together and (not present.pod or present.pod.as_before)
-        return not self.options.deployed.is_updated or bool(
-            is_earlier and pod.key not in self.options.renewed
-        )
+        is_earlier = present is not None and (not present.pod or present.pod.as_before)
+        return not self.has_addresses or (is_earlier and pod.key not in self.options.edited)
+
+    def lacks_services(self, pod: Pod) -> bool:
+        """Return whether a pod runs without the service addresses that it can have now."""
+        present = self.options.deployed.present.get((self.name, pod.workload_names[0]))
+        is_earlier = self.has_addresses and present is not None and not present.pod
+        return is_earlier and any(service.selects(pod) for service in self.services)
 
     def has_engine_name(self, service: Service, pod: Pod) -> bool:
         """Return whether a Service is a name of the engine for a pod."""
@@ -141,7 +149,8 @@ class Namespace:
         """The host of each ``ExternalName``."""
         external = (service for service in self.services if service.type == "ExternalName")
         hosts = {one.key.name: one.spec.at("externalName").text().removesuffix(".") for one in external}
-        return {name: host for name, host in hosts.items() if re.match(HOSTNAME, host) and is_node_name(name)}
+        valid = (name for name, host in hosts.items() if re.match(HOSTNAME, host) and is_node_name(name))
+        return {name: hosts[name] for name in islice(valid, MOST_EXTERNAL)}
 
     @cached_property
     def variables(self) -> dict[str, tuple[str, Key]]:
@@ -177,7 +186,7 @@ class Namespace:
         pods = self.selected(service)
         if not pods:
             return NO_PODS if service.spec.at("selector") else "it has no selector"
-        if self.options.deployed.is_updated or any(map(self.is_together, pods)):
+        if self.has_addresses or any(map(self.is_together, pods)):
             return ""
         return f"{pods[0].key} {pods[0].why_apart or SPREAD}"
 
@@ -224,6 +233,8 @@ class Namespace:
             service.spec.at("selector").warn(f"the name {service.key.name} is not found: {reason}")
         if service.type != "ClusterIP" and pods[1:]:
             service.spec.at("selector").warn(f"it selects several, and its ports lead to {pods[0].key} alone")
+        if service.ports[MOST_SERVICE_PORTS:]:
+            service.spec.at("ports").warn(f"the name leads to the first {MOST_SERVICE_PORTS} of them alone")
         for port in service.ports:
             _check_port(service, port)
             if holder := self.holder_of(service, port):
@@ -237,7 +248,7 @@ class Namespace:
     def _check_target(self, service: Service, port: Part, pods: list[Pod]) -> None:
         name, number = service.key.name, port.at("port").whole()
         target = next(filter(None, (target_of(port, pod) for pod in pods)), 0)
-        is_direct = service.has_udp or not self.options.deployed.is_updated
+        is_direct = service.has_udp or not self.has_addresses
         if not target:
             port.at("targetPort").warn(f"is left out: {pods[0].key} has no port of this name")
         elif service.type != "ClusterIP":
@@ -252,10 +263,10 @@ class Namespace:
 
     def _check_external(self, service: Service) -> None:
         host = service.spec.at("externalName")
-        if not self.options.deployed.is_updated:
+        if not self.has_addresses:
             host.warn("is left out until the coordinator and all agents are of 0.3.0")
         elif service.key.name not in self.external_names:
-            host.warn("is left out: it may be a host name")
+            host.warn(f"is left out: it may be a host name, and a namespace may have {MOST_EXTERNAL}")
 
 
 def _check_port(service: Service, port: Part) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import islice
 from typing import Any, Final
 
 import msgspec
@@ -16,8 +15,8 @@ from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.services import protocol_of, target_of
 from swarmlet.manifests.kubernetes.steps import set_steps
 from swarmlet.model.digest import sha256_hex
-from swarmlet.model.names import is_node_name
-from swarmlet.model.network_spec import MOST_EXTERNAL
+from swarmlet.model.names import few, is_node_name
+from swarmlet.model.network_spec import MOST_SERVICES
 
 #: The labels and fields of nodes that are facts of the node here.
 _NODE_KEYS: Final = {"kubernetes.io/arch": "arch", "kubernetes.io/hostname": "name", "metadata.name": "name"}
@@ -106,7 +105,7 @@ def _set_update(draft: Draft) -> None:
         if spec.at(given).is_given:
             draft.put(f"update.{field}", spec.at(given).whole(), spec.at(given))
     strategy = spec.at("strategy") or spec.at("updateStrategy")
-    if pod.key.kind == "StatefulSet" and not pod.containers[1:]:  # a second copy would get another number
+    if _keeps_numbers(draft) and not pod.containers[1:]:
         draft.put("update.order", "stop-first", strategy)
     way = strategy.at("type").choice("RollingUpdate", "Recreate", "OnDelete")
     if way == "Recreate":
@@ -124,10 +123,13 @@ def _stops_first(draft: Draft) -> bool:
     """Return whether the old copy of a replica has something that the new one needs."""
     has_host_port = any("host" in port for port in draft.fields.get("ports", ()))
     needs = {"volumes", "devices", "network"} & draft.fields.keys()
-    return bool(needs or has_host_port or draft.pod.containers[1:]) or draft.pod.key.kind in {
-        "DaemonSet",
-        "StatefulSet",
-    }
+    is_bound = draft.pod.key.kind == "DaemonSet" or _keeps_numbers(draft)
+    return bool(needs or has_host_port or draft.pod.containers[1:] or is_bound)
+
+
+def _keeps_numbers(draft: Draft) -> bool:
+    """Return whether a replica may have no second copy, which would get another number."""
+    return draft.pod.key.kind == "StatefulSet" and draft.sources.namespace.has_addresses
 
 
 # ---- nodes
@@ -207,17 +209,20 @@ def _set_together(draft: Draft) -> None:
 def _set_services(draft: Draft) -> None:
     """Set the Services of a pod at its first container, and their variables at each."""
     pod, namespace = draft.pod, draft.sources.namespace
-    if not namespace.options.deployed.is_updated:
+    if not namespace.has_addresses:
         return
     links = pod.spec.at("enableServiceLinks")
     draft.put("pod.service_links", links.flag() or not links.is_given, links)
     if draft.container is not pod.containers[0]:
         return
     draft.put("pod.as_before", namespace.is_as_before(pod), pod.top)
-    draft.put("pod.external_names", dict(islice(namespace.external_names.items(), MOST_EXTERNAL)), pod.top)
+    draft.put("pod.external_names", dict(namespace.external_names), pod.top)
     services = [one for one in namespace.services if one.selects(pod) and is_node_name(one.key.name)]
-    for service in services:
-        draft.add("pod.services", service.entry_for(pod), pod.template.at("metadata", "labels"))
+    labels = pod.template.at("metadata", "labels")
+    for service in services[:MOST_SERVICES]:
+        draft.add("pod.services", service.entry_for(pod), labels)
+    if surplus := [service.key.name for service in services[MOST_SERVICES:]]:
+        labels.warn(f"a pod has {MOST_SERVICES} Services, and is not found as {few(surplus, 3)}")
 
 
 def _set_ports(draft: Draft) -> None:

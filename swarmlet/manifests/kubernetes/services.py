@@ -12,7 +12,9 @@ from typing import Final
 from swarmlet.manifests.kubernetes.names import Key, host_names, is_usable_ip, service_variables
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
+from swarmlet.model.network_spec import MOST_SERVICE_PORTS
 
+_PORTS: Final = range(1, 65536)
 #: The ports among which Kubernetes chooses a ``nodePort``.
 _NODE_PORTS: Final = range(30000, 32768)
 _SCHEMES: Final = {"http://": 80, "ws://": 80, "https://": 443}
@@ -59,13 +61,10 @@ class Service:
     def entry_for(self, pod: Pod) -> dict[str, object]:
         """Return the Service as a pod that it selects has it in its specification."""
         ports = [
-            {
-                "port": port.at("port").whole(),
-                "target": target_of(port, pod) or None,
-                "name": port.at("name").text(),
-            }
-            for port in self.ports
-            if not protocol_of(port)
+            {"port": number, "target": target if target in _PORTS else None, "name": _port_name(port)}
+            for port in self.ports[:MOST_SERVICE_PORTS]
+            if not protocol_of(port) and (number := port.at("port").whole()) in _PORTS
+            for target in [target_of(port, pod)]
         ]
         chosen = self.spec.at("clusterIP").text()
         return {
@@ -133,6 +132,11 @@ class Service:
         hosts = "|".join(map(re.escape, self.names))
         before = r"(?:(?P<scheme>\b[a-z]{1,16}://)|(?<![\w./-]))"
         return rf"{before}(?P<host>{hosts})(?::(?P<port>[0-9]{{1,5}}))?(?![\w.:@-])"
+
+
+def _port_name(port: Part) -> str:
+    """Return the name of a Service's port in the letters that Kubernetes allows; its variable is the same."""
+    return re.sub("[^a-z0-9]", "-", port.at("name").text().lower())[:63]
 
 
 def target_of(port: Part, pod: Pod) -> int:

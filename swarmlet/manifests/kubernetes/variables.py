@@ -195,7 +195,7 @@ def _of_service(draft: Draft, name: str | None, origin: Part) -> _Variable | Non
 def _with_target_ports(draft: Draft, text: str, origin: Part) -> str:
     """Return a text with the ports at which Services are reached; warn of names that are not found."""
     namespace, pod = draft.sources.namespace, draft.pod
-    is_updated = namespace.options.deployed.is_updated
+    is_updated = namespace.has_addresses
     for match in () if is_updated else _SERVICE.finditer(text):
         if match[1] != namespace.name:
             origin.warn(f"{match[0]} is not found until the coordinator and all agents are of 0.3.0")
@@ -207,7 +207,8 @@ def _with_target_ports(draft: Draft, text: str, origin: Part) -> str:
             if service.type not in {"ClusterIP", "ExternalName"} and not service.selects(pod):
                 origin.warn(f"the name {service.key.name} is not found: {reason}")
         elif namespace.has_engine_name(service, pod):
-            text = service.redirected(text, namespace.selected(service)[0])
+            pods = namespace.selected(service)
+            text = service.redirected(text, pods[0]) if any(map(namespace.is_together, pods)) else text
         elif pod.is_process and is_updated:
             origin.warn(
                 f"a process finds {service.key.name} in a variable $SWARM_SERVICE_..., not by its name"

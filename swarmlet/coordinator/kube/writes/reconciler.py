@@ -157,7 +157,7 @@ class Reconciler:
             raise invalid(key, result.refusals)
         known: tuple[Remark, ...] = ()
         if before is not None and result.warnings:
-            unchanged = self._options._replace(renewed=())
+            unchanged = self._options._replace(renewed=(), edited=())
             known = (await asyncio.to_thread(converted, self._before, [key], unchanged))[key].warnings
             known = tuple(remark for remark in known if not (is_changed and remark.text == NO_PARTITION))
         news = (item for item in result.warnings if item not in known and not item.text.endswith(NO_PODS))
@@ -192,7 +192,8 @@ class Reconciler:
             self._records.values(),
             earlier.fingerprints if earlier else (),
         )
-        self._options = self._options._replace(renewed=set(filter(self._has_new_pod, self._records)))
+        edited = set(filter(self._has_new_pod, self._records))
+        self._options = self._options._replace(renewed=edited, edited=edited)
         results = await asyncio.to_thread(self._converted)
         for key in sorted(key for key in results if key.kind in WORKLOAD_KINDS):
             record, workloads = self._records[key], self._cluster.workloads

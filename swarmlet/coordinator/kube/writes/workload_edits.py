@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.kube.conversion import SCALED
@@ -19,11 +20,13 @@ from swarmlet.coordinator.kube.writes.edits import carried_over, touched
 from swarmlet.coordinator.kube.writes.reconciler import deployed_in, is_paused, is_restarted
 from swarmlet.coordinator.kube.writes.staging import Staging
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.service_directory import app_of
 from swarmlet.manifests import body
 from swarmlet.manifests.kubernetes.convert import Converted, Options, convert
 from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS, Deployed
-from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.names import Key, host_names
 from swarmlet.manifests.kubernetes.object_reader import Remark, Wait
+from swarmlet.model.network_spec import PodNetwork
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.redeploy_request import deployment_of
 from swarmlet.model.requests import DeployRequest
@@ -31,6 +34,8 @@ from swarmlet.model.workload import WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
 
 _BY_FILE: Final = "change its file, then  stratoswarm deploy"
+#: The network of a workload that is no pod, and has a Service: its variables and its host name stay.
+_EXPOSED: Final = PodNetwork(service_links=False, as_before=True)
 
 
 def note_metadata(
@@ -88,12 +93,20 @@ class WorkloadEdit:
     ) -> bool:
         """Stage the ports and names that a changed Service gives the object; return whether it selects it."""
         bare = touched(manifest, manifest)
-        old, new = [await self._convert(bare, {service: form} if form else {}) for form in (before, after)]
+        options = await self._options(service)
+        old, new = [
+            convert(self._key, {**({service: form} if form else {}), self._key: bare}, options)
+            for form in (before, after)
+        ]
         if service in old.uses | new.uses:
             await self._deploy(old, new, None)
         if after is not None and service in new.uses:
-            remarks = convert(service, {self._key: bare, service: after}, await self._options()).warnings
+            remarks = convert(service, {self._key: bare, service: after}, options).warnings
             self._staging.warnings[:] = map(str, remarks)
+            is_internal = after["spec"].get("type") in {None, "ClusterIP"}
+            if is_internal and not remarks and not any(map(_has_names, self._rows.values())):
+                reason = f"{self._key.name} has no application, or takes no part in its names"
+                self._staging.warnings.append(f"the name {service.name} is not found: {reason}")
         return service in new.uses
 
     async def _deploy(self, old: Converted, new: Converted, replicas: int | None) -> bool:
@@ -114,7 +127,9 @@ class WorkloadEdit:
         for request in new.workloads:
             base = earlier.pop(request.name, None)
             requests[request.name] = (
-                request if base is None else _edited(requests[request.name], base, request)
+                replace(request, pod=UNSET)
+                if base is None
+                else _edited(requests[request.name], base, request)
             )
             if replicas is not None or new.is_idle != old.is_idle:
                 counts[request.name] = 0 if new.is_idle else request.replicas
@@ -127,13 +142,19 @@ class WorkloadEdit:
         self._staging.warnings += view.warnings
         return True
 
-    async def _convert(self, manifest: Object, services: Mapping[Key, Object] | None = None) -> Converted:
-        objects = {**self._referable, **(services or {}), self._key: manifest}
-        return convert(self._key, objects, await self._options())
+    async def _convert(self, manifest: Object) -> Converted:
+        return convert(self._key, {**self._referable, self._key: manifest}, await self._options())
 
-    async def _options(self) -> Options:
-        is_together = any(row.spec.together for row in self._rows.values())
-        is_updated = (await deployed_in(self._staging.context.services)).is_updated
+    async def _options(self, service: Key | None = None) -> Options:
+        """Return the options for both forms; a ``service`` of ``32b09f17`` stays a name of the engine."""
+        specs = [row.spec for row in self._rows.values()]
+        is_together = any(spec.together for spec in specs)
+        deployed = await deployed_in(self._staging.context.services)
+        is_updated = deployed.is_updated or any(spec.pod for spec in specs)
+        with_address = {given.name for spec in specs if spec.pod for given in spec.pod.services}
+        if service and service.name not in with_address:
+            name = host_names(service.name, service.namespace)[-1]
+            is_updated &= not any(spec.together and name in spec.together.names for spec in specs)
         # Both forms are converted as new workloads, since only their difference counts.
         deployed = Deployed(versions=() if is_updated else EARLIER_VERSIONS)
         return Options(await self._staging.stored_secrets(), together=is_together, deployed=deployed)
@@ -146,7 +167,14 @@ def _missing(wait: Wait) -> Remark:
 def _edited(live: SubmitRequest, before: SubmitRequest, after: SubmitRequest) -> SubmitRequest:
     fields = carried_over(*(msgspec.json.decode(msgspec.json.encode(item)) for item in (live, before, after)))
     request: SubmitRequest = body.read(SubmitRequest, msgspec.json.encode(fields))
-    return request
+    pod = request.pod
+    if pod and not live.pod:
+        pod = replace(_EXPOSED, services=pod.services)
+    return replace(request, pod=UNSET if pod == _EXPOSED else pod)
+
+
+def _has_names(row: WorkloadRecord) -> bool:
+    return bool(row.spec.app and app_of(row.spec))
 
 
 def _with_partners(cluster: ClusterState, app: str, rows: Iterable[WorkloadRecord]) -> list[WorkloadSpec]:

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 from typing import Any
 
 import pytest
-from swarmlet.coordinator.kube.cluster_ips import RANGE, cluster_ip, with_free_ips
 
-from swarmlet.coordinator.kube.records import Record
-from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.model.network_spec import CLUSTER_IPS
 from tests.integration.harness import free_port
 from tests.unit.coordinator.kube.writes.test_handlers import (
     _no_pause,  # noqa: F401 - a fixture
@@ -26,17 +24,25 @@ def service(name: str, kind: str, port: int = 80) -> dict[str, Any]:
 async def test_a_service_keeps_its_address_and_shows_the_port_that_was_chosen(tmp_path) -> None:
     async with kube_api(tmp_path) as kube:
         first = (await kube.create(workload(), service("web", "ClusterIP"))).body["spec"]
-        assert ip_address(first["clusterIP"]) in RANGE
+        assert ip_address(first["clusterIP"]) in ip_network(CLUSTER_IPS)
         later = (await kube.ok("PUT", "Service/web", service("web", "NodePort"))).body["spec"]
         assert later["clusterIPs"] == [first["clusterIP"]]
         assert later["ports"][0]["nodePort"] == kube.spec().ports[0].publish
 
 
-def test_a_new_service_does_not_get_the_address_of_another() -> None:
-    key, new = Key("Service", "shop", "web"), Record(manifest={}, created_ms=5)
-    other = Record(manifest={"spec": {"clusterIP": cluster_ip(key, new)}}, created_ms=1)
-    ((_, placed),) = with_free_ips({key: new}, {Key("Service", "blog", "db"): other})
-    assert cluster_ip(key, placed) != cluster_ip(key, new)
+async def test_a_service_that_is_created_anew_has_its_address_again_or_one_that_it_may_choose(
+    tmp_path,
+) -> None:
+    async def address(name: str, chosen: str | None = None) -> str:
+        manifest = service(name, "ClusterIP")
+        manifest["spec"] |= {"clusterIP": chosen} if chosen else {}
+        shown = (await kube.create(manifest)).body["spec"]["clusterIP"]
+        await kube.ok("DELETE", f"Service/{name}")
+        return shown
+
+    async with kube_api(tmp_path) as kube:
+        assert await address("web") == await address("web", "192.0.2.1") != await address("db")
+        assert [await address("web", chosen) for chosen in ("10.43.0.9", "None")] == ["10.43.0.9", "None"]
 
 
 async def test_a_second_load_balancer_for_a_port_is_pending_and_its_pods_run(tmp_path) -> None:
@@ -70,7 +76,7 @@ async def test_an_object_without_effect_says_so_whenever_it_is_read(tmp_path) ->
     async with kube_api(tmp_path) as kube:
         await kube.create(thing("NetworkPolicy", "closed", spec={"podSelector": {}}))
         shown = (await kube.ok("GET", "NetworkPolicy/closed")).body["metadata"]["annotations"]
-        assert "reach each other" in shown["swarmlet/has-no-effect"]
+        assert "reach the Services of all namespaces" in shown["swarmlet/has-no-effect"]
 
 
 async def test_a_pod_shows_the_security_context_that_kubectl_debug_reads(tmp_path) -> None:

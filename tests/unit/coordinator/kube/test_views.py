@@ -6,6 +6,7 @@ import asyncio
 import json
 from typing import Any
 
+import pytest
 from msgspec import UNSET
 from msgspec.structs import replace
 
@@ -194,21 +195,25 @@ async def test_a_pod_shows_the_init_container_that_runs_or_fails_and_how_its_pro
         assert row == "Init:Error 2"
 
 
-async def test_data_on_two_nodes_keeps_names_from_a_statefulset_alone_and_all_say_so(tmp_path) -> None:
+@pytest.mark.parametrize(("version", "address"), [("0.2.0", {}), ("0.3.0", {"clusterIP": "None"})])
+async def test_data_on_two_nodes_keeps_a_statefulset_alone_spread_and_all_say_so(
+    tmp_path, version, address
+) -> None:
     in_container = {"runtimeClassName": None}
     db = workload("db", "StatefulSet", in_container, volumeMounts=[{"name": "data", "mountPath": "/data"}])
     db["spec"] |= {"replicas": 2, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
     db_name, web_name = (
-        thing("Service", name, spec={"selector": {"app": name}, "ports": [{"port": 80}]})
+        thing("Service", name, spec={"selector": {"app": name}, "ports": [{"port": 80}], **address})
         for name in ("db", "web")
     )
     async with kube_api(tmp_path) as kube:
         cluster = kube.far.parts.cluster
+        await kube.far.parts.join("first", version=version)
         await kube.create(db)
         await kube.send("GET", "Pod")  # a list of pods waits for new workloads
         for number, name in enumerate(("a", "b")):
             uid = await kube.far.parts.join(
-                name, profile=profile(name, engine="docker"), capabilities=("docker",)
+                name, profile=profile(name, engine="docker"), capabilities=("docker",), version=version
             )
             cluster.put_features(uid, features.names())
             node = cluster.nodes[uid]
@@ -218,8 +223,8 @@ async def test_data_on_two_nodes_keeps_names_from_a_statefulset_alone_and_all_sa
         warned = (await kube.create(db_name)).warnings
         why = (await kube.ok("GET", "StatefulSet/db")).body["status"]["message"]
         for said in (warned, why):
-            assert "no names lead to or from db: names need one node, and the data is on a" in said
+            assert "db cannot run together: that needs one node, and the data is on a" in said
             assert "stratoswarm migrate shop/db --replica" in said
-        assert "no names" not in (await kube.create(workload(pod=in_container), web_name)).warnings
+        assert "cannot run together" not in (await kube.create(workload(pod=in_container), web_name)).warnings
         await kube.send("GET", "Pod")
         assert (kube.spec("db").together, "web.shop.svc" in kube.spec().together.names) == (UNSET, True)

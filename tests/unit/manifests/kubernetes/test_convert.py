@@ -9,13 +9,17 @@ from typing import Any
 import pytest
 
 from swarmlet.manifests.kubernetes.convert import convert_all, deployment
+from swarmlet.manifests.kubernetes.deployed import Deployed
 from swarmlet.manifests.kubernetes.names import Key, key_of
 from swarmlet.manifests.shared_volumes import sharing_faults
+from swarmlet.model.network_spec import MOST_SERVICE_PORTS, MOST_SERVICES, PodNetwork, Service, ServicePort
 from swarmlet.model.spec import HealthCheck, Port, Together, Volume
 from swarmlet.model.workload import Resources
 from swarmlet.model.workload_requests import SubmitRequest
 from tests.unit.manifests.kubernetes.objects import Object, converted, made, service, workload
 
+EARLIER = Deployed(versions=["0.2.0"])
+HEADLESS = service("web", spec="clusterIP: None")
 CONFIG = made("ConfigMap", "conf", "data: {LEVEL: info, run.sh: 'echo hi'}")
 SECRET = made("Secret", "db", "data: {PASSWORD: c2VjcmV0}, stringData: {empty: ''}")
 CLAIM = made("PersistentVolumeClaim", "data", "spec: {resources: {requests: {storage: 1Gi}}}")
@@ -186,28 +190,31 @@ def test_workloads_that_mount_one_claim_have_one_volume() -> None:
 # ---- Services
 
 
-def test_a_service_of_the_default_type_lets_its_namespace_run_together() -> None:
+def test_beside_an_old_agent_a_service_of_the_default_type_lets_its_namespace_run_together() -> None:
     others = (workload("db"), service("store", selects="db"))
-    names = only(*others).together.names
+    names = only(*others, deployed=EARLIER).together.names
     assert names == ("store", "store.shop", "store.shop.svc", "store.shop.svc.cluster.local")
-    assert only(workload(), *others).together == Together()
+    assert only(workload(), *others, deployed=EARLIER).together == Together()
 
 
-def test_a_published_service_lets_pods_spread_unless_another_one_names_it() -> None:
+def test_beside_an_old_agent_a_published_service_lets_pods_spread_unless_another_one_names_it() -> None:
     published = service("web", "{port: 8080, targetPort: 80}", "type: LoadBalancer")
-    web = only(workload(), published, workload("other"))
+    web = only(workload(), published, workload("other"), deployed=EARLIER)
     assert (bool(web.together), web.ports) == (False, (Port(80, 8080),))
-    assert only(workload(), published, workload("other", "args: ['http://web:8080']")).together
+    assert only(
+        workload(), published, workload("other", "args: ['http://web:8080']"), deployed=EARLIER
+    ).together
     assert 30000 <= only(workload(), service("web", spec="type: NodePort")).ports[0].publish < 32768
 
 
 def test_a_workload_outranks_the_option_and_that_the_namespace() -> None:
     annotations = "metadata: {annotations: {swarmlet/together: 'false'}}"
     namespace, web = made("Namespace", "shop", annotations), workload()
-    assert not only(web, service("web"), namespace).together
+    assert not only(web, HEADLESS, namespace).together
     assert only(web, service("web"), namespace, together=True).together
     assert not only(web | made("Deployment", "web", annotations), together=True).together
-    assert "the name web is not found: Deployment web is spread" in warnings(service("web"), web, namespace)
+    warned = warnings(service("web"), web, namespace, deployed=EARLIER)
+    assert "the name web is not found: Deployment web is spread" in warned
 
 
 @pytest.mark.parametrize(
@@ -222,18 +229,86 @@ def test_a_workload_outranks_the_option_and_that_the_namespace() -> None:
         ),
     ],
 )
-def test_addresses_in_variables_get_the_port_at_which_the_pod_listens(written: str, given: str) -> None:
+def test_variables_get_the_target_port_only_beside_an_old_agent(written: str, given: str) -> None:
     others = (workload("mail"), service("mail", "{port: 80, targetPort: 8080}"))
-    assert only(workload(container=f"env: [{{name: A, value: '{written}'}}]"), *others).env == {"A": given}
-    assert "at mail:8080, not at mail:80" in warnings(*reversed(others))
+    web = workload(container=f"env: [{{name: A, value: '{written}'}}]")
+    assert only(web, *others, deployed=EARLIER).env == {"A": given}
+    assert "at mail:8080, not at mail:80" in warnings(*reversed(others), deployed=EARLIER)
+    assert (only(web, *others).env, warnings(*reversed(others))) == ({"A": written}, "")
+
+
+@pytest.mark.parametrize(
+    ("web", "others", "is_together", "has_engine_names"),
+    [
+        (workload(), [service("web")], False, False),
+        (workload(), [HEADLESS], True, True),
+        (workload(), [workload("db"), service("db", spec="clusterIP: None")], False, False),
+        (workload(pod="nodeSelector: {a: b}"), [HEADLESS], False, False),
+        (workload(), [service("web", "{port: 53, protocol: UDP}")], True, True),
+        (workload(), [workload("dns"), service("dns", "{port: 53, protocol: UDP}")], True, False),
+        (workload(container="}, {name: b, image: b"), [service("web")], True, False),
+        (workload(pod="hostNetwork: true"), [HEADLESS], False, False),
+    ],
+)
+def test_pods_run_together_only_for_what_service_addresses_cannot_do(
+    web, others, is_together: bool, has_engine_names: bool
+) -> None:
+    together = converted(web, *others).workloads[0].together
+    assert (bool(together), bool(together and together.names)) == (is_together, has_engine_names)
+
+
+def test_the_first_container_has_the_services_of_its_pod_with_the_ports_of_all_containers() -> None:
+    sidecar = "}, {name: b, image: b, ports: [{name: http, containerPort: 8080}]"
+    web = workload(container=sidecar, pod="enableServiceLinks: false")
+    ports = "{name: web, port: 80, targetPort: http}, {port: 81, targetPort: lacking}"
+    api = service("api", ports, "clusterIP: 10.96.0.9, publishNotReadyAddresses: true", selects="web")
+    mail = made("Service", "mail", "spec: {type: ExternalName, externalName: example.com.}")
+    first, second = converted(web, api, mail).workloads
+    entry = Service("api", (ServicePort(80, 8080, "web"), ServicePort(81)), "10.96.0.9", unready=True)
+    assert first.pod == PodNetwork((entry,), {"mail": "example.com"}, service_links=False)
+    assert second.pod == PodNetwork(service_links=False)
+    assert first.env == converted(web).workloads[0].env
+
+
+@pytest.mark.parametrize(
+    ("port", "expected"),
+    [
+        ("{name: Web_UI, port: 80}", [ServicePort(80, 80, "web-ui")]),
+        (f"{{name: {'a' * 70}, port: 80}}", [ServicePort(80, 80, "a" * 63)]),
+        ("{port: 0}", []),
+        ("{port: 80, targetPort: 0}", [ServicePort(80)]),
+    ],
+)
+def test_an_odd_port_of_a_service_refuses_no_pod(port: str, expected: list[ServicePort]) -> None:
+    assert [*only(workload(), service("web", port)).pod.services[0].ports] == expected
+
+
+def test_services_and_ports_beyond_the_limits_get_a_warning_and_refuse_no_pod() -> None:
+    ports = ", ".join(f"{{name: port-{one}, port: {one + 1}}}" for one in range(MOST_SERVICE_PORTS + 1))
+    first = service("s00", ports, selects="web")
+    others = [first | made("Service", f"s{one:02}") for one in range(1, MOST_SERVICES + 1)]
+    kept = only(workload(), first, *others).pod.services
+    assert [len(one.ports) for one in kept] == [MOST_SERVICE_PORTS] * MOST_SERVICES
+    assert "is not found as s32" in warnings(workload(), first, *others)
+    assert "the first 100" in warnings(first, workload())
+
+
+def test_arguments_may_name_the_variables_of_a_service() -> None:
+    web = workload(container="args: ['$(MY_DB_SERVICE_HOST):$(MY_DB_SERVICE_PORT)']")
+    assert only(web, workload("my-db"), service("my-db")).command == ("my-db:80",)
 
 
 def test_names_that_will_not_be_found_get_a_warning() -> None:
     db = (workload("db"), service("db"))
-    assert "db.other.svc is not found" in warnings(workload(container="args: [db.other.svc]"))
-    assert "DaemonSet web runs on every node" in warnings(
-        workload(container="args: [db]", kind="DaemonSet"), *db
-    )
+    for web, words in (
+        (workload(container="args: [db.other.svc]"), "db.other.svc is not found"),
+        (workload(container="args: [db]", kind="DaemonSet"), "DaemonSet web runs on every node"),
+    ):
+        assert words in warnings(web, *db, deployed=EARLIER)
+        assert "not found" not in warnings(web, *db)
+    assert "has the network of its node" in warnings(workload("web", "args: [db]", "hostNetwork: true"), *db)
+    process = workload("web", "args: [db]", "runtimeClassName: swarmlet-process")
+    assert "$SWARM_SERVICE_" in warnings(process, *db)
     assert "it selects no workload" in warnings(service("db"))
     several = workload("db", kind="StatefulSet", spec="serviceName: db, replicas: 2")
     assert only(several, service("db")).container.numbered

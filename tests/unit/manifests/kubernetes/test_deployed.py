@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from unittest.mock import ANY
+
 import pytest
+from msgspec.structs import replace
 
 from swarmlet.manifests.kubernetes.deployed import Deployed
 from swarmlet.manifests.kubernetes.names import key_of
 from swarmlet.manifests.validation import workload_spec
+from swarmlet.model.network_spec import PodNetwork
 from swarmlet.model.steps import disk_scratch
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload import WorkloadSpec, for_node
 from tests.unit.manifests.kubernetes.objects import Object, converted, service, workload
 
 DROPS = "securityContext: {capabilities: {drop: [ALL]}}"
@@ -38,7 +42,7 @@ def test_an_empty_dir_that_is_a_volume_keeps_its_data_until_it_is_renamed() -> N
     old = spec_of(web, deployed=EARLIER)
     assert old.volumes
     for deployed in (Deployed([old]), Deployed(stopped=[old])):
-        assert spec_of(web, deployed=deployed, renewed=[key_of(web)]) == old
+        assert spec_of(web, deployed=deployed, renewed=[key_of(web)]) == replace(old, pod=ANY)
         assert not spec_of(caching("/data", "other"), deployed=deployed, renewed=[key_of(web)]).volumes
 
 
@@ -46,9 +50,12 @@ def test_an_empty_dir_that_is_a_volume_keeps_its_data_until_it_is_renamed() -> N
 def test_a_deployed_pod_changes_only_with_its_own_object_and_says_so(web: Object) -> None:
     old = spec_of(web, deployed=EARLIER)
     assert "of 0.3.0" in str(converted(web, deployed=EARLIER).warnings)
-    assert spec_of(web, deployed=Deployed([old])) == old != spec_of(web)
+    assert spec_of(web, deployed=Deployed([old])) == replace(old, pod=PodNetwork(as_before=True))
+    assert for_node(old) != for_node(spec_of(web))
     renewed = converted(web, deployed=Deployed([old]), renewed=[key_of(web)])
-    assert renewed.workloads == converted(web).workloads
+    assert [replace(request, pod=PodNetwork()) for request in renewed.workloads] == [
+        *converted(web).workloads
+    ]
     assert "from this change on" in str(renewed.warnings)
 
 
@@ -65,3 +72,60 @@ def test_an_init_container_keeps_the_capabilities_that_only_the_program_drops() 
     assert options
     assert {"CHOWN", "SETUID"}.intersection(options.cap_drop) == {"SETUID"}
     assert "root keeps CHOWN" in str(converted(web).warnings)
+
+
+# ---- Services
+
+CALLER = workload(container="args: ['db:80', '$(DB_SERVICE_HOST)']")
+MOVED = service("db", "{port: 80, targetPort: 8080}")
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [
+        (CALLER, workload("db"), MOVED),
+        (workload("db"), MOVED),
+        (CALLER, workload("db", kind="DaemonSet"), MOVED, service("web")),
+        (
+            workload("web", "args: ['$(WEB_SERVICE_PORT)']", kind="StatefulSet"),
+            service("web", spec="type: NodePort"),
+        ),
+        (workload(container="}, {name: b, image: b, args: ['db:80']"), workload("db"), MOVED),
+    ],
+    ids=["caller", "server", "caller of a daemon", "spread", "sidecar"],
+)
+def test_a_pod_with_services_runs_on_when_it_is_converted_or_deployed_again(objects) -> None:
+    def specs(deployed: Deployed, **options: object) -> list[WorkloadSpec]:
+        results = (converted(first, *objects, deployed=deployed, **options) for first in objects)
+        return [workload_spec(request, "0" * 16, "shop") for one in results for request in one.workloads]
+
+    old = running = specs(EARLIER)
+    assert not any(spec.pod for spec in old)
+    for _ in range(2):
+        running = specs(Deployed(running), renewed=[*map(key_of, objects)])
+        assert [*map(for_node, running)] == [*map(for_node, old)]
+        assert running[0].pod.as_before  # which keeps its host name
+
+
+def test_a_pod_that_ran_together_stays_with_the_volumes_of_its_image_after_an_edit_or_a_stop() -> None:
+    db = workload("db")
+    old = spec_of(db, MOVED, deployed=EARLIER)
+    for options in (
+        {"deployed": Deployed([old]), "edited": [key_of(db)]},
+        {"deployed": Deployed(stopped=[old])},
+    ):
+        new = spec_of(db, MOVED, **options)
+        assert (new.together.names, new.pod.as_before) == ((), False)
+        assert not spec_of(db, MOVED, together=False, **options).together
+
+
+def test_a_stateful_set_ends_its_old_pod_first_once_no_old_agent_is_left() -> None:
+    db = workload("db", kind="StatefulSet")
+    assert spec_of(db, deployed=EARLIER).update == spec_of(workload("db")).update
+    assert spec_of(db).update.order == "stop-first"
+
+
+def test_a_namespace_keeps_its_service_addresses_when_an_old_agent_joins() -> None:
+    objects = workload("db", kind="StatefulSet"), MOVED
+    new = spec_of(*objects)
+    assert spec_of(*objects, deployed=Deployed([new], versions=["0.2.0"])) == new

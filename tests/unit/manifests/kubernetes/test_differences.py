@@ -31,7 +31,6 @@ def warned(*objects: Object) -> list[str]:
         ("Deployment", "pod", "%s", "schedulingGates", "[{name: later}]", "[]"),
         ("Deployment", "pod", "%s", "runtimeClassName", "gvisor", "swarmlet-process"),
         ("Deployment", "pod", "%s", "hostUsers", "false", "true"),
-        ("Deployment", "pod", "%s", "enableServiceLinks", "true", "false"),
         ("Deployment", "pod", "%s", "dnsPolicy", "None", "ClusterFirst"),
         ("Deployment", "pod", "securityContext: {runAsUser: 5, runAsGroup: 5, %s}", "fsGroup", "6", "5"),
         (
@@ -76,8 +75,9 @@ def test_a_field_is_warned_of_only_with_a_value_that_does_not_hold(
 
 
 def test_a_service_is_warned_of_what_its_name_does_not_do() -> None:
-    asking = service("web", spec="sessionAffinity: ClientIP, clusterIP: 10.96.0.9")
+    asking = service("web", spec="sessionAffinity: ClientIP, clusterIP: 192.168.0.9")
     assert warned(asking, workload()) == ["sessionAffinity", "clusterIP"]
+    assert not warned(service("web", spec="clusterIP: 10.96.0.9"), workload())
     assert not warned(service("web", spec="sessionAffinity: None, clusterIP: None"), workload())
 
 

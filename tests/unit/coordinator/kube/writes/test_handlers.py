@@ -281,8 +281,9 @@ def folder() -> list[dict[str, Any]]:
     return list(map(applied, manifests))
 
 
-async def join_engine(kube: Kube) -> None:
-    node = await kube.far.parts.join("pi", profile=profile("pi", engine="docker"), capabilities=("docker",))
+async def join_engine(kube: Kube, version: str = "0.3.0") -> None:
+    given = {"profile": profile("pi", engine="docker"), "capabilities": ("docker",), "version": version}
+    node = await kube.far.parts.join("pi", **given)
     kube.far.parts.cluster.put_features(node, features.names())
 
 
@@ -299,7 +300,7 @@ async def test_new_workloads_start_once_with_all_objects_of_their_folder(
     def check() -> None:
         versions = {name: row.version for name, row in kube.rows().items()}
         assert versions == {"db": 1, "duo": 1, "duo-side": 1, "web": 1}
-        assert "db.shop.svc" in kube.spec("db").together.names
+        assert [service.name for service in kube.spec("db").pod.services] == ["db"]
 
     monkeypatch.setattr(delayed_start, "QUIET_S", 3600)
     monkeypatch.setattr(delayed_start, "_MOST_S", 3600)
@@ -368,17 +369,17 @@ async def test_apply_takes_over_what_deploy_made_of_the_same_files_and_restarts_
 
 async def test_an_undo_of_an_unfinished_update_is_a_revert_and_repeats_no_warning(tmp_path) -> None:
     async with kube_api(tmp_path) as kube:
-        first = workload(pod={"subdomain": "a"}, env=[{"name": "A", "value": "b"}])
-        assert "subdomain" in (await kube.create(first)).warnings
+        first = workload(pod={"schedulerName": "a"}, env=[{"name": "A", "value": "b"}])
+        assert "schedulerName" in (await kube.create(first)).warnings
         before = kube.spec()
         changed = await kube.ok("PATCH", "Deployment/web", of_container(args=["false"], lifecycle={"a": "b"}))
-        assert ("subdomain" in changed.warnings, "lifecycle" in changed.warnings) == (False, True)
+        assert ("schedulerName" in changed.warnings, "lifecycle" in changed.warnings) == (False, True)
         assert (await kube.ok("PATCH", "Deployment/web/scale", {"spec": {"replicas": 2}})).warnings == ""
         undo = [{"op": "replace", "path": "/spec/template", "value": first["spec"]["template"]}]
         assert (await kube.ok("PATCH", "Deployment/web", undo)).warnings == ""
         assert (kube.rows()["web"].version, kube.rows()["web"].wanted, kube.spec()) == (1, 2, before)
         shown = (await kube.ok("GET", "Deployment/web")).body
-        assert shown["spec"]["template"]["spec"]["subdomain"] == "a"  # the manifest still counts
+        assert shown["spec"]["template"]["spec"]["schedulerName"] == "a"  # the manifest still counts
 
 
 RICH = {
