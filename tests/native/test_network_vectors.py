@@ -17,17 +17,42 @@ from swarmlet.model.spec import Port
 ENDPOINTS = (net.Endpoint("d.0.1", "b", (80,)), net.Endpoint("d.1.1", "c", None))
 ROWS = {
     "w": (
-        net.Member("w", "shop", serves=True, barred=("d",)),
-        {"k": "member", "workload_id": "w", "app": "shop", "serves": True, "barred": ["d"]},
+        net.Member("w", "shop", serves=True, barred=("d",), unready=True, service_links=True),
+        {
+            "k": "member", "workload_id": "w", "app": "shop", "serves": True, "barred": ["d"],
+            "unready": True, "service_links": True,
+        },
     ),
     "shop/db": (
-        net.Route("shop", "db", "d", ("db", "sql"), ("db",), 80, (81,), ENDPOINTS),
+        net.Route("shop", "db", (net.Backend("d", ENDPOINTS),), ("db", "sql"), ("db",), 80, (81,)),
         {
-            "k": "route", "app": "shop", "service": "db", "workload_id": "d", "names": ["db", "sql"],
-            "of_engine": ["db"], "port": 80, "declared": [81], "endpoints": [
-                {"assignment_id": "d.0.1", "node_uid": "b", "ports": [80]},
-                {"assignment_id": "d.1.1", "node_uid": "c", "ports": None},
+            "k": "route", "app": "shop", "service": "db", "backends": [
+                {
+                    "workload_id": "d", "endpoints": [
+                        {"assignment_id": "d.0.1", "node_uid": "b", "ports": [80]},
+                        {"assignment_id": "d.1.1", "node_uid": "c", "ports": None},
+                    ],
+                },
             ],
+            "names": ["db", "sql"], "of_engine": ["db"], "port": 80, "declared": [81],
+        },
+    ),
+    "shop/api.ops.svc": (
+        net.Route(
+            "shop", "api.ops.svc", (net.Backend("a", (), ((80, 8080),), replica=0, unready=True),),
+            ("api.ops",), is_declared_only=True, cluster_ip="240.0.0.1", variables={"A": ""},
+        ),
+        {
+            "k": "route", "app": "shop", "service": "api.ops.svc",
+            "backends": [{"workload_id": "a", "ports": [[80, 8080]], "replica": 0, "unready": True}],
+            "names": ["api.ops"], "is_declared_only": True, "cluster_ip": "240.0.0.1", "variables": {"A": ""},
+        },
+    ),
+    "shop/mail.shop.svc": (
+        net.Route("shop", "mail.shop.svc", (), ("mail",), external="example.com"),
+        {
+            "k": "route", "app": "shop", "service": "mail.shop.svc", "backends": [], "names": ["mail"],
+            "external": "example.com",
         },
     ),
     "w:8080": (
@@ -68,13 +93,15 @@ VECTORS = [
     ),
     (net.NetworkReport("w"), {"t": "network-report", "workload_id": "w"}),
     (
-        net.NetworkReport("w", {"w.0.1": (80,)}, (81,), ("why",)),
+        net.NetworkReport("w", {"w.0.1": (80,)}, (81,), ("why",), {"w.1.1": (80,)}, "10.89.0.0/24"),
         {
             "t": "network-report",
             "workload_id": "w",
             "ready": {"w.0.1": [80]},
             "opened": [81],
             "problems": ["why"],
+            "unready": {"w.1.1": [80]},
+            "subnet": "10.89.0.0/24",
         },
     ),
     (

@@ -26,7 +26,7 @@ from swarmlet.coordinator.store.replicated_writer import Listener, Role
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.identity.store import Vault
-from swarmlet.link.network_messages import Member, NodePort, Route
+from swarmlet.link.network_messages import Backend, Member, NodePort, Route
 from swarmlet.mesh.removals import FILE, Removals
 from swarmlet.model.coordinators import CoordinatorRecord, VoterRecord
 from swarmlet.model.membership import NodeState
@@ -259,9 +259,18 @@ def test_the_removals_that_a_node_keeps_are_read(tmp_path: Path) -> None:
 
 def test_a_node_knows_its_names_ports_and_service_addresses() -> None:
     table = Table((RELEASED / "network-1.bin").read_bytes())
-    route = Route("shop", "shop-db", "d", ("db", "sql"), ("db",), 5432, (5432, 9187))
-    assert table.members == {"w": Member("w", "shop", serves=True, barred=("h",))}
-    assert table.routes == {"shop": {"shop-db": route}}
+    backend = Backend("a", ports=((80, 8080),), replica=0, unready=True)
+    routes = (
+        Route("shop", "shop-db", (Backend("d"),), ("db", "sql"), ("db",), 5432, (5432, 9187)),
+        Route(
+            "shop", "api.ops.svc", (backend,), ("api.ops",),
+            is_declared_only=True, cluster_ip="240.0.0.1", variables={"API_SERVICE_HOST": ""},
+        ),
+        Route("shop", "mail.shop.svc", (), ("mail",), external="example.com"),
+    )  # fmt: skip
+    member = Member("w", "shop", serves=True, barred=("h",), unready=True, service_links=True)
+    assert table.members == {"w": member}
+    assert table.routes == {"shop": {route.service: route for route in routes}}
     assert table.node_ports == [NodePort("w", Port(port=80, publish=8080, proxy_protocol=True))]
     assert table.addresses == {"shop": {"shop-db": "10.89.0.254"}}
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Container, Iterable, Mapping
 from ipaddress import IPv4Address, IPv4Network
 from itertools import islice
 from typing import Final, NamedTuple
@@ -39,10 +39,12 @@ class OpenPorts:
         #: The applications with ports that stay shut because of the limit.
         self.lacking: set[str] = set()
 
-    def update(self, served: Iterable[ServicePort], now_s: float) -> None:
-        """Take the ports that a ready replica has now; at the limit, those that are open stay so."""
+    def update(self, served: Iterable[ServicePort], now_s: float, spare: Container[ServicePort] = ()) -> None:
+        """Take the ports that a ready replica has now; at the limit, open ones stay so unless ``spare``."""
         held = {port: min(until, now_s + HOLD_S) for port, until in self._until.items() if until > now_s}
         wanted = held | dict.fromkeys(served, math.inf)
+        if len(wanted) > self.limit:
+            wanted = dict(sorted(wanted.items(), key=lambda item: item[0] in spare))
         self._until = dict(islice(wanted.items(), self.limit))
         self.lacking = {port.app for port in islice(wanted, self.limit, None)}
         self._by_app = by_app = defaultdict[str, list[ServicePort]](list)
@@ -60,11 +62,16 @@ class OpenPorts:
 
 
 def allocated(
-    known: Mapping[str, str], services: Collection[str], subnet: str, taken: Collection[str | None]
+    known: Mapping[str, str],
+    services: Collection[str],
+    subnet: str,
+    taken: Collection[str | None],
+    spare: Container[str] = (),
 ) -> dict[str, str]:
     """Return the address of each service, from the upper half of a subnet; those without one are left out.
 
     A service keeps its ``known`` address, also while it is away, until another one finds no free address.
+    The ``spare`` services come last, and give their addresses up to the others.
     """
     network = IPv4Network(subnet)
     addresses = {name: one for name, one in known.items() if IPv4Address(one) in network and one not in taken}
@@ -72,8 +79,10 @@ def allocated(
     upper = (str(network[-place]) for place in range(2, network.num_addresses // 2))
     free = (address for address in upper if address not in used)
     away = [name for name in addresses if name not in services]
-    for service in sorted(set(services) - addresses.keys()):
-        if address := next(free, None) or (away and addresses.pop(away.pop())):
+    lent = [name for name in addresses if name in services and name in spare]
+    for service in sorted(set(services) - addresses.keys(), key=lambda name: (name in spare, name)):
+        givers = away if away or service in spare else lent
+        if address := next(free, None) or (givers and addresses.pop(givers.pop())):
             addresses[service] = address
     return addresses
 

@@ -22,7 +22,7 @@ from swarmlet.workloads.drivers import Spawn
 from swarmlet.workloads.network.addresses import MIRROR, OpenPorts, ServicePort, allocated, with_first_number
 from swarmlet.workloads.network.external_names import ExternalNames
 from swarmlet.workloads.network.forwarder import Forwarder
-from swarmlet.workloads.network.table import Table
+from swarmlet.workloads.network.table import Table, is_foreign
 
 #: The first and the longest pause after a failure, in seconds.
 RETRY_S: Final = (0.5, 60.0)
@@ -121,9 +121,9 @@ class ApplicationAddresses:
         if not self._is_prepared:
             services, subnet = self._services(), await parts.networks.subnet(app)
             self.subnet = subnet
-            parts.table.addresses[app] = allocated(
-                self.addresses, services, subnet, await parts.networks.taken(app)
-            )
+            spare = {key for key, route in parts.table.routes.get(app, {}).items() if is_foreign(route)}
+            taken = await parts.networks.taken(app)
+            parts.table.addresses[app] = allocated(self.addresses, services, subnet, taken, spare)
             parts.changed()
             network = IPv4Network(subnet)
             self._containers = range(int(network[2]), int(network[-1]))  # the first is the device's

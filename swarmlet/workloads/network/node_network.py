@@ -28,7 +28,7 @@ from swarmlet.workloads.network.forwarder import Forwarder, Replicas
 from swarmlet.workloads.network.node_ports import NodePorts
 from swarmlet.workloads.network.processes import ProcessAddresses
 from swarmlet.workloads.network.remote import Direct, Send
-from swarmlet.workloads.network.table import Table
+from swarmlet.workloads.network.table import Table, is_foreign
 from swarmlet.workloads.resources.grants import Grant
 from swarmlet.workloads.runner import Runner
 from swarmlet.workloads.tasks import guarded, lasting
@@ -279,10 +279,12 @@ class NodeNetwork:
                 of_workload[assignment.assignment_id] = tuple(sorted(ports)[:MOST_PORTS])
         self.forwarder.ready, self.forwarder.unready = ready, unready
         routes = (route for of_app in self.table.routes.values() for route in of_app.values())
-        served = (
-            ServicePort(one.app, one.service, port) for one in routes for port in self.forwarder.served(one)
-        )
-        self._open_ports.update(served, self._now())
+        served = {
+            ServicePort(one.app, one.service, port): one
+            for one in routes
+            for port in self.forwarder.served(one)
+        }
+        self._open_ports.update(served, self._now(), {port for port in served if is_foreign(served[port])})
 
     def _ports(self, assignment: Assignment, run: Run, of_device: Callable[[], set[int]]) -> Collection[int]:
         """Return the ports at which a replica listens; its declared ones if the kernel does not tell."""

@@ -101,3 +101,8 @@ def _with_endpoints(route: Route, changed: Callable[[Iterable[Endpoint]], Iterab
 def is_own(route: Route, workload_id: str) -> bool:
     """Return whether a route has the names of a workload itself, and not those of a Service."""
     return not route.cluster_ip and [backend.workload_id for backend in route.backends] == [workload_id]
+
+
+def is_foreign(route: Route) -> bool:
+    """Return whether a route leads to another namespace: its shortest name has that namespace."""
+    return any(f"{name}.svc.cluster.local" in route.names for name in route.names[:1])

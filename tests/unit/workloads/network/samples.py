@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swarmlet.link.network_messages import Endpoint, Member, NetworkRows, Route, Row
+from swarmlet.link.network_messages import Backend, Endpoint, Member, NetworkRows, Route, Row
 from swarmlet.workloads.network.table import Table
 
 #: Two workloads of one application; ``mine`` may not use the route to ``db``.
@@ -10,7 +10,7 @@ WEB, MINE = Member("web", "shop"), Member("mine", "shop", barred=("db",))
 
 
 def route(name: str = "db", *endpoints: Endpoint) -> Route:
-    return Route("shop", name, name, (name,), endpoints=endpoints)
+    return Route("shop", name, (Backend(name, endpoints),), (name,))
 
 
 def table_of(**rows: Row) -> Table:

@@ -71,6 +71,22 @@ def test_a_hosts_file_gets_our_names_and_keeps_all_other_lines(before, names, af
         assert with_names(OWN + text, names, {"10.0.0.13", "10.0.0.14"}) == OWN + after
 
 
+@pytest.mark.parametrize(("names", "after"), [({"mail": "192.0.2.2"}, "192.0.2.2\tmail\n"), ({}, "")])
+def test_the_line_of_an_external_name_follows_its_address_and_goes_with_it(names, after) -> None:
+    assert with_names(f"{OWN}192.0.2.1\tmail\n", names, {"mail"}) == OWN + after
+
+
+def test_services_of_other_namespaces_get_the_addresses_and_ports_that_are_left() -> None:
+    known = allocated({}, "abcdefz", SUBNET, (), spare="abcdef")
+    assert known.keys() == set("abcdez")
+    later = allocated(known, "abcdefyz", SUBNET, (), spare="abcdef")
+    assert (later.keys(), later["z"], len(set(later.values()))) == (set("abcdyz"), known["z"], 6)
+    ports = OpenPorts(limit=1)
+    for served in ([WEB], [WEB, DB]):
+        ports.update(served, 0, spare={WEB})
+    assert ports.of("shop") == [DB]
+
+
 def test_a_variable_has_the_name_in_capitals_and_then_the_port() -> None:
     assert variable_of("my-db.local") == "SWARM_SERVICE_MY_DB_LOCAL"
     assert variable_of("db", 5432) == "SWARM_SERVICE_DB_5432"

@@ -13,7 +13,15 @@ import pytest
 
 from swarmlet.errors import Code, error
 from swarmlet.link import happy_eyeballs
-from swarmlet.link.network_messages import ConnectRefused, ConnectWant, Endpoint, NetworkRows, NodePort
+from swarmlet.link.network_messages import (
+    Backend,
+    ConnectRefused,
+    ConnectWant,
+    Endpoint,
+    NetworkRows,
+    NodePort,
+    Route,
+)
 from swarmlet.link.proxy_protocol import header_of
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import CallerTarget, PortTarget
@@ -48,11 +56,18 @@ class Node:
         #: What replicas do instead of answering: "refuses", "full" or "silent".
         self.faults: dict[str, str] = {}
         self.asked: list[str] = []
+        self.ports: dict[str, int | None] = {}
         self.received = b""
+
+    def lead_to(self, *backends: Backend, **fields) -> Route:
+        """Replace the route, and return it."""
+        self.table.apply(NetworkRows({"db": (row := Route("shop", "db", backends, ("db",), **fields))}))
+        return row
 
     @contextlib.asynccontextmanager
     async def _open_here(self, target: PortTarget):
         self.asked.append(name := target.assignment_id)
+        self.ports[name] = target.port
         if name in self.faults:
             raise error(Code.WORKLOAD_NOT_FOUND, **GONE)
         replica, ours = connection()
@@ -64,6 +79,7 @@ class Node:
 
     async def _want(self, want: ConnectWant) -> None:
         self.asked.append(want.assignment_id)
+        self.ports[want.assignment_id] = want.port
         if (fault := self.faults.get(want.assignment_id)) is None:
             self.tasks.create_task(self._answer(want))
         elif fault != "silent":
@@ -170,3 +186,35 @@ async def test_a_port_of_the_node_leads_to_its_own_replicas_alone(has_header) ->
     assert (await node.call(row), node.received) == ("here", node.header * has_header + b"hello")
     node.forwarder.ready.clear()
     assert (await node.call(row), node.asked) == ("reset", [])
+
+
+async def test_each_workload_of_a_service_gets_connections_at_its_own_port_if_it_has_one() -> None:
+    node = Node({"here": (8080,)})
+    node.forwarder.ready["job"] = {"job": (80,)}
+    far = Backend("canary", (Endpoint("far", "far", (81,)),), ((80, 81),))
+    node.lead_to(Backend("job", ports=((80, 0),)), Backend("db", ports=((80, 8080),)), far)
+    node.faults["here"] = "refuses"
+    assert (await node.call(), node.ports) == ("far", {"here": 8080, "far": 81})
+
+
+@pytest.mark.parametrize(
+    ("fields", "answers"),
+    [
+        ({}, {"db.10.1"}),
+        ({"unready": True}, {"db.1.1", "db.10.1"}),
+        ({"unready": True, "replica": 1}, {"db.1.1"}),
+        ({"replica": 1}, {"reset"}),
+    ],
+)
+async def test_a_route_may_lead_to_one_replica_and_to_those_that_are_not_ready(fields, answers) -> None:
+    node = Node({"db.10.1": READY})
+    node.forwarder.unready["db"] = {"db.1.1": READY}
+    node.lead_to(Backend("db", **fields))
+    assert {await node.call() for _ in range(2)} == answers
+
+
+@pytest.mark.parametrize(("is_declared_only", "ports"), [(False, {80, 8080, 9090}), (True, {80})])
+async def test_the_other_ports_of_a_pod_are_open_only_within_its_namespace(is_declared_only, ports) -> None:
+    node, backend = Node({"here": (81, 8080, 9090)}), Backend("db", ports=((80, 8080), (81, 82)))
+    row = node.lead_to(backend, declared=(80, 81), is_declared_only=is_declared_only)
+    assert node.forwarder.served(row) == ports

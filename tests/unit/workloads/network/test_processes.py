@@ -11,7 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from swarmlet.link.network_messages import Member, NetworkRows, Route
+from swarmlet.link.network_messages import Backend, Member, NetworkRows, Route
 from swarmlet.system.socket_table import Owner
 from swarmlet.workloads.network.addresses import HOLD_S, OpenPorts, ServicePort
 from swarmlet.workloads.network.forwarder import Forwarder
@@ -55,7 +55,7 @@ async def may_use(addresses: ProcessAddresses, uid: int | None = None) -> bool:
 async def test_a_process_gets_a_variable_for_each_name_and_port_that_it_may_use() -> None:
     async with node({}) as addresses:
         addresses._table.apply(
-            NetworkRows({"db": Route("shop", "db", "db", ("db", "sql"), declared=(5432,))})
+            NetworkRows({"db": Route("shop", "db", (Backend("db"),), ("db", "sql"), declared=(5432,))})
         )
         env = (await addresses.grant(job("web", env={"SWARM_SERVICE_SQL_5432": "its own"}))).env
         assert env.keys() == {"SWARM_SERVICE_DB", "SWARM_SERVICE_SQL", "SWARM_SERVICE_DB_5432"}

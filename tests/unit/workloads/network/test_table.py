@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from swarmlet.link.network_messages import Endpoint, Member, Neighbour, NetworkRows, NodePort
+from swarmlet.link.network_messages import Endpoint, Member, Neighbour, NetworkRows, NodePort, Route
 from swarmlet.model.spec import Port
-from swarmlet.workloads.network.table import Table
+from swarmlet.workloads.network.table import Table, is_foreign
 from tests.unit.workloads.network.samples import MINE, WEB, route, table_of
 
 READY = Endpoint("db.0.1", "b", (5432,))
@@ -54,3 +54,11 @@ def test_the_journal_keeps_rows_and_addresses_and_does_not_change_with_other_nod
 @pytest.mark.parametrize("stored", [b"", b"\xc1", msgspec.msgpack.encode({"rows": {"a": {"k": "later"}}})])
 def test_a_stored_table_that_cannot_be_read_is_an_empty_one(stored) -> None:
     assert Table(stored).stored() == b""
+
+
+@pytest.mark.parametrize(
+    ("first", "expected"), [("db", False), ("db.ops", True), ("db-0.db", False), ("db-0.db.ops", True)]
+)
+def test_a_route_of_another_namespace_has_no_name_without_that_namespace(first, expected) -> None:
+    names = (first, f"{first.removesuffix('.ops')}.ops.svc.cluster.local")
+    assert is_foreign(Route("shop", "db.ops.svc", (), names)) == expected
