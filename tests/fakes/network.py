@@ -13,9 +13,11 @@ from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.store.results import Result
 from swarmlet.link.network_messages import NetworkReport
 from swarmlet.model import features
+from swarmlet.model.network_spec import PodNetwork, Service, ServicePort
 from swarmlet.model.people import Granted, PrincipalKind, PrincipalRecord
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Mode
+from swarmlet.model.workload import Kind
 from tests.fakes.records import CLUSTER, assignment, node, workload
 from tests.fakes.waiting import DEADLINE_S
 
@@ -30,6 +32,19 @@ def service(path: str, *names: str, **given: Any) -> WorkloadRecord:
     app, own_name = path.split("/")
     fields = {"app": app, "service": own_name, "mode": Mode.SERVICE} | ({"names": names} if names else {})
     return workload(f"{app}-{own_name}", **fields | given)
+
+
+def pod(
+    path: str, *services: Service, external: dict[str, str] | None = None, **given: Any
+) -> WorkloadRecord:
+    """Return the pod ``NAMESPACE/NAME`` that some Services select."""
+    network = PodNetwork(services, external or {})
+    return service(path, **{"kind": Kind.CONTAINER, "image": "box", "pod": network} | given)
+
+
+def http(name: str, target: int | None = 8080, **given: Any) -> Service:
+    """Return a Service whose port 80 leads to ``target``."""
+    return Service(name, (ServicePort(80, target, "web"),), **given)
 
 
 class Named:

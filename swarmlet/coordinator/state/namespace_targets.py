@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final
 
-from swarmlet.coordinator.state.targets import Backend, Target, TargetKind
+from swarmlet.coordinator.state.targets import Backend, Target, TargetKind, serves
 from swarmlet.manifests.kubernetes.names import cluster_ip, host_names, namespace_of, service_variables
 from swarmlet.model.network_spec import Service
 from swarmlet.model.records import WorkloadRecord
@@ -31,10 +31,9 @@ def namespace_targets(app: str, rows: Iterable[WorkloadRecord]) -> list[Target]:
             selected[service.name].append((row, service))
         replicas += _replicas(namespace, row, pod.services)
         for name, host in pod.external_names.items():
-            names = host_names(name, namespace)
-            external[name] = Target(
-                TargetKind.EXTERNAL, names[2], (Backend(row),), names, external=host.lower()
-            )
+            if serves(row) or name not in external:  # a task keeps what it began with
+                names, backends = host_names(name, namespace), (Backend(row),)
+                external[name] = Target(TargetKind.EXTERNAL, names[2], backends, names, external=host.lower())
     services = [_service(namespace, pods) for pods in selected.values()]
     return [*services, *(external[name] for name in external if name not in selected), *replicas]
 
@@ -52,7 +51,8 @@ def from_outside(app: str, target: Target) -> Target:
 
 
 def _service(namespace: str, pods: Sequence[_Selected]) -> Target:
-    service, names = pods[-1][1], host_names(pods[0][1].name, namespace)
+    _, service = max(reversed(pods), key=lambda pod: serves(pod[0]))  # a task keeps what it began with
+    names = host_names(service.name, namespace)
     backends = tuple(Backend(row, _moved_ports(own), unready=own.unready) for row, own in pods)
     ports = tuple(port.port for port in service.ports)
     is_of_engine = any(names[-1] in _engine_names(row) for row, _ in pods) and (

@@ -207,6 +207,7 @@ class NetworkState:
         """Return the rows for a node, by key; forget its neighbours with which it has nothing to do now."""
         table: dict[str, net.Row] = {}
         running = self._running_on(node_uid)
+        backends: dict[str, tuple[net.Backend, ...]] = {}  # all namespaces have the same for a Service
         for row in filter(self.directory.is_member, running):
             app, is_found = app_of(row.spec), row.workload_id in self.directory.callers
             table[row.workload_id] = net.Member(
@@ -219,7 +220,9 @@ class NetworkState:
             )
             for target in self.directory.found_by(row).values():
                 if (key := f"{app}/{target.service}") not in table:
-                    table[key] = self._route(app, target, node_uid)
+                    if target.service not in backends:
+                        backends[target.service] = self._backends(target, node_uid)
+                    table[key] = _route(app, target, backends[target.service])
         if running and opens_ports(self._cluster, node_uid):
             for one in self._node_ports(node_uid, running):
                 table[f"{one.workload_id}:{one.port.publish}{'/udp' * one.port.is_udp}"] = one
@@ -230,7 +233,7 @@ class NetworkState:
                 self._neighbours[node_uid].remove(other)
         return table
 
-    def _route(self, app: str, target: Target, node_uid: str) -> net.Route:
+    def _backends(self, target: Target, node_uid: str) -> tuple[net.Backend, ...]:
         def is_elsewhere(backend: Backend) -> bool:
             return node_uid not in self._cluster.replicas(backend.row.workload_id).homes
 
@@ -238,14 +241,10 @@ class NetworkState:
         if chosen[net.MOST_BACKENDS :]:
             chosen = (*sorted(chosen, key=is_elsewhere)[: net.MOST_BACKENDS],)
         shares = _shares([self._endpoints_of(backend) for backend in chosen], node_uid)
-        backends = tuple(
+        return tuple(
             net.Backend(one.row.workload_id, share, (*one.ports.items(),), one.replica, one.unready)
             for one, share in zip(chosen, shares, strict=True)
         )
-        return net.Route(
-            app, target.service, backends, target.names, target.of_engine, target.port, target.declared,
-            target.is_declared_only, target.cluster_ip, dict(target.variables), target.external,
-        )  # fmt: skip
 
     def _endpoints_of(self, backend: Backend) -> list[net.Endpoint]:
         key = backend.row.workload_id, backend.replica, backend.unready
@@ -291,6 +290,13 @@ class NetworkState:
         found = set[str]().union(*map(self.directory.reached_by, self._running_on(caller_uid)))
         ids = (row.workload_id for row in self._running_on(node_uid))
         return tuple(islice((key for key in ids if key in found), _MOST_REACHED))
+
+
+def _route(app: str, target: Target, backends: tuple[net.Backend, ...]) -> net.Route:
+    return net.Route(
+        app, target.service, backends, target.names, target.of_engine, target.port, target.declared,
+        target.is_declared_only, target.cluster_ip, {**target.variables}, target.external,
+    )  # fmt: skip
 
 
 def _shares(of_backends: Sequence[Sequence[net.Endpoint]], node_uid: str) -> list[tuple[net.Endpoint, ...]]:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache, cached_property
+from itertools import islice
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.feasibility.user_scopes import has_workload
@@ -24,6 +25,8 @@ from swarmlet.model.workload import WorkloadSpec
 
 #: The targets of an application from which on it gets none of others: its network has no more addresses.
 MOST_TARGETS: Final = 240
+#: The targets of other namespaces that one namespace looks at; ``why`` names those that get no room.
+_MOST_OFFERED: Final = MOST_TARGETS + 100
 
 
 class Missed(NamedTuple):
@@ -107,9 +110,10 @@ class ServiceDirectory:
         self.sites: Sequence[Site] = sites_of(row for row in rows if row.workload_id not in ended)
         #: The workloads that serve them; there is one, unless a request has made more.
         self.proxies = [row for row in self._members.get(PROXY_APP, ()) if not row.stopping]
-        #: The targets of each namespace, for itself and for the others.
+        #: The targets of each namespace for itself, and for the others by their scopes and by name.
         self._namespaces: dict[str, list[Target]] = {}
-        self._across: list[Target] = []
+        self._across = defaultdict[frozenset[frozenset[str]], list[Target]](list)
+        self._across_by_name: dict[str, Target] = {}
         if any(row.spec.pod for row in rows):
             self._add_namespaces()
         self._reach_of = cache(self._reach)
@@ -117,11 +121,14 @@ class ServiceDirectory:
     def _add_namespaces(self) -> None:
         from swarmlet.coordinator.state.namespace_targets import from_outside, namespace_targets  # noqa: PLC0415 - few clusters have any
 
+        across: list[Target] = []
         for app, members in self._members.items():
             if any(row.spec.pod for row in members):
                 self._namespaces[app] = namespace_targets(app, members)
-                self._across += (from_outside(app, target) for target in self._namespaces[app])
-        self._across.sort(key=lambda target: (target.kind is TargetKind.REPLICA, target.row.created_ms))
+                across += (from_outside(app, target) for target in self._namespaces[app])
+        for target in sorted(across, key=lambda one: (one.kind is TargetKind.REPLICA, one.row.created_ms)):
+            self._across[frozenset(self._borders(target))].append(target)
+            self._across_by_name |= dict.fromkeys(target.names, target)
 
     def reach_of(self, app: str) -> Reach:
         """Return what an application finds."""
@@ -173,7 +180,11 @@ class ServiceDirectory:
         missed: dict[tuple[str, str], Missed] = {}
         for target, name in self._offers(app):
             row = target.row
-            if row.spec.app != app and (len(borders) > 1 or self._borders(target) != borders):
+            if (
+                self._scopes
+                and row.spec.app != app
+                and (len(borders) > 1 or self._borders(target) != borders)
+            ):
                 missed.setdefault((target.service, _told(target, name)), Missed(row, name))
             elif (holder := holders.setdefault(name, target)).service != target.service:
                 # An engine lets containers share a name, and a Service often has that of its workload.
@@ -207,8 +218,15 @@ class ServiceDirectory:
         for row, network, name in () if app.startswith(PROXY_APP) else self._shared:
             if not network or (network in joined and row.spec.app != app):
                 yield workload_target(row, _engine_names(row.spec) if row.spec.app == app else ()), name
-        others = (one for one in self._across if one.row.spec.app != app) if app in self._namespaces else ()
-        yield from ((target, name) for target in others for name in target.names)
+        if app in self._namespaces:
+            yield from ((target, name) for target in self._of_others(app) for name in target.names)
+
+    def _of_others(self, app: str) -> Iterator[Target]:
+        """Yield the oldest targets of other namespaces, and those to which an external name of one leads."""
+        for targets in self._across.values():
+            yield from islice((target for target in targets if target.row.spec.app != app), _MOST_OFFERED)
+        named = (self._across_by_name.get(target.external) for target in self._namespaces[app])
+        yield from (target for target in named if target and target.row.spec.app != app)
 
     def _shared_by(self, row: WorkloadRecord) -> Iterable[tuple[str, str]]:
         return () if row.workload_id in self._ended else shared_names(row.spec)

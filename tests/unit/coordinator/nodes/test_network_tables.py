@@ -64,7 +64,7 @@ def test_a_large_table_comes_in_messages_that_the_engine_takes(routes, replicas,
     numbers = tuple(range(8000, 8000 + ports))
     endpoints = tuple(net.Endpoint(f"{'a' * 16}.{one}.1", "u" * 36, numbers) for one in range(replicas))
     wanted = {
-        f"app{one}/db": net.Route(f"app{one}", "db", "a" * 16, ("db",), endpoints=endpoints)
+        f"app{one}/db": net.Route(f"app{one}", "db", (net.Backend("a" * 16, endpoints),), ("db",))
         for one in range(routes)
     }
     table = Table()
@@ -119,7 +119,8 @@ async def test_a_report_reaches_all_callers_and_a_full_connection_once_it_has_ro
         await rounds_end(one)
 
         def ports(conn: int) -> list:
-            return [endpoint.ports for endpoint in table_of(one, conn).route("shop", "shop-db").endpoints]
+            (backend,) = table_of(one, conn).route("shop", "shop-db").backends
+            return [endpoint.ports for endpoint in backend.endpoints]
 
         one.wire.full.add(slow)
         one.say(db, net.NetworkReport("db", {"db.0.1": (5432,)}))

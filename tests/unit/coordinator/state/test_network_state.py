@@ -10,10 +10,10 @@ import pytest
 from swarmlet.coordinator.store.results import Result
 from swarmlet.link import network_messages as net
 from swarmlet.model.membership import NodeState
-from swarmlet.model.spec import Mode, Port, PortProtocol
+from swarmlet.model.spec import ContainerOptions, Mode, Port, PortProtocol
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import MOST_PORTS, Kind, RestartPolicy
-from tests.fakes.network import ANA, IN_LAB, Named, service
+from tests.fakes.network import ANA, IN_LAB, Named, http, pod, service
 from tests.fakes.records import workload
 
 DB = "shop-db.0.1"
@@ -34,11 +34,11 @@ def rows(named: Named, node: str, kind: type) -> list:
 def test_a_node_gets_its_members_and_their_routes_with_the_replicas_elsewhere() -> None:
     named = shop()
     named.run(service("blog/alone"), "a", "c")
-    replicas = (net.Endpoint(DB, "b", (5432,)),)
+    db = net.Backend("shop-db", (net.Endpoint(DB, "b", (5432,)),))
     assert named.state.table_of("a") == {
         "shop-web": net.Member("shop-web", "shop", serves=True),
-        "shop/shop-web": net.Route("shop", "shop-web", "shop-web", ("web",), port=80),
-        "shop/shop-db": net.Route("shop", "shop-db", "shop-db", ("db", "sql"), (), 5432, (5432,), replicas),
+        "shop/shop-web": net.Route("shop", "shop-web", (net.Backend("shop-web"),), ("web",), port=80),
+        "shop/shop-db": net.Route("shop", "shop-db", (db,), ("db", "sql"), (), 5432, (5432,)),
     }
     assert named.state.table_of("c") == {}
 
@@ -57,16 +57,18 @@ def test_a_node_gets_its_members_and_their_routes_with_the_replicas_elsewhere() 
 )
 def test_a_route_loses_a_replica_that_takes_no_connections(change, stays) -> None:
     named = shop()
-    before, version = named.state.table_of("a")["shop/shop-db"].endpoints, named.state.version
+    before, version = named.state.table_of("a")["shop/shop-db"].backends[0].endpoints, named.state.version
     change(named)
-    assert named.state.table_of("a")["shop/shop-db"].endpoints == (before if stays else ())
+    assert named.state.table_of("a")["shop/shop-db"].backends[0].endpoints == (before if stays else ())
     assert named.state.version > version
 
 
 def test_the_ports_of_a_replica_are_unknown_until_its_node_has_reported() -> None:
     named = shop()
     named.run(service("shop/new"), "b", ports=())
-    assert named.state.table_of("a")["shop/shop-new"].endpoints == (net.Endpoint("shop-new.0.1", "b", None),)
+    assert named.state.table_of("a")["shop/shop-new"].backends[0].endpoints == (
+        net.Endpoint("shop-new.0.1", "b", None),
+    )
 
 
 def test_of_many_replicas_each_node_gets_sixteen_and_all_are_used() -> None:
@@ -75,7 +77,7 @@ def test_of_many_replicas_each_node_gets_sixteen_and_all_are_used() -> None:
     named.run(service("shop/db"), *nodes)
     used = Counter[str]()
     for name in nodes:
-        elsewhere = {one.node_uid for one in named.state.table_of(name)["shop/shop-db"].endpoints}
+        elsewhere = {one.node_uid for one in named.state.table_of(name)["shop/shop-db"].backends[0].endpoints}
         assert (len(elsewhere), name in elsewhere) == (16, False)
         used.update(elsewhere)
     assert used.keys() == set(nodes)
@@ -87,7 +89,7 @@ def test_a_failed_service_keeps_its_route_in_its_application_alone_until_it_runs
     named.run(service("blog/app"), "c")
     named.change("shop-pay.0.1", state=AssignmentState.FAILED)
     assert named.state.table_of("a")["shop/shop-pay"] == net.Route(
-        "shop", "shop-pay", "shop-pay", ("pay",), port=80
+        "shop", "shop-pay", (net.Backend("shop-pay"),), ("pay",), port=80
     )
     assert (named.state.table_of("c"), named.state.reports_of("shop-pay")) == ({}, {})
     named.change("shop-pay.0.1", state=AssignmentState.RUNNING)
@@ -105,6 +107,48 @@ def test_a_task_that_has_ended_and_a_workload_that_is_gone_need_no_table() -> No
     assert named.state.follow(Result(gone_workloads=("shop-db",)))
     assert (named.state.nodes(), named.state.reports_of("shop-db")) == (set(), {})
     assert not named.node("b", state=NodeState.DOWN)
+
+
+# ---- Services of Kubernetes
+
+
+def endpoints(named: Named, key: str) -> list[list[str]]:
+    backends = named.state.table_of("a")[key].backends
+    return [sorted(endpoint.assignment_id for endpoint in backend.endpoints) for backend in backends]
+
+
+def test_a_replica_that_is_not_ready_is_only_in_the_routes_that_ask_for_it() -> None:
+    named, services = Named(), (http("db", cluster_ip="None"), http("all", unready=True))
+    named.run(pod("shop/web"), "a")
+    named.run(pod("shop/db", *services, container=ContainerOptions(numbered=True)), "b", "b")
+    ready, unready = "shop-db.0.1", "shop-db.1.1"
+    named.state.put_report("b", net.NetworkReport("shop-db", {ready: (80,)}, unready={unready: (80,)}))
+    assert endpoints(named, "shop/db.shop.svc") == endpoints(named, "shop/shop-db.0") == [[ready]]
+    assert endpoints(named, "shop/all.shop.svc") == [[ready, unready]]
+    assert endpoints(named, "shop/shop-db.1") == [[unready]]
+    member = net.Member("shop-db", "shop", serves=True, unready=True, service_links=True)
+    assert rows(named, "b", net.Member) == [member]
+
+
+def test_the_workloads_of_a_service_share_the_room_of_its_route_and_a_small_one_gets_some() -> None:
+    named = Named()
+    named.run(pod("shop/web"), "a")
+    named.run(pod("shop/api", http("api")), *(f"n{number}" for number in range(40)))
+    named.run(pod("shop/canary", http("api", 81), created_ms=9), "b")
+    assert [*map(len, endpoints(named, "shop/api.shop.svc"))] == [15, 1]
+    backends = named.state.table_of("a")["shop/api.shop.svc"].backends
+    assert [backend.ports for backend in backends] == [((80, 8080),), ((80, 81),)]
+
+
+def test_of_too_many_workloads_a_route_keeps_those_of_its_node_and_an_external_one_has_none() -> None:
+    named = Named()
+    for number in range(net.MOST_BACKENDS):
+        named.run(pod(f"shop/api{number}", http("api")), "b")
+    named.run(pod("shop/here", http("api"), external={"mail": "example.com"}, created_ms=9), "a")
+    table = named.state.table_of("a")
+    ids = [backend.workload_id for backend in table["shop/api.shop.svc"].backends]
+    assert (len(ids), "shop-here" in ids) == (net.MOST_BACKENDS, True)
+    assert (table["shop/mail.shop.svc"].backends, table["shop/mail.shop.svc"].external) == ((), "example.com")
 
 
 # ---- who may connect

@@ -142,8 +142,8 @@ def test_within_an_application_the_border_bars_only_the_callers_that_she_may_ent
     mine, cache = service("shop/mine", **IN_LAB), service("shop/cache", **IN_LAB)
     directory = ServiceDirectory([WEB, mine, cache], {LAB})
     assert (found(directory, mine), [*directory.barred(mine)]) == ({"cache": "shop-cache"}, ["shop-web"])
-    assert (found(directory), directory.barred(WEB)) == ({"mine": "shop-mine", "cache": "shop-cache"}, {})
-    assert ServiceDirectory([WEB, mine, cache]).barred(mine) == {}
+    assert (found(directory), directory.barred(WEB)) == ({"mine": "shop-mine", "cache": "shop-cache"}, [])
+    assert ServiceDirectory([WEB, mine, cache]).barred(mine) == []
 
 
 @pytest.mark.parametrize("name", ["/db", "proxy/db"])

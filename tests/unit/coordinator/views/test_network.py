@@ -12,7 +12,7 @@ from swarmlet.model.people import Granted
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import NetworkView, ReachView
 from swarmlet.model.workload import Kind
-from tests.fakes.network import ANA, IN_LAB, LAB, Named, service
+from tests.fakes.network import ANA, IN_LAB, LAB, Named, http, pod, service
 
 #: She can run nothing, so names cross the border of her part.
 VIEWER = replace(ANA, role=Granted.VIEWER, exec=False)
@@ -65,6 +65,35 @@ def test_a_name_without_a_port_says_why(fields, change, why) -> None:
     named.run(service("shop/db", **fields), "b", ports=())
     change(named)
     assert view(named).reaches == (ReachView("db", ("db",), why=why),)
+
+
+@pytest.mark.parametrize(
+    ("target", "ports", "why"),
+    [
+        (8080, (80,), ""),
+        (81, (), "it listens at port 8080, 9090, not at 81"),
+        (None, (), "it listens at port 8080, 9090, not at its  targetPort"),
+    ],
+)
+def test_a_service_shows_its_own_ports_or_where_its_pods_listen_instead(target, ports, why) -> None:
+    named = Named()
+    named.run(pod("ops/probe", external={"mail": "example.com"}), "a")
+    named.run(pod("shop/backend", http("api", target)), "b", ports=(8080, 9090))
+    assert view(named, "ops-probe").reaches == (
+        ReachView("mail", ("mail",), external="example.com"),
+        ReachView("api.shop", ("api.shop",), ports, why),
+    )
+    assert view(named, "shop-backend").reached_by == {"ops": ("api.shop",), "shop": ("api",)}
+
+
+@pytest.mark.parametrize("person", [ANA, VIEWER], ids=["operator", "viewer"])
+def test_a_limited_person_reads_of_no_service_of_a_hidden_namespace(person) -> None:
+    named = Named([person])
+    named.node("pi", labels={"room": "lab"})
+    named.run(pod("shop/web", http("web"), **IN_LAB), "pi")
+    named.run(pod("zorbl/api", http("zorbl"), external={"mail": "zorbl.example"}), "b")
+    assert "zorbl" in repr(view(named))
+    assert "zorbl" not in repr(view(named, scope=LAB))
 
 
 def lab(person) -> Named:

@@ -31,7 +31,12 @@ PLAIN = {
         priority parallel retries deadline_s
         outputs outputs_keep_s port user scratch stop_signal files health update ports pushed
         packages logs secrets volumes schedule isolation container folders backup pull pulled before
-        one_off lease_s one_per_core""",
+        one_off lease_s one_per_core pod domains""",
+    "PodNetwork": "services service_links as_before",
+    "Service": "ports cluster_ip unready udp",
+    "ServicePort": "port target name",
+    "Domain": "path exact port visitors upstream implied",
+    "Proxy": "authority authority_root email",
     "Resources": "cpu memory_mb gpus",
     "File": "path size executable unpack most_bytes most_files access listing",
     "Listing": "size",
@@ -131,6 +136,7 @@ def test_every_parameter_of_every_route_is_classed_and_every_class_has_a_rule() 
 BOX = {"name": "mine", "kind": "container", "image": "busybox", "mode": "service"}
 DATA = {"name": "data", "path": "/data"}
 PUSHED = f"localhost/swarmlet/{WORD}:{'0' * 64}"
+DOMAIN = {"name": "shop.example.com", "port": 80}
 BACKUP = {"schedule": "@daily", "folder": "backups"}
 #: For each field of a workload that is checked: an application and workloads that reach for what is hidden.
 REACHING: dict[str, tuple[str, list[dict[str, Any]]]] = {
@@ -143,6 +149,12 @@ REACHING: dict[str, tuple[str, list[dict[str, Any]]]] = {
     "WorkloadSpec.together": ("", [{"name": f"{WORD}-db", "volumes": [DATA]}]),
     "WorkloadSpec.secret_env": ("own", [{"secret_env": {"KEY": f"{WORD}-key"}}]),
     "WorkloadSpec.secret_files": ("own", [{"secret_files": {"key": f"{WORD}-key"}}]),
+    "WorkloadSpec.proxy": ("own", [{"proxy": {}}]),
+    "PodNetwork.external_names": ("shop", [{"pod": {"external_names": {"store": "example.com"}}}]),
+    "Service.name": ("shop", [{"pod": {"services": [{"name": "store"}]}}]),
+    "Domain.name": ("own", [{"domains": [DOMAIN]}]),
+    "Domain.certificate": ("own", [{"domains": [DOMAIN | {"certificate": f"{WORD}-key"}]}]),
+    "Domain.key": ("own", [{"domains": [DOMAIN | {"certificate": f"{WORD}-key", "key": f"{WORD}-key"}]}]),
     "Together.names": ("shop", [{"together": {"names": ["store"]}}]),
     "Together.after": ("shop", [{"together": {"after": {"store": "started"}}}]),
     "Together.restart_with": ("shop", [{"together": {"restart_with": ["store"]}}]),
@@ -257,6 +269,22 @@ async def test_a_limited_person_takes_no_name_that_leads_others_astray_and_keeps
         assert await refusal("cache", "/cache") == "takes the name /cache in the whole cluster"
         shown = [(await one.say("GET", "/v1/workloads/mine", token=token))[1] for token in (one.token, admin)]
         assert ["store" in text for text in shown] == [False, True]
+
+
+async def test_a_limited_person_keeps_her_services_beside_hidden_workloads_and_changes_none(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+        admin = await one.far.token("root2", Granted.ADMIN)
+        pod = {"services": [{"name": "cache"}], "external_names": {"mail": "example.com"}}
+        assert (await _deploy(one, one.token, "shop", {"pod": pod}))[0] == 200
+        assert (await _deploy(one, admin, "shop", {"name": "store"}))[0] == 200
+        assert (await _deploy(one, one.token, "shop", {"pod": pod, "command": ["id"]}))[0] == 200
+        for name, change in (
+            ("store", {"services": [{"name": "store"}]}),
+            ("cache", {"services": [{"name": "cache", "cluster_ip": "10.96.0.9"}]}),
+            ("mail", {"external_names": {"mail": "example.org"}}),
+        ):
+            _, text = await _deploy(one, one.token, "shop", {"pod": pod | change})
+            assert f"takes the name {name} in shop" in text
 
 
 async def test_folders_that_get_backups_are_kept_from_limited_people(tmp_path) -> None:
