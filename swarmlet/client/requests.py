@@ -13,6 +13,7 @@ from swarmlet.model.backups import (
 from swarmlet.model.coordinator_updates import ProgramRequest
 from swarmlet.model.coordinators import EnterRequest, LeadRequest, VoteRequest
 from swarmlet.model.membership import Availability
+from swarmlet.model.network_spec import Domain, PodNetwork, Proxy, Service, ServicePort, Upstream
 from swarmlet.model.node_updates import NodeUpdateRequest
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.people import (
@@ -92,6 +93,7 @@ __all__ = [
     "ContainerOptions",
     "CredentialRequest",
     "DeployRequest",
+    "Domain",
     "EnterRequest",
     "EventRequest",
     "ExecRequest",
@@ -131,11 +133,13 @@ __all__ = [
     "PackagesRequest",
     "PairingRequest",
     "Placing",
+    "PodNetwork",
     "Port",
     "PortProtocol",
     "PrincipalKind",
     "ProgramRequest",
     "Proof",
+    "Proxy",
     "Pulled",
     "Pushed",
     "ReadmitRequest",
@@ -148,6 +152,8 @@ __all__ = [
     "RevokeRequest",
     "ScaleRequest",
     "SecretRequest",
+    "Service",
+    "ServicePort",
     "SteerRequest",
     "Step",
     "SubmitRequest",
@@ -155,6 +161,7 @@ __all__ = [
     "Ulimit",
     "UpdateAction",
     "UpdateRequest",
+    "Upstream",
     "UserRequest",
     "Volume",
     "VoteRequest",
