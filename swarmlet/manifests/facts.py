@@ -15,7 +15,7 @@ class Facts(Protocol):
 
     @property
     def version(self) -> str:
-        """The version of the coordinator."""
+        """The version of the coordinator, or of another one that answers and is older than 0.3.0."""
         ...
 
     @property

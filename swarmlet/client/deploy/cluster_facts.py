@@ -27,7 +27,13 @@ class ClusterFacts:
 
     @cached_property
     def version(self) -> str:
-        return self._api.cluster.get().version
+        from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS  # noqa: PLC0415 - for manifests
+
+        try:
+            versions = {item.version for item in self._api.coordinators.list().items if item.answers}
+        except SwarmletError:  # the user may not ask
+            versions = set()
+        return min(versions & EARLIER_VERSIONS, default="") or self._api.cluster.get().version
 
     @cached_property
     def nodes(self) -> Sequence[NodeView]:
