@@ -133,9 +133,9 @@ class World:
         before, dashes, after = _split(words)
         return self._run([*self.of_cluster.stratoswarm, *before, *place, *dashes, *after], env, timeout_s)
 
-    def stratoswarm_ok(self, *words: str, admin: bool = True) -> str:
+    def stratoswarm_ok(self, *words: str, admin: bool = True, **limit: float) -> str:
         """Run an administrator's command that must work; return its standard output."""
-        done = self.stratoswarm(*words, admin=admin)
+        done = self.stratoswarm(*words, admin=admin, **limit)
         assert done.returncode == 0, f"{words} gave {done.returncode}:\n{done.stdout}\n{done.stderr}"
         return done.stdout
 

@@ -28,8 +28,8 @@ def _ip(*words: str) -> None:
 class Host:
     """One namespace with one address; ``command`` runs in it."""
 
-    def __init__(self, net: Network, name: str, address: str) -> None:
-        self._net = net
+    def __init__(self, net: Network, name: str, address: str, switch: str) -> None:
+        self._switch = switch
         self.namespace = f"{net.prefix}-{name}"
         self.port = f"v{net.prefix[-4:]}{name}"[:15]
         self.address = address
@@ -46,11 +46,11 @@ class Host:
 
     def unplug(self) -> None:
         """Pull the cable: nothing arrives, nobody is told."""
-        _ip("-n", self._net.switch, "link", "set", self.port, "down")
+        _ip("-n", self._switch, "link", "set", self.port, "down")
 
     def plug(self) -> None:
         """Put the cable back."""
-        _ip("-n", self._net.switch, "link", "set", self.port, "up")
+        _ip("-n", self._switch, "link", "set", self.port, "up")
 
     def move(self, address: str) -> None:
         """Give this host another address in place of its own."""
@@ -142,7 +142,7 @@ class Network:
 
     def _plugged_in(self, name: str, address: str, switch: str, bridge: str) -> Host:
         """Add a host on a bridge in the namespace ``switch``."""
-        host = Host(self, name, address)
+        host = Host(self, name, address, switch)
         self.hosts.append(host)
         _ip("netns", "add", host.namespace)
         _ip("-n", host.namespace, "link", "add", "eth0", "type", "veth", "peer", "name", host.port)

@@ -90,8 +90,8 @@ class Observer:
             async with session.request(
                 method, f"https://{self._visitor.address}/api", data=body, **named
             ) as answer:
-                await answer.read()
-                failure = "" if answer.status == 200 else str(answer.status)
+                is_of_proxy = b"does not answer" in await answer.read()
+                failure = "" if answer.status == 200 else f"{answer.status}{' of the proxy' * is_of_proxy}"
         except (aiohttp.ClientError, TimeoutError) as error:
             failure = type(error).__name__
         self.requests.append(Request(number, began, time.monotonic() - began, failure))
