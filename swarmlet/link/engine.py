@@ -199,11 +199,23 @@ class Connection:
             ConnectionClosedError: The connection ended, and all frames before the end were received.
             TimeoutError: No frame arrived.
         """
-        async with asyncio.timeout(timeout):
-            while not self._frames:
-                await self._wait()
-            self._waiting_bytes -= len(self._frames[0].payload)
-            return self._frames.popleft()
+        if not self._frames:
+            async with asyncio.timeout(timeout):
+                await self._frame_arrived()
+        return self._take_frame()
+
+    async def next_frame(self) -> Frame:
+        """Wait for the next frame without a deadline: heartbeats end a connection that is dead."""
+        await self._frame_arrived()
+        return self._take_frame()
+
+    async def _frame_arrived(self) -> None:
+        while not self._frames:
+            await self._wait()
+
+    def _take_frame(self) -> Frame:
+        self._waiting_bytes -= len(self._frames[0].payload)
+        return self._frames.popleft()
 
     async def receive(self, timeout: float) -> messages.AnyMessage:  # noqa: ASYNC109
         """Wait for the next control message; data frames before it are dropped.
@@ -243,6 +255,8 @@ class Connection:
         timeout: float = 10.0,  # noqa: ASYNC109
     ) -> None:
         """Queue one frame, and wait for space. Arguments and errors as in :meth:`send`."""
+        if self.try_send(kind, stream, payload):
+            return
         async with asyncio.timeout(timeout):
             while True:
                 # Set before the attempt: the queue may have drained before ``try_send`` returns.
@@ -327,6 +341,7 @@ class Connection:
                 self._blocked = False
             case Carried() if event.stream in self._carried:
                 _settle(self._carried[event.stream], event)
+                return True  # nobody else waits for it
             case Closed():
                 detail = "more was sent than this side can take"
                 self._closed = Closed(event.conn, "protocol", detail) if self._overflowed else event

@@ -53,7 +53,8 @@ class NodeStream:
         self._window = window
         self._broken = broken
         loop = asyncio.get_running_loop()
-        self._opened: asyncio.Future[int] = loop.create_future()
+        self._answered = asyncio.Event()
+        self._credit = 0
         self._carried: asyncio.Future[Carried] = loop.create_future()
         self._closed: asyncio.Future[StreamClose] = loop.create_future()
         self._is_carrying = False
@@ -68,14 +69,14 @@ class NodeStream:
         Raises:
             SwarmletError: The node could not open the stream, or its connection ended.
         """
-        answers_awaited: list[asyncio.Future[Any]] = [self._opened, self._closed]
         if answers is not None:
-            done, _ = await asyncio.wait(
-                answers_awaited, timeout=QUIET_S, return_when=asyncio.FIRST_COMPLETED
-            )
-            if not done and not await answers() and not any(future.done() for future in answers_awaited):
-                raise self._broken(SILENT)
-        await asyncio.wait(answers_awaited, return_when=asyncio.FIRST_COMPLETED)
+            try:
+                async with asyncio.timeout(QUIET_S):
+                    await self._answered.wait()
+            except TimeoutError:
+                if not await answers() and not self._answered.is_set():
+                    raise self._broken(SILENT) from None
+        await self._answered.wait()
         if self._closed.done():
             raise _refusal(self._closed.result()) or self._broken(AT_ONCE)
 
@@ -102,7 +103,7 @@ class NodeStream:
         await self._end()
 
     def _begin(self, source: int | None, sink: int | None, **options: bool) -> None:
-        credit = max(0, self._opened.result() - self._sent_ahead)
+        credit = max(0, self._credit - self._sent_ahead)
         try:
             self._is_carrying = self._peer.carry(
                 self._number, source, sink, credit=credit, window=self._window, **options
@@ -137,8 +138,9 @@ class NodeStream:
 
     def on_opened(self, message: StreamOpened) -> None:
         """Record that the node has opened the stream."""
-        if not self._opened.done():
-            self._opened.set_result(message.credit)
+        if not self._answered.is_set():
+            self._credit = message.credit
+            self._answered.set()
 
     def on_carried(self, event: Carried) -> None:
         """Record that the native engine has ended the stream."""
@@ -149,6 +151,7 @@ class NodeStream:
         """Record the node's last message; all its data came before."""
         if not self._closed.done():
             self._closed.set_result(message)
+            self._answered.set()
         if self._is_carrying:
             self._peer.drop_stream(self._number, gently=message.error is None)
 

@@ -16,7 +16,7 @@ from swarmlet.agent.connection.streams import Streams
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.engine import WINDOW, Connection, ConnectionClosedError, first_window
 from swarmlet.link.events import Carried
-from swarmlet.link.messages import AnyMessage, encode
+from swarmlet.link.messages import AnyMessage, decode, encode
 from swarmlet.link.network_messages import Neighbour, NetworkHello
 from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_messages import StreamClose, StreamOpen, StreamOpened
@@ -25,7 +25,6 @@ from swarmlet.workloads.supervisor import Supervisor
 
 #: The streams of the node that dialled have the odd numbers, those of the other one the even ones.
 _NUMBERS: Final = 65_536
-_NO_LIMIT_S: Final = 1e9
 
 
 class NeighbourLink:
@@ -51,7 +50,9 @@ class NeighbourLink:
             try:
                 with contextlib.suppress(ConnectionClosedError, TimeoutError, msgspec.MsgspecError):
                     while True:
-                        await self._handle(await self.connection.receive(_NO_LIMIT_S), theirs, workloads)
+                        frame = await self.connection.next_frame()
+                        if frame.kind == _native.KIND_CONTROL:
+                            await self._handle(decode(frame.payload), theirs, workloads)
             finally:
                 self.end()
                 theirs.close_all()

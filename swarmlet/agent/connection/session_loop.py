@@ -121,8 +121,7 @@ class Conversation:
                     self._workloads.unacknowledged(), self._workloads.contents.next_requests()
                 )
             try:
-                async with asyncio.timeout_at(self._deadline):
-                    event = await self._inbox.get()
+                event = await (self._inbox.get() if self._deadline is None else self._in_time())
             except TimeoutError:
                 self._deadline = None
                 return ev.TimedOut()
@@ -130,6 +129,10 @@ class Conversation:
                 await streams.grant(event.stream, event.payload)
             elif event is not None:
                 return event
+
+    async def _in_time(self) -> ev.Event | Frame | None:
+        async with asyncio.timeout_at(self._deadline):
+            return await self._inbox.get()
 
     async def _read(self) -> None:
         """Turn received frames into events until the connection ends."""

@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 from collections import defaultdict, deque
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
@@ -59,8 +60,7 @@ class ApplicationNetworks:
 
     def name_of(self, app: str) -> str:
         """Return the name of an application's network, which no other agent of this engine uses."""
-        unique = sha256_hex(f"{self._node.node_uid}/{app}".encode())[:8]
-        return f"swarmlet-{to_node_name(app) or 'app'}-{unique}"
+        return _network_name(self._node.node_uid, app)
 
     @contextlib.asynccontextmanager
     async def joined(self, assignment: Assignment, together: Together) -> AsyncIterator[dict[str, Any]]:
@@ -198,6 +198,11 @@ class ApplicationNetworks:
                 raise
             return False
         return True
+
+
+@lru_cache(maxsize=256)  # each connection asks
+def _network_name(node_uid: str, app: str) -> str:
+    return f"swarmlet-{to_node_name(app) or 'app'}-{sha256_hex(f'{node_uid}/{app}'.encode())[:8]}"
 
 
 async def containers_in(engine: Engine, network: str) -> Any:

@@ -43,6 +43,9 @@ _START_S: Final = 10.0
 _LOOK_S: Final = 0.01
 #: Unanswered requests; so many fit into the buffers of the connection.
 _AT_ONCE: Final = 64
+#: Sockets that are asked for ahead of their connections.
+_SPARE: Final = 15
+_STREAM: Final = socket.SOCK_STREAM | socket.SOCK_NONBLOCK
 _INT: Final = struct.Struct("=i")
 _GET_INDEX: Final = 0x8933  # netdevice(7)
 #: The name of a helper's image up to the hash of its program: Podman imports no tags.
@@ -62,6 +65,7 @@ class SocketHelper:
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
         self._answers: deque[asyncio.Future[list[int]]] = deque()
+        self._spare: list[list[int]] = []
         self._turns = asyncio.Semaphore(_AT_ONCE)
         self._loop = asyncio.get_running_loop()
         self.ended: asyncio.Future[None] = self._loop.create_future()
@@ -82,8 +86,23 @@ class SocketHelper:
 
     async def tcp_socket(self, kind: bytes = TCP) -> socket.socket:
         """Return a new socket of the helper's network, which does not block."""
-        (descriptor,) = await self.ask(kind)
-        return socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK, 0, descriptor)
+        (descriptor,) = self._spare.pop() if kind == TCP and self._spare else await self.ask(kind)
+        return socket.socket(socket.AF_INET, _STREAM, 0, descriptor)
+
+    async def spare_socket(self) -> socket.socket:
+        """Return a TCP socket as well, and ask for several at once: the helper then wakes up less often."""
+        if not self._spare and not self._answers:
+            for _ in range(_SPARE):
+                self._connection.send(TCP)
+                self._answers.append(answer := self._loop.create_future())
+                answer.add_done_callback(self._keep)
+        return await self.tcp_socket()
+
+    def _keep(self, answer: asyncio.Future[list[int]]) -> None:
+        if answer.exception() is None:
+            self._spare.append(answer.result())
+        while self._spare and self.ended.done():
+            _close(self._spare.pop())
 
     async def interface(self) -> int:
         """Return the index of the interface that leads out of the helper's network."""
@@ -102,20 +121,28 @@ class SocketHelper:
             self.ended.set_result(None)
             self._loop.remove_reader(self._connection)
             self._connection.close()
+        while self._spare:
+            _close(self._spare.pop())
         while self._answers:
             if not (answer := self._answers.pop()).done():
                 answer.set_exception(OSError(errno.EPIPE, "its socket helper has ended"))
 
     def _receive(self) -> None:
+        while self._receive_one() and self._answers:
+            pass
+
+    def _receive_one(self) -> bool:
         try:
             data, rights, flags, _ = self._connection.recvmsg(
                 _INT.size, socket.CMSG_LEN(_INT.size), socket.MSG_CMSG_CLOEXEC
             )
+        except BlockingIOError:
+            return False
         except OSError:
             data, rights, flags = b"", [], 0
         if len(data) != _INT.size or not self._answers:
             self.close()
-            return
+            return False
         descriptors = [_INT.unpack(value)[0] for _, _, value in rights if value]
         failure = errno.EMFILE if flags & int(socket.MSG_CTRUNC) else _INT.unpack(data)[0]
         if (answer := self._answers.popleft()).done():
@@ -124,6 +151,7 @@ class SocketHelper:
             answer.set_exception(OSError(failure, os.strerror(failure)))
         else:
             answer.set_result(descriptors)
+        return True
 
 
 def _close(descriptors: list[int]) -> None:

@@ -180,7 +180,7 @@ class ContainerAddresses:
                     return await connected(visitor, (VISITED, port))
         if member is not None and target.by_name and (address := self._address(member, view)):
             helper = self._application(member.app).helper
-            return None if helper is None else await connected(await helper.tcp_socket(), (address, port))
+            return None if helper is None else await connected(await helper.spare_socket(), (address, port))
         return None
 
     def close(self) -> None:
