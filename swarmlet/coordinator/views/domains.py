@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.domains import Site, place_of, proxy_replica
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.state.network_state import NetworkState, opens_ports
+from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.views.network import reached
 from swarmlet.coordinator.views.workloads import current_status
@@ -19,7 +19,7 @@ from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import DomainList, DomainState, DomainView, ProxyView
 
-OFF: Final = "domains are off:  stratoswarm domains on  starts the proxy that serves them"
+_OFF: Final = "domains are off:  stratoswarm domains on  starts the proxy that serves them"
 
 
 class _Verdict(NamedTuple):
@@ -100,7 +100,7 @@ class Domains:
     def _proxy_verdict(self) -> _Verdict:
         row, node = self._row, self._node
         if row is None:
-            return _Verdict(DomainState.FAILED, OFF)
+            return _Verdict(DomainState.FAILED, _OFF)
         if node is not None and node.state not in HEARD_OF:
             return _Verdict(DomainState.FAILED, f"{node.name}, the node of the proxy, is {node.state}")
         if node is None or proxy_replica(self._cluster, [row]) is None:
@@ -112,7 +112,7 @@ class Domains:
         is_open = report is not None and {HTTP_PORT, HTTPS_PORT} <= {*report.opened}
         closed = () if report is None or is_open else (text.partition(";")[0] for text in report.problems)
         faults = (
-            "" if opens_ports(self._cluster, node.node_uid) else needs_ports(node.name),
+            "" if "ports" in node.capabilities else _needs_ports(node.name),
             *(f"on {node.name} {text}" for text in closed),
             self._status.trouble,
         )
@@ -172,6 +172,6 @@ def url_of(domain: Domain) -> str:
     return f"{scheme}://{domain.name}{domain.path.removesuffix('/') if not domain.exact else domain.path}"
 
 
-def needs_ports(node: str) -> str:
+def _needs_ports(node: str) -> str:
     """Return why a node does not open the ports of the proxy."""
     return f"{node} may not open ports:  stratoswarm nodes grant {node} --allow ports"
