@@ -29,6 +29,7 @@ nav:
       - Volumes: docs/data.md
       - Ports: docs/ports.md
       - Names: docs/names.md
+      - Domains and HTTPS: docs/domains.md
       - Security: SECURITY.md
   - Guides:
       - Add devices: docs/joining.md

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.domains import Site, place_of, proxy_replica
 from swarmlet.coordinator.state.names import shown_name
@@ -42,6 +44,7 @@ class Domains:
             network.proxy,
             now_ms,
         )
+        self._is_limited = cluster is not cluster.whole
         self._row = next(iter(network.directory.proxies), None)
         homes = self._cluster.replicas(self._row.workload_id).homes if self._row else {}
         self._node: NodeRecord | None = next((self._cluster.nodes[uid] for uid in homes), None)
@@ -64,7 +67,10 @@ class Domains:
         sites = {place_of(site.domain): site for site in self._network.directory.sites}
         for domain in row.spec.domains or ():
             if (site := sites.get(place_of(domain))) and row.workload_id in site.target.workload_ids:
-                yield self._view(site)
+                view = self._view(site)
+                # The proxy and its node are hidden from a limited person.
+                why = view.why and "an administrator sees why"
+                yield replace(view, workloads=(), why=why, networks=()) if self._is_limited else view
             else:
                 why = (
                     "another workload has it"
