@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 from collections import defaultdict, deque
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
@@ -41,6 +42,10 @@ LABEL_RANGE: Final = "stratoswarm.range"
 PREFIX: Final = 23
 #: More containers than start at the same time.
 _RECENT: Final = 48
+_NO_RANGE: Final = re.compile("address pool|free subnet")
+_NO_RANGE_LEFT: Final = (
+    "its other networks have all addresses; on the node  docker network prune  frees some, then restart it"
+)
 _MTU: Final = "com.docker.network.driver.mtu"
 
 
@@ -88,7 +93,12 @@ class ApplicationNetworks:
                     Code.ENGINE_REFUSED,
                     detail=f"the application {app} needs a network, and this engine has none",
                 )
-            await self._make(self.name_of(app), labels)
+            try:
+                await self._make(self.name_of(app), labels)
+            except SwarmletError as refusal:
+                if not _NO_RANGE.search(str(refusal.fields.get("detail"))):
+                    raise
+                raise error(Code.ENGINE_REFUSED, detail=_NO_RANGE_LEFT) from refusal
             yield
 
     def endpoint(self, app: str, address: str | None, aliases: Sequence[str] = ()) -> dict[str, Any]:
