@@ -16,6 +16,7 @@ write_files:
       [Unit]
       Description=Swarmlet, this device as a member of a StratoSwarm cluster
       After=network.target
+      After=dbus.service
       AssertKernelVersion=>=5.9
       StartLimitIntervalSec=0
 

@@ -255,6 +255,12 @@ class Token:
         Raises:
             NativeError: as :meth:`find`, and ``token-unreadable``.
         """
+    def write_to(self, path: str) -> None:
+        """Write the token's text to a file that the caller made private, without a copy on the Python heap.
+
+        Raises:
+            OSError: The file cannot be written.
+        """
     @property
     def signed(self) -> bytes:
         """``claims || signature``: what may go over the wire."""

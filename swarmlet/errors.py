@@ -320,6 +320,16 @@ class Code:
         "no device can replace {name}: {detail}",
         NOTHING, "to replace the node that has its place now:  stratoswarm cluster create-join-token --replace {name}",
     )
+    GROUP_TOKEN_EXPIRED: Final = _entry(
+        "SWL-128", RefusedError, Exit.REFUSED,
+        "the token of this machine's group expired {ago} ago ({at})",
+        "this machine is no node", "put a new one into the launch template; " + _MINT + " --ephemeral",
+    )
+    GROUP_FULL: Final = _entry(
+        "SWL-129", RefusedError, Exit.FAILED,
+        "the token {jti} admits {max_uses} node(s) at a time, and has as many",
+        "this machine is no node yet; its service tries again", _MINT + " --ephemeral --uses N",
+    )
     # ---- 2xx network and trust
     UNREACHABLE: Final = _entry(
         "SWL-200", UnreachableError, Exit.UNREACHABLE,

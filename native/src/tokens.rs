@@ -84,6 +84,11 @@ impl Token {
         Ok(Self { inner })
     }
 
+    fn write_to(&self, py: Python<'_>, path: &str) -> PyResult<()> {
+        let text = self.inner.text().map_err(failure)?;
+        Ok(py.detach(|| std::fs::write(path, text.as_bytes()))?)
+    }
+
     #[getter]
     fn signed<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
         PyBytes::new(py, self.inner.signed())

@@ -153,7 +153,7 @@ class Agent:
         token = None
         if credentials is None:
             # A user may type the token on a terminal: signals must work meanwhile.
-            token = await self._or_stopped(detached(self._token))
+            token = await self._or_stopped(detached(self._new_token))
             if token is None and (self._options.ask is None or self._signals.stopped.is_set()):
                 return self._no_token()
         device = await read_device(self._config, self._clock)
@@ -170,7 +170,10 @@ class Agent:
         try:
             async with self._linked() as link:
                 dialer = Dialer(self._config, link, Resolver())
-                if credentials is None:
+                token = (
+                    await self._token_for_new_identity(credentials, device, dialer) if credentials else token
+                )
+                if credentials is None or token is not None:
                     credentials = await self._join(device, dialer, token)
                 else:
                     dialer.check(coordinators(self._config, credentials.memory.settings))
@@ -203,6 +206,36 @@ class Agent:
             # The key may be left from a join that was interrupted after its identity was saved.
             self._vault.forget_joining()
         return credentials
+
+    def _new_token(self) -> _native.Token | None:
+        """Return the token that was given, else that of an ephemeral node whose new join failed before."""
+        try:
+            return self._token() or self._vault.kept_token()
+        except SwarmletError:
+            if kept := self._vault.kept_token():
+                return kept
+            raise
+
+    async def _token_for_new_identity(
+        self, credentials: Credentials, device: Device, dialer: Dialer
+    ) -> _native.Token | None:
+        """Drop the identity and return an ephemeral token, if this machine has to join anew."""
+        memory, token = credentials.memory, self._options.offered
+        if token is None and memory.is_ephemeral:
+            token = await asyncio.to_thread(self._vault.kept_token)
+        if token is None or memory.birth is None:
+            return None
+        from swarmlet.agent import rejoining  # noqa: PLC0415 - only for ephemeral tokens
+
+        why = await asyncio.to_thread(rejoining.why_spent, self._config, memory.birth, token, device)
+        if why or (memory.is_ephemeral and self._options.offered):
+            await asyncio.to_thread(self._vault.keep_token, token)
+        if not why:
+            return None
+        self._steps.note(f"the identity of {memory.name} {why}; this machine joins as a new node")
+        node = Node(device, dialer, self._vault, credentials, self._connection_status)
+        await rejoining.shed(self._config, node, device)
+        return token
 
     def _resume(self, credentials: Credentials, device: Device) -> None:
         memory = credentials.memory
@@ -280,7 +313,7 @@ class Agent:
             parts = self._parts(node, workloads, ports, updater.restart)
             node.serve(workloads, lambda name: self._on_ready(name, device, parts))
             parts.notifier.ready("local work runs; connecting to the cluster")
-            if has_updates(self._config.data_dir):
+            if has_updates(self._config.data_dir) or node.credentials.memory.is_ephemeral:
                 parts.notifier.restore_watchdog()
             life = Life(parts)
             outcome = await life.run(self._control(life))
@@ -288,6 +321,8 @@ class Agent:
             await workloads.close()
         if outcome is Outcome.REVOKED:
             await asyncio.to_thread(self._vault.note_removal, is_removed=True)
+            if life.joins_anew:
+                return Exit.DONE if self._signals.stopped.is_set() else RESTART
             raise error(Code.NODE_REVOKED)
         if outcome is Outcome.DISPLACED:
             raise error(Code.NODE_RESTORED_ELSEWHERE, machine=node.displaced_to, path=self._config.data_dir)

@@ -13,6 +13,7 @@ from swarmlet.agent.host import datadir
 from swarmlet.agent.host.device import Device
 from swarmlet.config.check import check_tls
 from swarmlet.discovery.direct import candidates
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.hardware.network import require_addresses
 from swarmlet.identity import store as cr
 from swarmlet.identity.store import Credentials, Vault
@@ -21,10 +22,13 @@ from swarmlet.join.plan import Plan
 from swarmlet.join.steps import Steps
 from swarmlet.link.engine import Connection
 from swarmlet.link.messages import Admitted
+from swarmlet.model.ephemeral import is_ephemeral_jti
 from swarmlet.tokens.claims import Claims
 
 #: Seconds that an approved device tries while nothing answers; its token is valid for twice that time.
 _APPROVED_S = 300.0
+#: The refusals that have texts of their own for an ephemeral token.
+_OF_GROUP = {Code.TOKEN_EXPIRED: Code.GROUP_TOKEN_EXPIRED, Code.TOKEN_USED_UP: Code.GROUP_FULL}
 
 
 class JoiningDevice:
@@ -67,6 +71,7 @@ class JoiningDevice:
             self._device.boot_id,
             self._names,
             allow_exec="exec" in self._claims.allow,
+            birth=self._device.birth(self._claims.jti),
         )
         await asyncio.to_thread(self._vault.save, credentials)
         self.credentials = credentials
@@ -122,7 +127,14 @@ async def become_member(newcomer: Newcomer, steps: Steps) -> Credentials:
         limits=config.limits(),
     )
     joining = JoiningDevice(device, newcomer.dialer, newcomer.vault, claims, names)
-    await join(plan, application, joining, device.clock, steps)
+    try:
+        await join(plan, application, joining, device.clock, steps)
+    except SwarmletError as failure:
+        if is_ephemeral_jti(claims.jti) and failure.code in _OF_GROUP:
+            raise error(_OF_GROUP[failure.code], **failure.fields) from None
+        raise
     if joining.credentials is None:  # join() returns only after the identity was saved
         raise RuntimeError("a join finished without credentials")
+    if is_ephemeral_jti(claims.jti):
+        await asyncio.to_thread(newcomer.vault.keep_token, newcomer.token)
     return joining.credentials

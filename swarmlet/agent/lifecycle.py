@@ -31,6 +31,8 @@ _log = logging.getLogger(__name__)
 
 #: Seconds to wait for the coordinator's answer to a leave.
 LEAVE_S = 20.0
+#: The same at a shutdown, which must leave time for the workloads to end.
+SHUTDOWN_S = 5.0
 #: Seconds to wait for the end of the session once the workloads have ended.
 PART_S = 1.0
 #: Seconds to wait for workloads that were killed because the agent itself must end.
@@ -87,6 +89,8 @@ class Life:
         self._left: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
         self._control: ControlServer | None = None
         self._leaving = False
+        #: Whether the node is gone from the cluster, and the next start joins with the token that it kept.
+        self.joins_anew = False
 
     async def run(self, control: ControlServer | None) -> Outcome:
         """Run until the agent is stopped, or the node was removed or has left.
@@ -133,18 +137,39 @@ class Life:
             # Workloads may take a grace of minutes to end: so the service manager is notified only after
             # that.
             outcome = await self._ended(self._member_task.result())
-            parts.notifier.stopping()
+            if outcome is Outcome.REVOKED and parts.node.credentials.memory.is_ephemeral:
+                self.joins_anew = await asyncio.to_thread(parts.vault.kept_token) is not None
+            if self.joins_anew:  # the service goes on
+                parts.notifier.relax_watchdog()
+            else:
+                parts.notifier.stopping()
             return outcome
         if parts.restart.is_set():  # for an update the service goes on
             parts.notifier.relax_watchdog()
         else:
             parts.notifier.stopping()
         parts.member.take_no_work()
+        if parts.signals.stopped.is_set() and parts.node.credentials.memory.is_ephemeral:
+            await self._leave_at_shutdown(self._member_task)
         await parts.workloads.close()
         await self._part()
         if parts.broken.done():
             parts.broken.result()
         return Outcome.STOPPED
+
+    async def _leave_at_shutdown(self, session: asyncio.Task[Outcome]) -> None:
+        """Leave if the machine shuts down and has no volumes; work starts elsewhere while it ends here."""
+        from swarmlet.agent.rejoining import has_volumes  # noqa: PLC0415 - only for ephemeral nodes
+        from swarmlet.boot.shutdown import is_shutting_down  # noqa: PLC0415 - as above
+
+        parts = self._parts
+        if await asyncio.to_thread(lambda: has_volumes(parts.node.data_dir) or not is_shutting_down()):
+            return
+        _log.info("the machine shuts down, so this ephemeral node leaves")
+        parts.member.leave()
+        await asyncio.wait({session}, timeout=SHUTDOWN_S)
+        if session.done():
+            await asyncio.to_thread(parts.vault.note_removal, is_removed=True)
 
     async def _part(self) -> None:
         """End the session, over which the ends of the workloads were reported."""

@@ -48,6 +48,7 @@ class Options(NamedTuple):
         given: The variables that stand for the agent's flags and environment, and ``--config`` with its file,
             for a service that takes over.
         last_line: What to say last, once the agent is ready.
+        offered: An ephemeral token that was given, with which even a member may have to join anew.
     """
 
     once: bool = False
@@ -59,3 +60,4 @@ class Options(NamedTuple):
     parent: Parent = Parent()
     given: tuple[tuple[str, str], ...] = ()
     last_line: str = ""
+    offered: Token | None = None

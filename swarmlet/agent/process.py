@@ -37,6 +37,7 @@ class Start(NamedTuple):
         in_file: Whether the token is in a file; a typed token is read only when it is needed.
         search: How to look for the cluster first. Without a token, the cluster that answers is asked for
             admission.
+        offered: Returns an ephemeral token that was given, without a wait or an error.
     """
 
     config: Config
@@ -44,6 +45,7 @@ class Start(NamedTuple):
     options: Options
     in_file: bool = False
     search: Search | None = None
+    offered: TokenSource = lambda: None
 
 
 def run_process(start: Start, steps: Steps) -> int:
@@ -55,10 +57,11 @@ def run_process(start: Start, steps: Steps) -> int:
     Raises:
         SwarmletError: As :func:`swarmlet.agent.app.run_agent`, and when no user or cluster could be found.
     """
-    config, token, options, in_file, search = start
+    config, token, options, in_file, search, offered = start
     harden()  # before this process, and the one that searches, has a token
     user = startup.credentials(config)
-    # A member never reads a token.
+    options = options._replace(offered=offered())
+    # A member needs no other token.
     is_new = bool(user or search) and startup.needs_token(config, reset_identity=options.reset_identity)
     join_token = token() if is_new and search else None
     if is_new and in_file and not search:

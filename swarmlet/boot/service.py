@@ -56,7 +56,7 @@ class Service(NamedTuple):
 
     @property
     def command(self) -> tuple[str, ...]:
-        """The whole command. An agent has joined before its service starts, which so never has a token."""
+        """The whole command. An agent has joined before its service starts, so the command has no token."""
         return (*self.start, "run" if self.program == AGENT else "up", *self.options)
 
     @property

@@ -24,6 +24,8 @@ _AGENT: Final = """\
 Description=Swarmlet, this device as a member of a StratoSwarm cluster
 # Not network-online.target: work that was assigned before a restart starts before there is any network.
 After=network.target
+# An ephemeral node that is stopped asks systemd whether the machine shuts down.
+After=dbus.service
 # On older kernels the agent cannot tell its workloads, which run as the same user, from itself.
 AssertKernelVersion=>=5.9
 StartLimitIntervalSec=0
@@ -211,7 +213,9 @@ def system_unit(service: Service, *, selinux: bool = False) -> str:
 def user_unit(service: Service, note: str = "") -> str:
     """Return the unit of another user's service, with ``note`` as its second line."""
     start = _start(service, f"%h/.config/swarmlet/{service.program}.env", "systemctl --user", note)
-    start = re.sub(r"(?m)^(# The coordinator gives|(Wants|After)=network).*\n", "", start)  # of the system
+    start = re.sub(
+        r"(?m)^(# The coordinator gives|# An ephemeral|(Wants|After)=(network|dbus)).*\n", "", start
+    )  # of the system
     hardening = f"UMask=0077\nNoNewPrivileges=yes\n{_calls(service)}"
     return f"{start}\n{_RESTARTS}\n{hardening}\n[Install]\nWantedBy=default.target\n"
 

@@ -49,6 +49,7 @@ from swarmlet.coordinator.log_store import LogStore
 from swarmlet.coordinator.mesh.hub import Hub, Peers
 from swarmlet.coordinator.mesh.hub import Terms as MeshTerms
 from swarmlet.coordinator.nodes.connections import Connections, Peer, node_bytes, node_text
+from swarmlet.coordinator.nodes.ephemeral_sweep import EphemeralSweep
 from swarmlet.coordinator.nodes.expired_certificates import ExpiredCertificates
 from swarmlet.coordinator.nodes.heard_nodes import Attendance
 from swarmlet.coordinator.nodes.history_recorder import Recording
@@ -79,6 +80,7 @@ from swarmlet.coordinator.transfers.schedule import Transfers
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.coordinator.updating.node_updates import NodeUpdates, UpdateParts
 from swarmlet.coordinator.updating.own_program import UNCHANGING, OwnProgram
+from swarmlet.coordinator.views.ephemeral_notes import ephemeral_notes
 from swarmlet.coordinator.views.overview import FixedValues, overview
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link import events as ev
@@ -252,6 +254,7 @@ class Coordinator:
             LogStore(config.directory / coordinator_paths.LOGS, config.logs_bytes),
         )
         self._housekeeping = Housekeeping(store, state_writer, cluster, clock, clock.proven_ms, self._content)
+        self._sweep = EphemeralSweep(store, state_writer, cluster, registry, clock, clock.proven_ms)
         steps = Steps(cluster, self._members, state_writer, store, self._content, clock, self._planning.wake)
         self._transfers = Transfers(steps, tasks)
         self._node_updates = NodeUpdates(
@@ -277,7 +280,7 @@ class Coordinator:
             loops.append(start(release_singletons(self._hold, self._cluster, self._members, self._clock)))
             loops += [start(self._planning.run()), start(self._planning.send_back())]
             loops.append(start(self._leaf.keep(self._use_tls, self._use_authority)))
-            loops += [start(self._housekeeping.run()), start(self._hub.run())]
+            loops += [start(self._housekeeping.run()), start(self._hub.run()), start(self._sweep.run())]
             loops += [start(self._collecting.run()), start(self._recording.run())]
             lost_volumes = LostVolumes(self._cluster, self._members, self._hub.volume_event)
             self._state_writer.on_changed(lost_volumes.changed)
@@ -470,12 +473,14 @@ class Coordinator:
         return tuple(parse_address(endpoint).host for endpoint in self._listening.endpoints)
 
     async def _overview(self) -> ClusterView:
+        tokens = await self._store.read(queries.ephemeral_tokens)
+        of_groups = ephemeral_notes(tokens, self._cluster.nodes.values(), self._clock.wall_ms())
         facts = FixedValues(
             directory=str(self._config.directory),
             fingerprint=f"SHA256:{self._leaf.authority.pin.hex()}",
             endpoints=self._listening.endpoints,
             listeners=self._listening.bound,
-            notes=(*self._notes, *self._troubles()),
+            notes=(*self._notes, *self._troubles(), *of_groups),
             started_ms=self._started_ms,
             heartbeat_ms=self._config.terms.heartbeat_ms,
             lease_ms=self._config.terms.lease_ms,

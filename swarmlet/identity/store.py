@@ -12,10 +12,11 @@ from pathlib import Path
 
 import msgspec
 
-from swarmlet._native import Identity, IdentityStore, KeyPair, NativeError
+from swarmlet._native import Identity, IdentityStore, KeyPair, NativeError, Token
 from swarmlet.clock import Clock, ClusterTime
 from swarmlet.errors import Code, SwarmletError, error, from_native
 from swarmlet.link.messages import Admitted, Renewed, Settings
+from swarmlet.model.ephemeral import is_ephemeral_uid
 from swarmlet.system import restore_copy
 from swarmlet.system.permissions import unfit
 
@@ -25,13 +26,23 @@ VERSION = 1
 MOST_EARLIER = 8
 
 
+class Birth(msgspec.Struct, frozen=True):
+    """The token, the boot and the hardware with which a node joined; they tell a clone from its original."""
+
+    jti: bytes
+    boot_id: str
+    fingerprint: str | None
+    marks: tuple[str, ...]
+
+
 class Memory(msgspec.Struct, frozen=True, kw_only=True):
     """The data that is stored with the key.
 
     ``told_ms`` is the cluster time that arrived at ``told_boot_s`` of the boot ``boot_id``: within one boot
     it can be extrapolated, after a reboot it is only a time in the past. ``earlier`` are addresses of the
     cluster that it no longer lists, newest first: the cluster may return there. ``update_keys`` are those
-    of the admission, and ``allow_exec`` is the word of its token; neither ever changes.
+    of the admission, and ``allow_exec`` is the word of its token; neither ever changes. ``birth`` is
+    missing in identities up to ``32b09f17``.
     """
 
     version: int = VERSION
@@ -46,6 +57,12 @@ class Memory(msgspec.Struct, frozen=True, kw_only=True):
     earlier: tuple[str, ...] = ()
     update_keys: tuple[str, ...] = ()
     allow_exec: bool = False
+    birth: Birth | None = None
+
+    @property
+    def is_ephemeral(self) -> bool:
+        """Whether the node joined with an ephemeral token."""
+        return is_ephemeral_uid(self.node_uid)
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -67,6 +84,7 @@ def admission(  # noqa: PLR0913 - what is stored
     tried: tuple[str, ...] = (),
     *,
     allow_exec: bool = False,
+    birth: Birth | None = None,
 ) -> Credentials:
     """Return the credentials of a node that was just admitted.
 
@@ -77,6 +95,7 @@ def admission(  # noqa: PLR0913 - what is stored
         boot_id: The boot id of this machine.
         tried: The addresses that the user or the token gave.
         allow_exec: Whether the token allows commands inside workloads.
+        birth: The token, the boot and the hardware of the join.
 
     Raises:
         SwarmletError: The certificate is not for this key, or not for the named node.
@@ -93,6 +112,7 @@ def admission(  # noqa: PLR0913 - what is stored
         earlier=_unlisted(tried, admitted.settings),
         update_keys=admitted.update_keys,
         allow_exec=allow_exec,
+        birth=birth,
     )
     return _bind(key, admitted.chain, memory)
 
@@ -260,6 +280,23 @@ class Vault:
         with contextlib.suppress(NativeError):
             self._store.forget_joining()
 
+    def keep_token(self, token: Token) -> None:
+        """Store an ephemeral token beside the key, where no workload reads it, if the disk allows it."""
+        from swarmlet.system.private_files import save, sync  # noqa: PLC0415 - only ephemeral nodes need it
+
+        draft = Path(self._path, "token.part")
+        with contextlib.suppress(OSError):
+            save(draft, b"")
+            token.write_to(str(draft))
+            sync(draft)
+            draft.replace(Path(self._path, "token"))
+
+    def kept_token(self) -> Token | None:
+        """Return the token of :meth:`keep_token`, if there is one."""
+        with contextlib.suppress(OSError, NativeError), Path(self._path, "token").open("rb") as file:
+            return Token.read_fd(file.fileno())
+        return None
+
     @property
     def was_removed(self) -> bool:
         """Whether the agent last ended because the cluster had removed or replaced this node."""
@@ -274,8 +311,8 @@ class Vault:
             else:
                 note.unlink()
 
-    def wipe(self) -> None:
-        """Overwrite and remove the credentials.
+    def wipe(self, *, keep_token: bool = False) -> None:
+        """Overwrite and remove the credentials; with ``keep_token`` an ephemeral node can join anew.
 
         Raises:
             StateError: ``SWL-301``.
@@ -290,6 +327,9 @@ class Vault:
                 Path(self._path, "removals").unlink()  # of the other nodes (mesh/removals.py)
             with contextlib.suppress(OSError):
                 Path(self._path).parent.joinpath(restore_copy.FILE).unlink()
+            if not keep_token:
+                with contextlib.suppress(OSError):
+                    Path(self._path, "token").unlink()
             self.note_removal(is_removed=False)
             shutil.rmtree(Path(self._path, "votes"), ignore_errors=True)  # agent/voting/log.py
         except NativeError as fault:

@@ -80,6 +80,7 @@ class TokenRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     uses: int
     node_classes: tuple[str, ...]
     allow: tuple[str, ...]
+    ephemeral: bool = False
 
 
 class RunRow(msgspec.Struct, frozen=True, gc=False):

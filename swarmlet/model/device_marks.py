@@ -7,6 +7,7 @@ devices with one fingerprint are the same only when a second mark is equal, too.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from swarmlet.model.profile import Profile
@@ -29,6 +30,11 @@ def same_device(one: Profile, other: Profile) -> bool | None:
     """
     if all((profile.hardware.device_type or "").startswith(_NUMBERED_CHIPS) for profile in (one, other)):
         return True
+    return same_marks(one.marks or (), other.marks or ())
+
+
+def same_marks(one: Iterable[str], other: Iterable[str]) -> bool | None:
+    """Return whether two sets of marks are of one device; ``None`` when they are too few."""
     first, second = _by_kind(one), _by_kind(other)
     shared = {kind: bool(first[kind] & second[kind]) for kind in first.keys() & second.keys()}
     if ADDRESS in shared:
@@ -39,9 +45,9 @@ def same_device(one: Profile, other: Profile) -> bool | None:
     return False if DISK in shared else None
 
 
-def _by_kind(profile: Profile) -> dict[str, set[str]]:
+def _by_kind(texts: Iterable[str]) -> dict[str, set[str]]:
     marks: dict[str, set[str]] = {}
-    for mark in profile.marks or ():
+    for mark in texts:
         kind, _, value = mark.partition(":")
         marks.setdefault(kind, set()).add(value)
     return marks

@@ -65,8 +65,12 @@ def _without_accents(text: str) -> str:
 
 def with_number(name: str, number: int) -> str:
     """Return ``name`` with a number, cut so that the result is one DNS label."""
-    suffix = f"-{number}"
-    return name[: MAX_NAME - len(suffix)].rstrip("-") + suffix
+    return with_suffix(name, str(number))
+
+
+def with_suffix(name: str, suffix: str) -> str:
+    """Return ``name`` with a hyphen and a suffix, cut so that the result is one DNS label."""
+    return f"{name[: MAX_NAME - len(suffix) - 1].rstrip('-')}-{suffix}"
 
 
 def number_in(name: str) -> tuple[str, int] | None:

@@ -45,6 +45,9 @@ class TokenRecord(msgspec.Struct, frozen=True, gc=False):
     nodes: tuple[str, ...]
     labels: dict[str, str] = msgspec.field(default_factory=dict)  # its nodes get them
     replaces: str | None = None  # uid of the node whose place its one node takes
+    #: For an ephemeral token, the seconds of absence after which its nodes are removed; ``uses`` then counts
+    #: its members of now. 0 for all other tokens.
+    remove_after_s: int = 0
 
 
 class NodeRecord(msgspec.Struct, frozen=True, gc=False):
@@ -70,6 +73,12 @@ class NodeRecord(msgspec.Struct, frozen=True, gc=False):
     not_after_ms: int
     replaced_by: str | None = None
     readmitted_ms: int | None = None  # when an administrator allowed a renewal after the grace period
+    remove_after_s: int = 0  # that of its token
+
+    @property
+    def ephemeral(self) -> bool:
+        """Whether the node joined with an ephemeral token, and so is removed when it stays away."""
+        return self.remove_after_s > 0
 
 
 class WorkloadRecord(msgspec.Struct, frozen=True, gc=False):

@@ -41,6 +41,8 @@ class MintRequest(msgspec.Struct, frozen=True, kw_only=True):
     addresses the coordinator advertises. In ``allow``, ``docker`` also means ``root`` without ``no-root``.
     The token's nodes get ``labels``. With ``replace``, the whole name or the id of a node, its one device
     gets the name and the labels of that node and what it was allowed, and that node is removed then.
+    With ``ephemeral``, ``max_uses`` counts nodes at a time, and a node is removed once it has been down for
+    ``remove_after_s`` seconds (300).
     """
 
     public_key: Annotated[bytes, limits(min_length=32, max_length=32, takes="base64 of 32 bytes")]
@@ -58,6 +60,8 @@ class MintRequest(msgspec.Struct, frozen=True, kw_only=True):
     force: Annotated[bool, limits(flag="--force")] = False
     labels: Annotated[dict[_LabelKey, _LabelValue], limits(max_length=64, flag="--label")] | UnsetType = UNSET
     replace: Annotated[str, limits(min_length=1, max_length=63, flag="--replace")] | UnsetType = UNSET
+    ephemeral: Annotated[bool, limits(flag="--ephemeral")] | UnsetType = UNSET
+    remove_after_s: Annotated[int, limits(ge=1, le=30 * 86_400, flag="--remove-after")] | UnsetType = UNSET
 
 
 class RenameRequest(msgspec.Struct, frozen=True, kw_only=True):

@@ -95,6 +95,7 @@ class MintedView(View, frozen=True, kw_only=True):
     #: The name of the node that the token replaces, and what will follow from that.
     replaces: str = ""
     notes: tuple[str, ...] = ()
+    ephemeral: bool = False
 
 
 class NodeName(msgspec.Struct, frozen=True, gc=False):
@@ -124,6 +125,9 @@ class TokenView(View, frozen=True, kw_only=True):
     nodes: tuple[NodeName, ...] = ()
     labels: dict[str, str] = msgspec.field(default_factory=dict)
     replaces: NodeName | None = None
+    #: For an ephemeral token ``uses`` and ``nodes`` are its members of now.
+    ephemeral: bool = False
+    remove_after_s: int = 0
 
 
 class RenamedView(View, frozen=True, kw_only=True):

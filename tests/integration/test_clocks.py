@@ -150,6 +150,19 @@ def test_c4_and_t6_half_a_day_later_every_device_renews_and_old_tokens_are_over(
     assert not (tmp_path / "late" / "identity").exists()
 
 
+def test_the_machine_of_an_expired_launch_template_says_why_it_is_no_node(world: Clocks) -> None:
+    world.start_coordinator()
+    token = world.token("--ephemeral", "--expires", "1h")
+    world.restart_coordinator("+3h")
+    for _ in range(2):
+        machine = world.device("late", token=token)
+        assert machine.process.wait(timeout=60) == 4
+    assert "SWL-128" in machine.output
+    assert "launch template" in machine.output
+    assert "so its group gets no new nodes" in world.stratoswarm("cluster", "status").stderr
+    assert world.stratoswarm_ok("audit").count("refuse-join") == 1
+
+
 def changed(before: dict[str, str], after: dict[str, str]) -> set[str]:
     """Return the devices that have another certificate than before."""
     return {name for name, serial in before.items() if after.get(name, serial) != serial}

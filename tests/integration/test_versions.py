@@ -105,6 +105,26 @@ def test_a_released_version_and_todays_do_all_their_work_together(
     assert world.ask("/v1/nodes")["items"] == []
 
 
+def test_a_released_agent_joins_with_an_ephemeral_token(world: Dated, released: Programs) -> None:
+    world.start_coordinator()
+    world.of_devices = released
+    world.device("old", token=world.token("--ephemeral"))
+    (node,) = eventually(lambda: world.ask("/v1/nodes")["items"], "the join")
+    assert node["name"].startswith("old-")
+    world.wait_state(node["name"], "ready")
+
+
+@with_release("32b09f17")
+def test_a_released_coordinator_makes_no_ordinary_token_in_place_of_an_ephemeral_one(
+    world: Dated, released: Programs
+) -> None:
+    world.of_cluster = released
+    world.start_coordinator()
+    world.of_cluster = TODAY
+    done = world.stratoswarm("cluster", "create-join-token", "--ephemeral")
+    assert (done.returncode, done.stdout) == (2, ""), done.stderr
+
+
 @with_release("c0fc4cf")  # the packets of later ones are the same
 def test_released_and_todays_members_probe_each_other_by_gossip(world: Dated, released: Programs) -> None:
     world.start_coordinator()

@@ -215,6 +215,19 @@ def test_a_database_of_format_16_has_the_copy_of_a_variable_and_a_secret_to_read
     assert opened(keys, stored[-1]).readable == {"key": secret.version}
 
 
+def test_a_database_of_format_17_has_an_ephemeral_node_whose_identity_keeps_its_token(tmp_path: Path) -> None:
+    (token,), (node,) = restored("store-17", tmp_path, lambda db: (queries.tokens(db), queries.nodes(db)))
+    assert (token.uses, token.max_uses, token.remove_after_s, len(token.nodes)) == (1, 3, 300, 2)
+    assert node.ephemeral
+    vault = Vault(str(tmp_path / "node"))
+    credentials, kept = vault.load(), vault.kept_token()
+    assert credentials is not None
+    assert credentials.memory.is_ephemeral
+    assert credentials.memory.birth is not None
+    assert kept is not None
+    assert credentials.memory.birth.jti.hex() == kept.claims[3].hex() == token.jti
+
+
 def test_a_node_that_votes_goes_on_from_what_it_kept(tmp_path: Path) -> None:
     with tarfile.open(RELEASED / "votes-1.tar.gz") as archive:
         archive.extractall(tmp_path / VOTES, filter="data")

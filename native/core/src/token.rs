@@ -269,6 +269,15 @@ impl Token {
         &self.claims
     }
 
+    /// Returns the token's text, seed included, for a node that has to join again later.
+    ///
+    /// # Errors
+    ///
+    /// As [`Seed::assemble`].
+    pub fn text(&self) -> Result<Zeroizing<String>, TokenError> {
+        self.seed.assemble(self.signed())
+    }
+
     /// Signs possession of the seed over a CSR and the exporter of this very connection (T4).
     pub fn proof(&self, csr: &[u8], exporter: &[u8; 32]) -> [u8; SIGNATURE] {
         let message = proof_message(&self.claims, &self.signed, csr, exporter);

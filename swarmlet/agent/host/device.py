@@ -13,6 +13,7 @@ from swarmlet.clock import Clock, ClusterTime, boot_id
 from swarmlet.config.node_settings import Config
 from swarmlet.hardware.engine import EngineView, find_engine
 from swarmlet.hardware.probe import probe
+from swarmlet.identity.store import Birth
 from swarmlet.model.profile import Profile
 
 
@@ -24,6 +25,10 @@ class Device(NamedTuple):
     clock: Clock
     cluster_time: ClusterTime
     engine: EngineWatch
+
+    def birth(self, jti: bytes) -> Birth:
+        """Return the facts of a join of this device with the token of this id."""
+        return Birth(jti, self.boot_id, self.profile.fingerprint, self.profile.marks or ())
 
 
 async def read_device(config: Config, clock: Clock) -> Device:

@@ -26,6 +26,7 @@ _NO_AGENTS = (
     "for one line that also installs the agent, the coordinator needs the files swarmlet-PROCESSOR and their"
     " .sig (of a release, or of  make programs) in STRATOSWARM_AGENTS_DIR"
 )
+_LOW_DATA = "swarmlet/low-data=true"
 _TOKENS = listing.ItemKind(
     lambda api: api.tokens.page,
     "TokenList",
@@ -48,11 +49,17 @@ def add_create(parser: Parser) -> None:
     """Add the options of ``create-join-token``."""
     add_common(parser)
     parser.add_argument(
-        "--expires", default="1h", metavar="TIME", help="how long the token is valid: 30m, 24h, 7d (1h)"
+        "--expires",
+        metavar="TIME",
+        help="how long the token is valid: 30m, 24h, 7d (1h; with --ephemeral 7d)",
     )
     parser.add_argument(
-        "--uses", type=whole, default=1, metavar="N", help="how many devices may join with the token (1)"
+        "--uses",
+        type=whole,
+        metavar="N",
+        help="how many devices may join with the token (1); with --ephemeral, how many at a time (10)",
     )
+    _add_group_options(parser)
     parser.add_argument(
         "--node-type",
         action="append",
@@ -105,6 +112,25 @@ def add_create(parser: Parser) -> None:
     parser.set_defaults(run=create)
 
 
+def _add_group_options(parser: Parser) -> None:
+    parser.add_argument(
+        "--ephemeral",
+        action="store_true",
+        help="for a launch template: the nodes get names of their own, leave at shutdown,"
+        " and are removed when they stay away",
+    )
+    parser.add_argument(
+        "--remove-after",
+        metavar="TIME",
+        help="how long an ephemeral node may be down before it is removed (5m)",
+    )
+    parser.add_argument(
+        "--low-data",
+        action="store_true",
+        help=f"for metered lines: give the nodes the label {_LOW_DATA}",
+    )
+
+
 def mint(api: Api, request: Callable[..., MintRequest]) -> tuple[MintedView, str]:
     """Mint a token. ``request`` builds the request from the public key; the private key stays here."""
     if portable.IS_LINUX:
@@ -119,20 +145,7 @@ def mint(api: Api, request: Callable[..., MintRequest]) -> tuple[MintedView, str
 
 def create(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Mint a token and show it."""
-    request = partial(
-        MintRequest,
-        expires_s=length_of_time(args.expires),
-        max_uses=args.uses,
-        node_classes=tuple(args.node_type),
-        allow=tuple(word.strip() for word in args.allow.split(",") if word.strip()),
-        cidrs=tuple(args.cidr),
-        name_pattern=args.name,
-        endpoints=tuple(args.endpoint),
-        force=args.force,
-        labels=dict(map(_label, args.label)) or UNSET,
-        replace=UNSET if args.replace is None else args.replace,
-    )
-    minted, token = mint(api, request)
+    minted, token = mint(api, _request(args))
     if args.output == "json":
         import json  # noqa: PLC0415 - only for -o json
 
@@ -156,6 +169,26 @@ def create(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         render.warn("the QR code below is the token: anybody who sees it can use it")
         render.draw(drawing(token))
     return Exit.DONE
+
+
+def _request(args: argparse.Namespace) -> Callable[..., MintRequest]:
+    """Return the request of these options, which lacks its public key."""
+    expires, uses = ("7d", 10) if args.ephemeral else ("1h", 1)
+    return partial(
+        MintRequest,
+        expires_s=length_of_time(expires if args.expires is None else args.expires),
+        max_uses=uses if args.uses is None else args.uses,
+        node_classes=tuple(args.node_type),
+        allow=tuple(word.strip() for word in args.allow.split(",") if word.strip()),
+        cidrs=tuple(args.cidr),
+        name_pattern=args.name,
+        endpoints=tuple(args.endpoint),
+        force=args.force,
+        labels=dict(map(_label, [*args.label, *([_LOW_DATA] if args.low_data else [])])) or UNSET,
+        replace=UNSET if args.replace is None else args.replace,
+        ephemeral=args.ephemeral or UNSET,
+        remove_after_s=UNSET if args.remove_after is None else length_of_time(args.remove_after),
+    )
 
 
 def _label(word: str) -> tuple[str, str]:
@@ -213,14 +246,17 @@ def _revocable(minted: MintedView) -> str:
 def _devices(minted: MintedView) -> str:
     if minted.replaces:
         return f"one device in place of {minted.replaces}"
-    return "one device" if minted.max_uses == 1 else f"{minted.max_uses} devices"
+    devices = "one device" if minted.max_uses == 1 else f"{minted.max_uses} devices"
+    return f"{devices} at a time" if minted.ephemeral else devices
 
 
 def invitation(minted: MintedView, token: str) -> recipes.Invitation:
     """Return the data of a token that recipes need."""
     endpoint = minted.endpoints[0] if minted.endpoints else "HOST:PORT"
     containers, expires = "docker" in minted.allow, instant(minted.expires_ms)
-    return recipes.Invitation(token, endpoint, expires, _devices(minted), containers, minted.installer)
+    return recipes.Invitation(
+        token, endpoint, expires, _devices(minted), containers, minted.installer, minted.ephemeral
+    )
 
 
 def _as_json(minted: MintedView, token: str) -> dict[str, object]:
@@ -237,6 +273,7 @@ def _as_json(minted: MintedView, token: str) -> dict[str, object]:
         "fingerprint": minted.fingerprint,
         "labels": minted.labels,
         "replaces": minted.replaces or None,
+        "ephemeral": minted.ephemeral,
         "lines": lines(minted, token),
     }
 
@@ -315,6 +352,7 @@ def revoke(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.say(
         f"the token {token.jti[:12]} admits no more devices"
         + (f"; {removed} node(s) removed" if removed else "")
+        + ("; its nodes are removed" if args.cascade and token.ephemeral else "")
     )
     if token.nodes and not args.cascade:
         names = ", ".join(node.name for node in token.nodes)

@@ -142,8 +142,8 @@ def be_agent(args: argparse.Namespace, render: Renderer, search: Search | None =
         return _run_agent(args, render, search, ShownSteps(render))
     from swarmlet.cli.device.at_boot import install  # noqa: PLC0415 - for this alone
 
-    def join_only(on_token: Callable[[Token], None]) -> int:
-        args.once = True
+    def join_only(on_token: Callable[[Token], None], peeked: Token | None) -> int:
+        args.once, args.peeked = True, peeked
         try:
             return _run_agent(args, render, search, _StepsBeforeService(render), on_token)
         except SwarmletError as failure:
@@ -163,10 +163,11 @@ def _run_agent(
     with uncollected():
         from swarmlet.agent.options import Options  # noqa: PLC0415 - the agent is loaded by its own commands
         from swarmlet.agent.process import Start, run_process  # noqa: PLC0415 - as above
-        from swarmlet.cli.device.token_input import take_token  # noqa: PLC0415 - as above
+        from swarmlet.cli.device import token_input  # noqa: PLC0415 - as above
 
     path = args.token_file or loaded.config.auth_token_file
     in_file = path is not None and path != "-"
+    peeked: Token | None = getattr(args, "peeked", None)  # by --at-boot
     options = Options(
         once=args.once,
         reset_identity=args.reset_identity,
@@ -177,10 +178,14 @@ def _run_agent(
     )
 
     def token() -> Token | None:
-        taken = take_token(args.token, path, render)
+        taken = peeked or token_input.take_token(args.token, path, render)
         if taken is not None and on_token is not None:
             on_token(taken)
         return taken
+
+    def offered() -> Token | None:
+        given = peeked or token_input.peek_token(args.token, path)
+        return given if token_input.is_ephemeral(given) else None
 
     start = Start(
         # No workload may read the token file, whether an option or a setting names it.
@@ -189,6 +194,7 @@ def _run_agent(
         options=options,
         in_file=in_file and args.token is None,
         search=search,
+        offered=offered,
     )
     return run_process(start, steps)
 

@@ -1,7 +1,7 @@
 """``swarmlet join --at-boot``: joins in the foreground, then hands the node over to a service.
 
-The join is the ordinary one, with its messages, and is over before the service starts. So no file ever holds
-the token.
+The join is the ordinary one, with its messages, and is over before the service starts. So no file holds the
+token, but for an ephemeral one, which the agent keeps beside its key.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from swarmlet.boot.manager import Manager
 from swarmlet.boot.service import AGENT, CLUSTER, Needs
 from swarmlet.cli import at_boot
 from swarmlet.cli.at_boot import Given, Installation
+from swarmlet.cli.device.token_input import is_ephemeral, peek_token
 from swarmlet.cli.main import guarded
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import home
@@ -40,8 +41,8 @@ from swarmlet.tokens.claims import Claims
 if TYPE_CHECKING:
     from swarmlet._native import Token
 
-#: Joins and ends; it shows the token to its argument.
-Join = Callable[[Callable[["Token"], None]], int]
+#: Joins and ends; it shows the token to its first argument. The second is a token that was read already.
+Join = Callable[[Callable[["Token"], None], "Token | None"], int]
 
 #: Seconds for the agent to start on a small device, and then to reach its cluster.
 _START_S: Final = 180.0
@@ -71,10 +72,20 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
         installation.begin(given)
         args.config_file = given.config_file
         allowed = None
-        if not is_member or (args.reset_identity and not running and not installation.was_running):
+        # In the image of a joined machine the service runs already; the agent finds out if it is a clone.
+        is_used = is_member or installation.was_running
+        peeked = peek_token(args.token, args.token_file, piped=True) if is_used and not running else None
+        is_group = is_ephemeral(peeked)
+        if is_group and installation.was_running:
+            installation.manager.stop()
+        if (
+            is_group
+            or not is_member
+            or (args.reset_identity and not running and not installation.was_running)
+        ):
             _check_ports(loaded)
             installed.take_back(directory)
-            code, allowed = _in_own_process(join)
+            code, allowed = _in_own_process(join, peeked)
             if code:
                 changes.undo()
                 return code
@@ -89,7 +100,7 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
             at_boot.stop_process(running, lambda: installed.holder(AGENT, directory) == running)
         if code := installation.start(lambda: _is_up(directory), _START_S):
             return code
-    _announce(_status(directory), render, is_member=is_member)
+    _announce(_status(directory), render, is_member=is_member and not is_group)
     installation.report("swarmlet leave --uninstall")
     return Exit.DONE
 
@@ -148,12 +159,12 @@ def _check_ports(loaded: Loaded[Config]) -> None:
             bind_loopback(port, f"SWARM_{field.upper()}", insisted=True).close()
 
 
-def _in_own_process(join: Join) -> tuple[int, tuple[str, ...] | None]:
+def _in_own_process(join: Join, peeked: Token | None) -> tuple[int, tuple[str, ...] | None]:
     """Join in a child, which may give up root; return its exit code, and what its token allows."""
     reading, writing = os.pipe()
     child = os.fork()
     if child == 0:
-        _join_and_exit(join, writing)
+        _join_and_exit(join, peeked, writing)
     os.close(writing)
     try:
         with os.fdopen(reading, "rb") as pipe:
@@ -163,13 +174,15 @@ def _in_own_process(join: Join) -> tuple[int, tuple[str, ...] | None]:
     return (code if code >= 0 else Exit.FAILED), (tuple(told.decode().split()) if told else None)
 
 
-def _join_and_exit(join: Join, pipe: int) -> NoReturn:
+def _join_and_exit(join: Join, peeked: Token | None, pipe: int) -> NoReturn:
     def tell(token: Token) -> None:
         os.write(pipe, " ".join([*Claims.from_tuple(token.claims).allow, "\n"]).encode())
 
     code: int = Exit.FAILED
     try:
-        code = guarded(sys.argv, lambda: join(tell))
+        if peeked is not None:
+            tell(peeked)
+        code = guarded(sys.argv, lambda: join(tell, peeked))
     finally:
         os._exit(code)
 

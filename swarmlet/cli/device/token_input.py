@@ -9,17 +9,22 @@ gets a warning.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import stat
+from typing import Final
 
 from swarmlet._native import NativeError, Token
 from swarmlet.cli.render import Renderer
 from swarmlet.config.text_decoding import UnclearError, text_of, trimmed
 from swarmlet.config.token_file import open_token_file
-from swarmlet.errors import Code, error, from_native
+from swarmlet.errors import Code, SwarmletError, error, from_native
+from swarmlet.model.ephemeral import is_ephemeral_jti
 
 #: No token is this short, so the content of a shorter file may be read.
 _SHORT_BYTES = 64
+#: The position of the token's id among its claims.
+_JTI: Final = 3
 
 
 def take_token(text: str | None, path: str | None, render: Renderer) -> Token | None:
@@ -63,6 +68,29 @@ def take_token(text: str | None, path: str | None, render: Renderer) -> Token | 
         elif text is not None and len(text) < _SHORT_BYTES and os.path.isfile(text):  # noqa: PTH113
             detail = f"{text} is a file: give it with --token-file"
         raise from_native(kind, detail, path=path or "-") from None
+
+
+def peek_token(text: str | None, path: str | None, *, piped: bool = False) -> Token | None:
+    """Return the token that was given, if it can be read without a wait; say nothing, and raise nothing.
+
+    A member needs no token, unless it is an ephemeral one. Standard input is read only if ``piped``.
+    """
+    source = "-" if text == "-" else path
+    with contextlib.suppress(NativeError, SwarmletError):
+        if text not in {None, "-"}:
+            return Token.find(text or "")
+        if source and (piped and not os.isatty(0) if source == "-" else os.path.isfile(source)):  # noqa: PTH113
+            fd = open_token_file(source).fd
+            try:
+                return Token.read_fd(fd)
+            finally:
+                os.close(fd)
+    return None
+
+
+def is_ephemeral(token: Token | None) -> bool:
+    """Return whether there is a token and it is an ephemeral one."""
+    return token is not None and is_ephemeral_jti(token.claims[_JTI])
 
 
 def _is_blank(fd: int) -> bool:

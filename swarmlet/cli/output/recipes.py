@@ -35,6 +35,7 @@ class Invitation(NamedTuple):
         devices: How many it admits, as people read it.
         containers: Whether its nodes may run containers, which needs Docker's socket on the device.
         installer: Where devices fetch the agent, if the cluster hands it out.
+        ephemeral: Whether the token is for a launch template.
     """
 
     token: str
@@ -43,6 +44,7 @@ class Invitation(NamedTuple):
     devices: str
     containers: bool = False
     installer: Installer | None = None
+    ephemeral: bool = False
 
 
 _SOCKET_OFF: Final = f"""\
@@ -110,6 +112,14 @@ _AGAIN: Final = f"""\
 """
 _DONE: Final = f"sync; touch {_INSTANCE}/swarmlet-done; sync"
 
+_FOR_DEVICE: Final = (
+    "# User data for Raspberry Pi OS (the file user-data on the boot partition) and other systems with",
+    "# cloud-init. The device joins at its first boot. If the memory control group is off, as in",
+    "# Raspberry Pi OS, the device turns it on in cmdline.txt and restarts once.",
+)
+_FOR_GROUP: Final = (
+    "# User data for a launch template. Each machine joins at its boot, and leaves at its shutdown.",
+)
 
 #: The start of the specification's line.
 DOCKER_RUN: Final = (
@@ -160,9 +170,7 @@ def cloud_init(invitation: Invitation) -> str:
     )
     lines = [
         "#cloud-config",
-        "# User data for Raspberry Pi OS (the file user-data on the boot partition) and other systems with",
-        "# cloud-init. The device joins at its first boot. If the memory control group is off, as in",
-        "# Raspberry Pi OS, the device turns it on in cmdline.txt and restarts once.",
+        *(_FOR_GROUP if invitation.ephemeral else _FOR_DEVICE),
         f"# The token admits {invitation.devices} until {invitation.expires}.",
         *([f"# {_allows(_BESIDE)}"] if invitation.containers else []),
         *setup,
@@ -182,7 +190,9 @@ def cloud_init(invitation: Invitation) -> str:
 def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
     """Return the keys and the commands of user data that do the same as :func:`systemd`."""
     unit = "\n".join(line for line in AGENT_UNIT.splitlines() if not line.startswith("#"))
-    start = "[ -e /run/swarmlet-restart ] || systemctl start --no-block swarmlet.service"
+    # In the image of a joined machine the service runs already, with that machine's token.
+    verb = "restart" if invitation.ephemeral else "start"
+    start = f"[ -e /run/swarmlet-restart ] || systemctl {verb} --no-block swarmlet.service"
     commands = [
         "set -e",
         f"rm -rf {VENV} # a power cut may have left half an installation",

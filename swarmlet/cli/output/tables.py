@@ -91,7 +91,7 @@ def tokens(items: Sequence[TokenRow | TokenView]) -> Table:
         [
             token.jti[:12],
             token.state,
-            f"{token.uses}/{token.max_uses}",
+            f"{token.uses}/{token.max_uses}" + (" at a time" if token.ephemeral else ""),
             instant(token.expires_ms),
             ",".join(token.node_classes) or "any",
             ",".join(token.allow) or "-",

@@ -15,6 +15,7 @@ from swarmlet.coordinator.control.paging import RequestedPage
 from swarmlet.coordinator.joining.admission_rules import Ceiling
 from swarmlet.coordinator.joining.node_replacement import consequences, inheriting
 from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store.apply import ephemeral_nodes
 from swarmlet.coordinator.store.commands import (
     RevokeToken,
 )
@@ -39,6 +40,8 @@ from swarmlet.model.views import (
 async def mint(context: Context, request: MintRequest) -> MintedView:
     """Sign and record a token, which may replace a node."""
     services = context.services
+    if request.ephemeral and services.group is not None:
+        await services.group.prepare(ephemeral_nodes.FORM, ())
     if request.labels or request.replace is not UNSET:
         await require_format(context)
     if request.replace is UNSET:

@@ -55,6 +55,11 @@ class Conditions:
             else:
                 refusals[after.node_uid] = refusal
 
+    def drop(self, node_uid: str) -> None:
+        """Remove a deleted node from the cache."""
+        for refusals in self._unmet.values():
+            refusals.pop(node_uid, None)
+
 
 def _constrained_facts(node: NodeRecord) -> tuple[object, ...]:
     """Return the parts of a node that constraints can refer to."""

@@ -127,6 +127,10 @@ class Pace:
             del self._members[member]  # the same as a new member
         return max(0.0, -left / self._rate.per_s)
 
+    def drop(self, member: str) -> None:
+        """Remove the count of a member that was removed."""
+        self._members.pop(member, None)
+
     def recorded(self, member: str, size: int, now: float) -> None:
         """Count ``size`` bytes that were recorded for ``member``."""
         bucket = self._members.get(member, Bucket(self._rate.burst, now))

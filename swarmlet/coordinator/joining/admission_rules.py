@@ -130,7 +130,14 @@ def judge(applicant: Applicant) -> Admit | Repeat | JoinRefusal:
         f"its token does not allow {capability}" for capability in sorted(requested - granted)
     )
     profile = msgspec.structs.replace(profile, node_id=name)
-    return Admit(name, profile, tuple(sorted(granted)), clamped_words, _lapsed_twin(applicant, name))
+    # The machines of a group may all look like the one whose image they run.
+    twin = None if is_ephemeral(applicant) else _lapsed_twin(applicant, name)
+    return Admit(name, profile, tuple(sorted(granted)), clamped_words, twin)
+
+
+def is_ephemeral(applicant: Applicant) -> bool:
+    """Return whether the device's token is recorded as an ephemeral one."""
+    return applicant.facts.token is not None and applicant.facts.token.remove_after_s > 0
 
 
 def _token_refusal(applicant: Applicant) -> JoinRefusal | None:
@@ -142,7 +149,7 @@ def _token_refusal(applicant: Applicant) -> JoinRefusal | None:
     return (
         check.revoked(token.jti, token.revoked_ms)
         or check.expired(applicant.claims.expires_s, applicant.now_ms / 1000)
-        or check.used_up(token.jti, token.uses, token.max_uses)
+        or check.used_up(token.jti, token.uses - (applicant.facts.spare is not None), token.max_uses)
     )
 
 

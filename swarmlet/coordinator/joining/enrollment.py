@@ -42,7 +42,8 @@ from swarmlet.link.messages import (
     RenewRequest,
     Settings,
 )
-from swarmlet.model.names import to_node_name
+from swarmlet.model.ephemeral import ephemeral_uid
+from swarmlet.model.names import to_node_name, with_suffix
 from swarmlet.model.records import NodeRecord, TokenRecord
 from swarmlet.tokens import check
 from swarmlet.tokens.check import JoinRefusal, portless
@@ -56,6 +57,8 @@ QUEUE: Final = 1000
 _QUEUE_RETRY_MS: Final = 1000
 #: Most recorded characters of a boot id.
 _BOOT_ID: Final = 64
+#: Digits of its uid in the name of an ephemeral node.
+_OWN_DIGITS: Final = 6
 
 #: Limit of renewal requests: a member in a loop would fill the disk, but one that lost replies must get in.
 RENEWALS: Final = Rate(1 / 60, 10.0)
@@ -227,13 +230,16 @@ class Enrollment:
         if isinstance(csr, JoinRefusal):
             return _Judged(claims, None, csr)
         facts = self._store.read_blocking(
-            queries.admission_facts, claims.jti.hex(), csr.key_digest, request.profile.fingerprint
+            queries.admission_facts, claims.jti.hex(), csr.key_digest, request.profile.fingerprint, now_ms
         )
         applicant = Applicant(request, claims, facts, seen, now_ms)
         verdict = admission_rules.judge(applicant)
         if not isinstance(verdict, Admit):
             return _Judged(claims, facts.token, verdict)
         node_uid = str(uuid.uuid4())
+        if admission_rules.is_ephemeral(applicant):
+            node_uid = ephemeral_uid(node_uid)
+            verdict = dataclasses.replace(verdict, name=with_suffix(verdict.name, node_uid[:_OWN_DIGITS]))
         issued = self._authority.issue(csr, Role.NODE, node_uid, now_ms)
         command = _admission_command(applicant, verdict, csr, issued, node_uid)
         return _Judged(claims, facts.token, _Signed(verdict, issued, command))

@@ -11,12 +11,13 @@ from collections.abc import Awaitable, Callable
 from swarmlet import _native
 from swarmlet.clock import Clock
 from swarmlet.coordinator.authority.ca import Authority
-from swarmlet.coordinator.joining.token_claims import Mint, build_claims, intent
+from swarmlet.coordinator.joining.token_claims import Mint, build_claims, intent, remove_after_s
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import MintToken
 from swarmlet.coordinator.store.results import Apply
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, error, from_native, invalid_request
+from swarmlet.model.ephemeral import is_ephemeral_jti
 from swarmlet.model.requests import MintRequest
 from swarmlet.model.views import Installer, MintedView
 from swarmlet.tokens.claims import Claims
@@ -85,6 +86,7 @@ class Minter:
             max_uses=claims.max_uses,
             labels=wishes.labels or {},
             replaces=wishes.replace or None,
+            remove_after_s=remove_after_s(wishes),
         )
         result = await self._apply(command)
         if result.repeated:
@@ -139,4 +141,5 @@ class Minter:
             name_pattern=claims.name_pattern,
             installer=installer,
             labels=labels,
+            ephemeral=is_ephemeral_jti(claims.jti),
         )

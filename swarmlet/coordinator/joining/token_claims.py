@@ -19,6 +19,7 @@ from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.address import parse_address
 from swarmlet.model.classification import NODE_CLASSES, parse_class
 from swarmlet.model.digest import sha256_hex
+from swarmlet.model.ephemeral import ephemeral_jti
 from swarmlet.model.requests import MintRequest
 from swarmlet.tokens.check import network
 from swarmlet.tokens.claims import CAPABILITIES, VERSION, Claims
@@ -31,6 +32,8 @@ LAST_S: Final = 253_402_300_799
 MOST_USES: Final = 1_000_000
 MOST_ENDPOINTS: Final = 4
 MOST_PATTERN: Final = 63
+#: Seconds for which an ephemeral node may be down, unless a request has others: enough for a restart.
+REMOVE_AFTER_S: Final = 300
 
 #: In place of a capability: containers never begin as root.
 NO_ROOT: Final = "no-root"
@@ -80,7 +83,7 @@ def build_claims(request: MintRequest, mint: Mint) -> Claims:
     allow = _with_root(_parse_all(request.allow, permission, problems))
     cidrs = _parse_all(request.cidrs, _cidr, problems)
     endpoints = _parse_all(request.endpoints or mint.endpoints[:MOST_ENDPOINTS], _endpoint, problems)
-    problems += _value_problems(request, mint.now_s)
+    problems += _value_problems(request, mint.now_s) + _ephemeral_problems(request)
     if problems:
         networks = [network_text for text in request.cidrs if (network_text := _network_of(text)) is not None]
         raise _request_error(problems, f"--cidr {networks[0]}" if networks and len(problems) == 1 else _HELP)
@@ -88,7 +91,7 @@ def build_claims(request: MintRequest, mint: Mint) -> Claims:
         version=VERSION,
         cluster_id=bytes.fromhex(mint.cluster_id),
         cluster_name=mint.cluster_name,
-        jti=mint.jti,
+        jti=ephemeral_jti(mint.jti) if request.ephemeral else mint.jti,
         kid=mint.kid,
         issued_s=mint.now_s,
         expires_s=mint.now_s + request.expires_s,
@@ -106,6 +109,22 @@ def build_claims(request: MintRequest, mint: Mint) -> Claims:
 def intent(request: MintRequest) -> str:
     """Return a digest of a request that identifies a repeat (P3)."""
     return sha256_hex(msgspec.json.encode(request))
+
+
+def remove_after_s(request: MintRequest) -> int:
+    """Return the seconds for which the token's nodes may be down; 0 unless they are ephemeral."""
+    return (request.remove_after_s or REMOVE_AFTER_S) if request.ephemeral else 0
+
+
+def _ephemeral_problems(request: MintRequest) -> list[str]:
+    if not request.ephemeral:
+        return ["remove_after_s (--remove-after) needs --ephemeral"] if request.remove_after_s else []
+    problems = []
+    if request.replace:
+        problems.append("an ephemeral node has a name of its own, so it cannot take that of --replace")
+    if request.name_pattern and not request.name_pattern.endswith("*"):
+        problems.append("the name of an ephemeral node gets an ending, so --name has to end with *")
+    return problems
 
 
 def _value_problems(request: MintRequest, now_s: int) -> list[str]:

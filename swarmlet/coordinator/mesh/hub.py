@@ -29,6 +29,7 @@ from swarmlet.link import messages as m
 from swarmlet.link.events import Gossip, GossipBody
 from swarmlet.link.pieces import Assembly, pieces
 from swarmlet.model.address import Address, is_ip, is_loopback, parse_address
+from swarmlet.model.ephemeral import is_ephemeral_uid
 from swarmlet.model.membership import NodeState
 from swarmlet.model.mesh import MeshView, MeshViews
 from swarmlet.model.records import NodeRecord
@@ -41,6 +42,8 @@ EPOCH_FILE = "mesh-epoch"
 EPOCH_S = 86_400.0
 _DAY_MS = 86_400_000
 CREDENTIAL_MS = 7 * _DAY_MS
+#: A week of a busy group's removals would fill the members' tables; the next epoch excludes the node anyway.
+EPHEMERAL_REMOVAL_MS = 3_600_000
 #: Events of the mesh that users see, and the texts for their origins.
 _SHOWN_EVENTS = frozenset({"joined", "suspect", "unreachable", "back", "left", "event"})
 _SAID_BY = {
@@ -312,8 +315,9 @@ class Hub:
         self._event_keys.append(key)
         self.happenings.add(self._clock.wall_ms(), "gossip", "event", "", text)
 
-    def changed(self, command: AnyCommand, _result: Result) -> None:
+    def changed(self, command: AnyCommand, result: Result) -> None:
         """Handle recorded changes of nodes' states."""
+        self._removed_nodes.difference_update(result.gone_nodes)
         if isinstance(command, NodeTransition):
             self.became(command.node_uid, command.state, command.reason)
         elif isinstance(command, SuspectNodes):
@@ -345,10 +349,15 @@ class Hub:
             self.happenings.add(self._clock.wall_ms(), "lease", "left" if left else "revoked", node_uid)
         if self._authority is None:
             return
-        until_ms = self._clock.wall_ms() + CREDENTIAL_MS
         for node_uid in removed:
+            until_ms = self._clock.wall_ms() + removal_lasts_ms(node_uid)
             self._mesh.declare("removed" if left else "revoked", node_bytes(node_uid), until_ms)
         self.turn(AFTER_REMOVAL)
+
+
+def removal_lasts_ms(node_uid: str) -> int:
+    """Return for how long members remember the removal of a node."""
+    return EPHEMERAL_REMOVAL_MS if is_ephemeral_uid(node_uid) else CREDENTIAL_MS
 
 
 def _send_all(peer: Peer, body: bytes) -> None:

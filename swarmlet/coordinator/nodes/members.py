@@ -417,6 +417,7 @@ class Members:
         for node_uid in removed:
             self._registry.removed(node_uid, self._clock.boot())
             self._engine.forget(node_bytes(node_uid))
+            self._pace.drop(node_uid)
         for listener in self._removal_listeners if removed else ():
             listener(removed, reason == "left")
 

@@ -145,6 +145,11 @@ class NodeStates:
         self._mark_back(node_uid)
         self._removed[node_uid] = now
 
+    def drop(self, node_uid: str) -> None:
+        """Remove all traces of a node whose record was deleted."""
+        self._removed.pop(node_uid, None)
+        self._end_reasons.pop(node_uid, None)
+
     # ---- state
 
     @property

@@ -24,6 +24,7 @@ from typing import NamedTuple
 
 from swarmlet.link import messages as m
 from swarmlet.link import network_messages, stream_messages
+from swarmlet.model.ephemeral import is_ephemeral_uid
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import NodeRecord
 
@@ -148,6 +149,8 @@ def objection(certificate: Certificate, node: NodeRecord | None) -> str | None:
         return "role"
     if node is not None and (node.state in PAST or node.replaced_by is not None):
         return "revoked"
+    if node is None and is_ephemeral_uid(certificate.node_uid):
+        return "revoked"  # its record was deleted, or is newer than a restored backup: it joins anew
     if node is None or _is_recorded(certificate, node) or is_news(certificate, node):
         return None
     return "superseded-certificate"

@@ -7,6 +7,7 @@ from uuid import UUID
 
 from swarmlet import _native
 from swarmlet.clock import Clock
+from swarmlet.coordinator.feasibility.groups import NodeRef
 from swarmlet.coordinator.feasibility.loads import UNKNOWN_LOAD, Loads
 
 #: Seconds for which loads are reused: heartbeats come every few seconds, plans may come in bursts.
@@ -21,6 +22,7 @@ class LoadSampler:
         self._engine = engine
         self._clock = clock
         self._renewed_s = float("-inf")
+        self._node_refs: list[NodeRef] = []
         self._uids: dict[str, bytes] = {}
         self._uid_bytes = b""
 
@@ -31,7 +33,8 @@ class LoadSampler:
             return
         self._renewed_s = now_s
         node_refs = self._loads.node_refs
-        if len(node_refs) != len(self._uids):
+        if node_refs != self._node_refs:
+            self._node_refs = list(node_refs)
             self._uids = {uid: self._uids.get(uid) or UUID(uid).bytes for _, uid in node_refs}
             self._uid_bytes = b"".join(self._uids.values())
         self._loads.renew(array("H", self._engine.loads(self._uid_bytes, UNKNOWN_LOAD)))

@@ -403,6 +403,19 @@ class ClusterState:
         self.waiting.drop(workload_id)
         self._dirty_workloads.discard(workload_id)
 
+    def drop_node(self, node_uid: str) -> None:
+        """Remove all traces of a removed node; its assignments are removed before."""
+        node = self.nodes.pop(node_uid, None)
+        if node is not None:
+            self.loads.drop(NodeRef(node.name, node_uid))
+        self._groups.drop(node_uid)
+        self.conditions.drop(node_uid)
+        reported = (self.health, self.ailments, self._devices, self.features)
+        for table in (*reported, self.generations, self._ended_on, self._live_on, self._usage):
+            table.pop(node_uid, None)
+        for marked in (self.overdue, self._ungrouped, self._changed_nodes):
+            marked.discard(node_uid)
+
     def put_generation(self, node_uid: str, generation: int) -> None:
         """Store the generation of a node's assignments; an older one changes nothing."""
         self.generations[node_uid] = max(generation, self.generations.get(node_uid, 0))

@@ -7,7 +7,7 @@ token or node is recorded. Later ones update a counter, and the time and address
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final
 
 import msgspec
@@ -69,6 +69,12 @@ class RepeatCounter:
         self._records[result.seq] = key
         self._unsaved.add(key)
 
+    def drop(self, sources: Collection[str]) -> None:
+        """Remove the counts of these tokens or nodes."""
+        for key in [key for key in self._counts if key[0] in sources] if sources else ():
+            self._records.pop(self._counts.pop(key).seq, None)
+            self._unsaved.discard(key)
+
     def of(self, seq: int) -> RepeatCount | None:
         """Return the count of the event in record ``seq``, if the event is counted."""
         key = self._records.get(seq)
@@ -81,7 +87,7 @@ class RepeatCounter:
 
     def saved(self, part: Iterable[RepeatCount]) -> None:
         """Mark a part of the counts as saved, except for later repeats."""
-        self._unsaved.difference_update(_key(tried) for tried in part if self._counts[_key(tried)] == tried)
+        self._unsaved -= {_key(tried) for tried in part if self._counts.get(_key(tried)) == tried}
 
 
 def _key(tried: RepeatCount) -> _Key:

@@ -123,6 +123,8 @@ class Section(ClusterState):
             self.drop_assignment(item_id)
         for item_id in result.gone_workloads:
             self.drop_workload(item_id)
+        for item_id in result.gone_nodes:
+            self.drop_node(item_id)
 
     def _is_moved(self, node: NodeRecord) -> bool:
         """Return whether a node left the section, or joined it with replicas of its workloads."""

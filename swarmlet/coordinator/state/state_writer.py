@@ -131,6 +131,9 @@ class StateWriter:
             self._cluster.drop_assignment(assignment_id)
         for workload_id in result.gone_workloads:
             self._cluster.drop_workload(workload_id)
+        for node_uid in result.gone_nodes:
+            self._cluster.drop_node(node_uid)
+        self.tries.drop({f"node:{node_uid}" for node_uid in result.gone_nodes})
 
     @staticmethod
     def _notify(listeners: list[Listener], change: Change) -> None:

@@ -67,6 +67,7 @@ class MintToken(Command, frozen=True, kw_only=True, tag="mint-token"):
     """Record a signed token. ``jti`` is hex; ``claims`` are canonical bytes, without signature.
 
     Its nodes get ``labels``. ``replaces`` is the uid of the node whose place the token's one node takes.
+    ``remove_after_s`` makes the token ephemeral (``model/records.py``).
     """
 
     jti: str
@@ -75,6 +76,7 @@ class MintToken(Command, frozen=True, kw_only=True, tag="mint-token"):
     max_uses: int
     labels: dict[str, str] = msgspec.field(default_factory=dict)
     replaces: str | None = None
+    remove_after_s: int = 0
 
 
 class RevokeToken(Command, frozen=True, kw_only=True, tag="revoke-token"):
@@ -202,6 +204,18 @@ class RemoveNode(Command, frozen=True, kw_only=True, tag="remove-node"):
     node_uid: str
     left: bool = False
     block: bool = False
+
+
+class ExpireNodes(Command, frozen=True, kw_only=True, tag="expire-nodes"):
+    """Remove ephemeral nodes that stayed away, unless they are back or have volumes."""
+
+    nodes: tuple[str, ...]
+
+
+class ForgetNodes(Command, frozen=True, kw_only=True, tag="forget-nodes"):
+    """Delete some hundred ephemeral nodes that were removed before ``before_ms``, unless they are needed."""
+
+    before_ms: int
 
 
 class AllowHardware(Command, frozen=True, kw_only=True, tag="allow-hardware"):
@@ -383,6 +397,8 @@ AnyCommand = (
     | ReadmitNode
     | RecallRemovals
     | RemoveNode
+    | ExpireNodes
+    | ForgetNodes
     | AllowHardware
     | LabelNode
     | RenameNode
@@ -425,6 +441,7 @@ AnyCommand = (
 URGENT = (
     RevokeToken,
     RemoveNode,
+    ExpireNodes,
     RecoverNode,
     RecallRemovals,
     NodeTransition,

@@ -20,6 +20,7 @@ class Effects:
         self._forgiven: dict[str, None] = {}
         self._gone_workloads: dict[str, None] = {}
         self._gone_assignments: dict[str, None] = {}
+        self._gone_nodes: dict[str, None] = {}
         self._changed = False
         self.taken: tuple[tuple[str, int, int], ...] = ()
         self.admission: Admission | None = None
@@ -88,6 +89,11 @@ class Effects:
         self._changed = True
         self._gone_assignments[assignment_id] = None
 
+    def drop_node(self, node_uid: str) -> None:
+        """Record a deleted node."""
+        self._changed = True
+        self._gone_nodes[node_uid] = None
+
     def result(self, seq: int, generations: dict[str, int]) -> Result:
         """Return the result of the command, which is record ``seq`` of the log."""
         return Result(
@@ -106,4 +112,5 @@ class Effects:
             admission=self.admission,
             chain=self.chain,
             people=self.people,
+            gone_nodes=tuple(self._gone_nodes),
         )

@@ -13,7 +13,7 @@ from itertools import islice
 from operator import attrgetter
 from typing import Any, Final
 
-from swarmlet.coordinator.store import rows
+from swarmlet.coordinator.store import rows, time_limits
 from swarmlet.coordinator.store.audit import AuditRecord, AuditVerdict, Head, unchanged, verify
 from swarmlet.coordinator.store.commands import RepeatCount
 from swarmlet.coordinator.store.compaction import unpacked
@@ -143,6 +143,11 @@ def past_nodes(
     )
 
 
+def has_past_ephemeral_nodes(db: sqlite3.Connection) -> bool:
+    """Return whether the record of any removed ephemeral node is left."""
+    return bool(db.execute("SELECT 1 FROM node WHERE remove_after_s > 0 AND removed_ms > 0").fetchone())
+
+
 def _nodes(db: sqlite3.Connection, clause: str, values: tuple[object, ...]) -> tuple[NodeRecord, ...]:
     return tuple(map(rows.node, db.execute(f"SELECT {rows.NODE} FROM node {clause}", values)))  # noqa: S608 - own text
 
@@ -197,6 +202,22 @@ def token(db: sqlite3.Connection, jti: str, *, with_nodes: bool = True) -> Token
     return rows.token(row, tuple(node_uid for (node_uid,) in cursor))
 
 
+def ephemeral_tokens(db: sqlite3.Connection) -> tuple[TokenRecord, ...]:
+    """Return the ephemeral tokens that are not revoked, by their expiry and without ``nodes``."""
+    clause = "WHERE remove_after_s > 0 AND revoked_ms IS NULL ORDER BY expires_ms, jti"
+    return tuple(rows.token(row, ()) for row in db.execute(f"SELECT {rows.TOKEN} FROM token {clause}"))  # noqa: S608 - own text
+
+
+def spare_node(db: sqlite3.Connection, token: TokenRecord | None, now_ms: int) -> str | None:
+    """Return the node that makes way for a new one if an ephemeral token is full: the one away longest."""
+    if token is None or not token.remove_after_s or token.uses < token.max_uses:
+        return None
+    clause = "WHERE jti = ? AND state IN ('joined', 'down') ORDER BY state_since_ms, node_uid"
+    cursor = db.execute(f"SELECT {rows.NODE} FROM node {clause}", (token.jti,))  # noqa: S608 - own text
+    away = map(rows.node, cursor.fetchall())
+    return next((node.node_uid for node in away if time_limits.is_dispensable(node, now_ms)), None)
+
+
 def first_admission(db: sqlite3.Connection, jti: str, csr_key: str) -> Admission | None:
     """Return the stored admission of one device by one token, or ``None``."""
     row = db.execute("SELECT answer FROM admission WHERE jti = ? AND csr_key = ?", (jti, csr_key)).fetchone()
@@ -204,7 +225,7 @@ def first_admission(db: sqlite3.Connection, jti: str, csr_key: str) -> Admission
 
 
 def admission_facts(
-    db: sqlite3.Connection, jti: str, csr_key: str, fingerprint: str | None
+    db: sqlite3.Connection, jti: str, csr_key: str, fingerprint: str | None, now_ms: int = 0
 ) -> AdmissionFacts:
     """Return all records that a join depends on."""
     twins: tuple[NodeRecord, ...] = ()
@@ -216,11 +237,13 @@ def admission_facts(
             (fingerprint,),
         )
         blocked = blocked_nodes(db, fingerprint)
+    record = token(db, jti, with_nodes=False)
     return AdmissionFacts(
-        token=token(db, jti, with_nodes=False),
+        token=record,
         first=first_admission(db, jti, csr_key),
         twins=twins,
         blocked=blocked,
+        spare=spare_node(db, record, now_ms),
     )
 
 

@@ -46,6 +46,7 @@ class Result(msgspec.Struct, frozen=True, omit_defaults=True):
         forgiven: Serials (hex) that are no longer listed as refused: their certificates expired long ago.
         gone_workloads: Ids of deleted workloads.
         gone_assignments: Ids of deleted assignments.
+        gone_nodes: Uids of deleted nodes.
         taken: For ``ReportObserved``: ``(assignment_id, epoch, sequence)`` of every acknowledged observation:
             recorded now or before, or obsolete.
         admission: For ``AdmitNode``: the admission.
@@ -68,6 +69,7 @@ class Result(msgspec.Struct, frozen=True, omit_defaults=True):
     admission: Admission | None = None
     chain: tuple[bytes, ...] = ()
     people: bool = False
+    gone_nodes: tuple[str, ...] = ()
 
     @property
     def changed(self) -> bool:
@@ -127,12 +129,14 @@ class AdmissionFacts(msgspec.Struct, frozen=True):
         first: The stored admission of the same (jti, CSR key), when there is one.
         twins: Nodes with the same hardware fingerprint that were neither removed nor replaced, newest first.
         blocked: Removed nodes with that fingerprint whose hardware an administrator blocked.
+        spare: For an ephemeral token that is full, the uid of the node that makes way, if one may.
     """
 
     token: TokenRecord | None
     first: Admission | None
     twins: tuple[NodeRecord, ...]
     blocked: tuple[NodeRecord, ...]
+    spare: str | None = None
 
 
 #: Applies a command; see :meth:`~.sqlite.Store.apply`.

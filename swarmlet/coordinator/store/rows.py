@@ -52,9 +52,12 @@ _packed: Final = msgspec.msgpack.Encoder()
 NODE: Final = (
     "node_uid, name, state, state_since_ms, state_reason, availability, profile, capabilities, labels, "
     "limits, version, boot_id, seen, joined_ms, jti, serial, next_serial, not_after_ms, replaced_by, "
-    "readmitted_ms"
+    "readmitted_ms, remove_after_s"
 )
-TOKEN: Final = "jti, claims, created_ms, created_by, expires_ms, max_uses, uses, revoked_ms, labels, replaces"  # noqa: S105 - columns
+TOKEN: Final = (
+    "jti, claims, created_ms, created_by, expires_ms, max_uses, uses, revoked_ms, labels, replaces, "  # noqa: S105 - columns
+    "remove_after_s"
+)
 WORKLOAD: Final = "workload_id, spec, created_ms, created_by, stopping, pending_reason, env, version, rollout"
 VERSION: Final = "workload_id, version, spec, env"
 IMAGE: Final = "name, digest, size, platforms, content, pushed_ms, pushed_by, current"
@@ -107,7 +110,7 @@ def _shared(part: _T) -> _T:
 
 def token(row: Row, nodes: tuple[str, ...]) -> TokenRecord:
     """Return the token in a row of :data:`TOKEN`; ``nodes`` joined with it."""
-    jti, claims, created_ms, created_by, expires_ms, max_uses, uses, revoked_ms, given, replaces = row
+    jti, claims, created_ms, created_by, expires_ms, max_uses, uses, revoked_ms, given, *rest = row
     return TokenRecord(
         jti,
         claims,
@@ -119,7 +122,7 @@ def token(row: Row, nodes: tuple[str, ...]) -> TokenRecord:
         revoked_ms,
         nodes,
         labels(given),
-        replaces,
+        *rest,
     )
 
 

@@ -395,6 +395,12 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
     ),
     # No other tables: specifications may have marks (sealing/copied_values.py), and the log has read-secrets.
     (),
+    # Ephemeral tokens and their nodes; the log has expire-nodes and forget-nodes.
+    (
+        "ALTER TABLE token ADD COLUMN remove_after_s INTEGER NOT NULL DEFAULT 0 CHECK (remove_after_s >= 0)",
+        "ALTER TABLE node ADD COLUMN remove_after_s INTEGER NOT NULL DEFAULT 0 CHECK (remove_after_s >= 0)",
+        "CREATE INDEX node_by_heir ON node (replaced_by) WHERE replaced_by IS NOT NULL",
+    ),
 )
 
 VERSION: Final = len(MIGRATIONS)

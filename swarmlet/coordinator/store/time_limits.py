@@ -36,6 +36,12 @@ def lease_lapsed(node: NodeRecord, now_ms: int) -> bool:
     return node.state in {NodeState.DOWN, NodeState.LEFT}
 
 
+def is_dispensable(node: NodeRecord, now_ms: int) -> bool:
+    """Return whether ``node`` is an ephemeral member without a lease and without volumes."""
+    is_member = node.ephemeral and node.state is not NodeState.LEFT
+    return is_member and not node.profile.volumes and lease_lapsed(node, now_ms)
+
+
 def may_repeat(first_ms: int, now_ms: int) -> bool:
     """Return whether the result of an admission at ``first_ms`` may still be repeated for the same device."""
     return now_ms - first_ms <= RETRY_MS

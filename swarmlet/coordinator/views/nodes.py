@@ -258,6 +258,7 @@ def claims_of(token: TokenRecord) -> Claims:
 
 def token_view(token: TokenRecord, claims: Claims, nodes: Mapping[str, NodeRecord], now_ms: int) -> TokenView:
     """Return the view of one token, with the limits from its claims."""
+    joined = (_node_name(uid, nodes) for uid in token.nodes)
     return TokenView(
         jti=token.jti,
         state=token_state(token, now_ms),
@@ -272,9 +273,11 @@ def token_view(token: TokenRecord, claims: Claims, nodes: Mapping[str, NodeRecor
         allow=claims.allow,
         cidrs=claims.cidrs,
         name_pattern=claims.name_pattern,
-        nodes=tuple(_node_name(uid, nodes) for uid in token.nodes),
+        nodes=tuple(node for node in joined if not (token.remove_after_s and node.state in PAST)),
         labels=token.labels,
         replaces=None if token.replaces is None else _node_name(token.replaces, nodes),
+        ephemeral=token.remove_after_s > 0,
+        remove_after_s=token.remove_after_s,
     )
 
 
@@ -288,6 +291,7 @@ def token_row(token: TokenRecord, claims: Claims, now_ms: int) -> TokenRow:
         uses=token.uses,
         node_classes=claims.node_classes,
         allow=claims.allow,
+        ephemeral=token.remove_after_s > 0,
     )
 
 
@@ -302,6 +306,6 @@ def token_state(token: TokenRecord, now_ms: int) -> TokenState:
     """Return the current state of a token."""
     if token.revoked_ms is not None:
         return TokenState.REVOKED
-    if token.uses >= token.max_uses:
+    if token.uses >= token.max_uses and not token.remove_after_s:
         return TokenState.USED_UP
     return TokenState.EXPIRED if now_ms >= token.expires_ms else TokenState.USABLE

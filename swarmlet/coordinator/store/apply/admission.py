@@ -12,7 +12,7 @@ import sqlite3
 import msgspec
 
 from swarmlet.coordinator.store import queries, rows, time_limits
-from swarmlet.coordinator.store.apply import node_names, node_replacement
+from swarmlet.coordinator.store.apply import ephemeral_nodes, node_names, node_replacement
 from swarmlet.coordinator.store.apply.removal import deny, forgive, remove
 from swarmlet.coordinator.store.commands import AdmitNode, ConfirmCertificate, RenewCertificate
 from swarmlet.coordinator.store.effects import Effects
@@ -29,7 +29,7 @@ def admit_node(db: sqlite3.Connection, command: AdmitNode, effects: Effects) -> 
     if first is not None and time_limits.may_repeat(first.at_ms, command.at_ms):
         _repeat_admission(db, first, effects)
         return
-    token = _use_token(db, command)
+    token = _use_token(db, command, effects)
     old = None if token.replaces is None else node_replacement.make_way(db, token.replaces, command, effects)
     replaced = _replace_twin(db, command, effects)
     name = node_names.choose(db, command.asked_name) if old is None else old.name
@@ -54,7 +54,9 @@ def admit_node(db: sqlite3.Connection, command: AdmitNode, effects: Effects) -> 
 
 
 def _inherit(db: sqlite3.Connection, node_uid: str, token: TokenRecord, old: NodeRecord | None) -> None:
-    """Give a new node the labels and availability of the one that it replaces, and its token's labels."""
+    """Give a new node the labels and availability of the one that it replaces, and its token's terms."""
+    if token.remove_after_s:
+        db.execute("UPDATE node SET remove_after_s = ? WHERE node_uid = ?", (token.remove_after_s, node_uid))
     if old is not None:
         db.execute("UPDATE node SET availability = ? WHERE node_uid = ?", (old.availability.value, node_uid))
     if labels := {**({} if old is None else old.labels), **token.labels}:
@@ -70,18 +72,21 @@ def _repeat_admission(db: sqlite3.Connection, first: Admission, effects: Effects
     effects.repeated = True
 
 
-def _use_token(db: sqlite3.Connection, command: AdmitNode) -> TokenRecord:
+def _use_token(db: sqlite3.Connection, command: AdmitNode, effects: Effects) -> TokenRecord:
     """Burn one use of the token and return it, or refuse with the reason."""
     token = queries.token(db, command.jti, with_nodes=False)
     if token is None:
         raise error(Code.JOIN_REFUSED)
+    spare = queries.spare_node(db, token, command.at_ms)
     refusal = (
         check.revoked(token.jti, token.revoked_ms)
         or check.expired(token.expires_ms // 1000, command.at_ms / 1000)
-        or check.used_up(token.jti, token.uses, token.max_uses)
+        or check.used_up(token.jti, token.uses - (spare is not None), token.max_uses)
     )
     if refusal is not None:
         raise refusal.to_error()
+    if spare is not None:
+        ephemeral_nodes.make_way(db, spare, command.at_ms, effects)
     db.execute("UPDATE token SET uses = uses + 1 WHERE jti = ?", (command.jti,))
     return token
 

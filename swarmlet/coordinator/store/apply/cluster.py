@@ -65,8 +65,9 @@ def mint_token(db: sqlite3.Connection, command: MintToken, effects: Effects) -> 
         node_replacement.replaceable(db, command.replaces)
     db.execute(
         """
-        INSERT INTO token (jti, claims, created_ms, created_by, expires_ms, max_uses, labels, replaces)
-        VALUES (?, ?, ?, ?, ?, ?, ?, ?)
+        INSERT INTO token (
+            jti, claims, created_ms, created_by, expires_ms, max_uses, labels, replaces, remove_after_s
+        ) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)
         """,
         (
             command.jti,
@@ -77,6 +78,7 @@ def mint_token(db: sqlite3.Connection, command: MintToken, effects: Effects) -> 
             command.max_uses,
             rows.text(dict(sorted(command.labels.items()))),
             command.replaces,
+            command.remove_after_s,
         ),
     )
     effects.token(command.jti)

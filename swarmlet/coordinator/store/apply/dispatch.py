@@ -34,6 +34,7 @@ from swarmlet.coordinator.store.apply import (
     admission,
     cluster,
     deployments,
+    ephemeral_nodes,
     group,
     images,
     node_replacement,
@@ -50,6 +51,7 @@ from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import invalid_request
 from swarmlet.model.digest import sha256
+from swarmlet.model.ephemeral import is_ephemeral_uid
 from swarmlet.model.spec import as_hashed
 
 
@@ -74,6 +76,8 @@ _HANDLERS: Final[dict[type[Command], Callable[[sqlite3.Connection, Any, Effects]
     commands.ReadmitNode: recovery.readmit_node,
     commands.RecallRemovals: recovery.recall_removals,
     commands.RemoveNode: nodes.remove_node,
+    commands.ExpireNodes: ephemeral_nodes.expire_nodes,
+    commands.ForgetNodes: ephemeral_nodes.forget_nodes,
     commands.AllowHardware: nodes.allow_hardware,
     commands.LabelNode: nodes.label_node,
     commands.RenameNode: node_replacement.rename_node,
@@ -189,8 +193,13 @@ def is_audited(command: AnyCommand) -> bool:
     """Return whether a command belongs to the audit log (U1); a reduced update does (T8).
 
     A plan without placements, stops, losses or steers only updates reasons for waiting, which is too
-    frequent for the audit log.
+    frequent for the audit log. So is the coming and going of ephemeral nodes.
     """
+    is_routine = isinstance(command, commands.AdmitNode | commands.UpdateNode) or (
+        isinstance(command, commands.RemoveNode) and command.left
+    )
+    if is_routine and is_ephemeral_uid(getattr(command, "node_uid", "")):
+        return False
     if isinstance(command, commands.UpdateNode):
         return bool(command.clamped)
     if isinstance(command, work_commands.PlanAssignments):

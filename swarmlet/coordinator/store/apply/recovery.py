@@ -17,6 +17,7 @@ from swarmlet.coordinator.store.commands import AdmitNode, ReadmitNode, RecallRe
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.errors import Code, error
 from swarmlet.model.classification import IOT
+from swarmlet.model.ephemeral import is_ephemeral_uid
 from swarmlet.model.membership import PAST, RETURNED, NodeState
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
 
@@ -31,6 +32,8 @@ def recover_node(db: sqlite3.Connection, command: RecoverNode, effects: Effects)
     if db.execute("SELECT 1 FROM gone WHERE node_uid = ?", (command.node_uid,)).fetchone():
         raise error(Code.NODE_REVOKED)
     node = queries.node(db, command.node_uid)
+    if node is None and is_ephemeral_uid(command.node_uid):
+        raise error(Code.NODE_REVOKED)
     if node is None:
         _enter(db, command, effects)
         return
@@ -113,7 +116,7 @@ def recall_removals(db: sqlite3.Connection, command: RecallRemovals, effects: Ef
     for node_uid in command.gone:
         if remove(db, effects, node_uid, at_ms=command.at_ms, state=NodeState.REVOKED, reason=reason):
             continue
-        if queries.node(db, node_uid) is None:
+        if queries.node(db, node_uid) is None and not is_ephemeral_uid(node_uid):
             # No certificate of this node is valid or renewable for longer than this.
             until_ms = command.at_ms + time_limits.REMOVED_GRACE_MS + time_limits.SUPERSEDED_GRACE_MS
             inserted = db.execute(

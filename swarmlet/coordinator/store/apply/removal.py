@@ -32,7 +32,8 @@ def remove(  # noqa: PLR0913 - one parameter for each recorded value
         False when the node is unknown or was removed before.
     """
     row = db.execute(
-        "SELECT name_key FROM node WHERE node_uid = ? AND removed_ms IS NULL", (node_uid,)
+        "SELECT name_key, jti, remove_after_s FROM node WHERE node_uid = ? AND removed_ms IS NULL",
+        (node_uid,),
     ).fetchone()
     if row is None:
         return False
@@ -45,6 +46,8 @@ def remove(  # noqa: PLR0913 - one parameter for each recorded value
         (state.value, at_ms, reason, node_uid),
     )
     node_names.release(db, row[0])
+    if row[2]:  # an ephemeral token counts its nodes at a time
+        db.execute("UPDATE token SET uses = uses - 1 WHERE jti = ?", (row[1],))
     effects.node(node_uid)
     _deny_all(db, node_uid, effects)
     _end_assignments(db, effects, node_uid, at_ms, f"its node is gone: {reason}")

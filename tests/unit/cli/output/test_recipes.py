@@ -15,6 +15,7 @@ import yaml
 from swarmlet.cli import node
 from swarmlet.cli.output import recipes
 from swarmlet.cli.parser import parse
+from swarmlet.model.views import Installer
 
 TOKEN = "swarm_join_" + "a1B2" * 60
 INVITATION = recipes.Invitation(TOKEN, "192.168.1.100:7946", "2024-08-01 15:30:00 UTC", "one device")
@@ -243,3 +244,23 @@ def test_the_memory_control_group_is_put_on_once_where_it_is_off(
     assert firmware.read_text() == (f"{line} cgroup_enable=memory\n" if changed else f"{line}\n")
     assert (tmp_path / "restart").exists() == changed
     assert re.search(r"\[ -e /run/swarmlet-restart \] \|\| systemctl start", then)
+
+
+#: Bytes of user data before base64; Azure's limit is that of its custom data.
+LIMITS = {"AWS": 16_384, "Hetzner": 32_768, "Azure": 65_535, "DigitalOcean": 65_536, "Google Cloud": 262_144}
+
+
+@pytest.mark.parametrize("by_line", [False, True], ids=["pip", "line"])
+@pytest.mark.parametrize("ephemeral", [False, True], ids=["device", "group"])
+def test_the_longest_user_data_fits_each_provider(by_line: bool, ephemeral: bool) -> None:
+    addresses = tuple(f"{str(number) * 253}:65535" for number in range(7))
+    installer = Installer(
+        addresses=addresses, pin="sha256//" + "A" * 44, script_sha256="0" * 64, processors=()
+    )
+    longest = CONTAINERS._replace(
+        token="t" * 1024, installer=installer if by_line else None, ephemeral=ephemeral
+    )
+    text = recipes.cloud_init(longest)
+    assert len(text.encode("ascii")) <= min(LIMITS.values())
+    assert text.startswith("#cloud-config\n")
+    assert yaml.safe_load(text)["runcmd"]
