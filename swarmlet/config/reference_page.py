@@ -129,6 +129,8 @@ Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call the
 | what was deployed to a folder: `deployed` beside its volume, `.swarmlet-deployed` in a backup | 1 | 0.3.0; \
 an older agent restores it as a file of the volume |
 | the paths that a node may mount in place: `in-place/` | 1 | 0.3.0; an older agent does not read it |
+| ephemeral tokens and nodes in the cluster's database | 17 | 0.3.0; all coordinators need it before such a token is made |
+| the token of an ephemeral node: `identity/token`; the token, boot and hardware of a join, in the identity | 1 | 0.3.0; an older agent reads neither |
 | the outputs of ended tasks: `results/` | 1 | 0.3.0; an older agent neither reads nor removes it |
 | a workload with a standalone Python or a lease; builds on a client: `~/.local/share/stratoswarm/python` | 1 | 0.3.0; an older agent gets no workload with a build |
 | a node's names and ports: the optional `network` in its journal | 1 | 0.3.0; an older agent ignores it |

@@ -36,6 +36,7 @@ from swarmlet.join.plan import Plan, Target
 from swarmlet.join.rounds import Rounds
 from swarmlet.link.messages import Admitted, Challenge, Refused, common_version
 from swarmlet.link.shared_events import IllegalEventError
+from swarmlet.model.ephemeral import is_ephemeral_uid
 
 
 class State(enum.Enum):
@@ -219,7 +220,7 @@ class JoinMachine:
         actions.append(ev.Report(steps.IDENTITY, steps.identified(name, valid_s, self._plan.data_dir)))
         if admitted.inherits:
             actions.append(ev.Note(f"this device replaces {name}, and has its name and labels"))
-        elif admitted.name != self._plan.name:
+        elif admitted.name != self._plan.name and not is_ephemeral_uid(admitted.node_uid):
             actions.append(
                 ev.Note(f"the name {self._plan.name} is taken in this cluster; this node is {name}")
             )

@@ -34,6 +34,15 @@ def name_in(directory: Path) -> str:
     return credentials.memory.name
 
 
+def system_is(world: World, state: str) -> str:
+    """Let a stand-in for systemctl report a state of the machine; return the path that finds it."""
+    systemctl = world.directory / "bin/systemctl"
+    systemctl.parent.mkdir(exist_ok=True)
+    systemctl.write_text(f"#!/bin/sh\necho {state}\n")
+    systemctl.chmod(0o755)
+    return f"{systemctl.parent}:{os.environ['PATH']}"
+
+
 def age(directory: Path, **changes: str) -> None:
     """Make an identity one of an earlier boot."""
     vault = Vault(str(directory))
@@ -46,11 +55,7 @@ def age(directory: Path, **changes: str) -> None:
 
 
 def test_a_node_stays_at_a_restart_leaves_at_a_shutdown_and_joins_anew_at_the_boot(world: World) -> None:
-    systemctl = world.directory / "bin/systemctl"
-    systemctl.parent.mkdir()
-    systemctl.write_text("#!/bin/sh\necho running\n")
-    systemctl.chmod(0o755)
-    path = f"{systemctl.parent}:{os.environ['PATH']}"
+    path = system_is(world, "running")
     world.start_coordinator()
     agent = machine(world, "a", world.token("--ephemeral", "--uses", "1", "--low-data"), PATH=path)
     (name,) = ready(world, 1)
@@ -64,7 +69,7 @@ def test_a_node_stays_at_a_restart_leaves_at_a_shutdown_and_joins_anew_at_the_bo
     agent = machine(world, "a", PATH=path)
     assert ready(world, 1) == [name]
 
-    systemctl.write_text("#!/bin/sh\necho stopping\nexit 1\n")
+    system_is(world, "stopping")
     assert agent.stop() == 0
     world.wait_state(name, "left")
     agent = machine(world, "a")
@@ -73,6 +78,29 @@ def test_a_node_stays_at_a_restart_leaves_at_a_shutdown_and_joins_anew_at_the_bo
     assert world.swarmlet("leave", "--data-dir", str(world.directory / "a")).returncode == 0
     assert agent.process.wait(timeout=20) == 0
     assert not (world.directory / "a/identity/token").exists()
+
+
+def test_work_moves_at_a_shutdown_and_a_node_with_a_volume_stays_with_its_data(world: World) -> None:
+    path = system_is(world, "stopping")
+    world.start_coordinator()
+    token = world.token("--ephemeral")
+    first = machine(world, "a", token, PATH=path)
+    (leaving,) = ready(world, 1)
+    world.stratoswarm_ok("run", "-d", "--name", "web", "--restart", "always", "--", "sleep", "600")
+    eventually(lambda: world.workload("web").get("state") == "running", "web running")
+    second = machine(world, "b", token, PATH=path)
+    ready(world, 2)
+    assert first.stop() == 0
+    (keeper,) = ready(world, 1, but=leaving)
+    eventually(lambda: keeper in world.stratoswarm_ok("ps", "-o", "wide"), "web on the other node")
+
+    world.stratoswarm_ok("run", "-d", "--name", "db", "--volume", "data:data", "--", "sleep", "600")
+    eventually(lambda: "data" in world.stratoswarm_ok("volume", "ls"), "the volume")
+    assert second.stop() == 0
+    world.wait_state(keeper, "suspect")
+    age(world.directory / "b")
+    machine(world, "b")
+    assert ready(world, 1) == [keeper]
 
 
 def test_a_node_that_was_removed_while_it_slept_joins_anew(world: World) -> None:
@@ -97,7 +125,8 @@ def test_the_image_of_a_joined_machine_joins_beside_its_original(world: World) -
     machine(world, "ordinary", world.token())
     originals = ready(world, 2)
     for original, copy in (("member", "one"), ("ordinary", "two"), ("member", "late")):
-        shutil.copytree(world.directory / original / "identity", world.directory / copy / "identity")
+        source, target = (world.directory / name / "identity" for name in (original, copy))
+        shutil.copytree(source, target, ignore=shutil.ignore_patterns("*.new"))
         (world.directory / copy).chmod(0o700)
     age(world.directory / "one")
     age(world.directory / "two", fingerprint="another board")
