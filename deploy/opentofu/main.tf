@@ -139,7 +139,7 @@ resource "aws_autoscaling_group" "nodes" {
 output "make_token" {
   description = "The command that writes the user data of the group"
   value = join(" ", [
-    "ssh admin@${aws_instance.coordinator.public_ip}",
+    "umask 077; ssh admin@${aws_instance.coordinator.public_ip}",
     "'cloud-init status --wait >&2; sudo stratoswarm cluster create-join-token --ephemeral",
     "--uses ${var.most_nodes} --expires 90d --force --cidr ${data.aws_vpc.default.cidr_block}",
     "--endpoint ${aws_instance.coordinator.private_ip}:7946 --output cloud-init'",

@@ -94,6 +94,7 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
         if typed.variables.get("SWARM_DOCKER_HOST") and loaded.config.docker_host != "off":
             needs = needs._replace(containers=True)  # the owner names an engine
         installation.install(needs)
+        installation.is_changed |= is_group  # its service was stopped
         if running:
             render.say(f"the service takes over from the agent that runs here (process {running})")
             changes.after_undo(lambda: at_boot.run_again(NODE, directory, earlier, render))

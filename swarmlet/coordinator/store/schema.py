@@ -399,7 +399,7 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
     (
         "ALTER TABLE token ADD COLUMN remove_after_s INTEGER NOT NULL DEFAULT 0 CHECK (remove_after_s >= 0)",
         "ALTER TABLE node ADD COLUMN remove_after_s INTEGER NOT NULL DEFAULT 0 CHECK (remove_after_s >= 0)",
-        "CREATE INDEX node_by_heir ON node (replaced_by) WHERE replaced_by IS NOT NULL",
+        "CREATE INDEX IF NOT EXISTS node_by_heir ON node (replaced_by) WHERE replaced_by IS NOT NULL",
     ),
 )
 

@@ -18,14 +18,16 @@ from swarmlet.coordinator.state.housekeeping import LOG_KEPT_MS
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import AdmitNode, MintToken, RemoveNode
 from swarmlet.coordinator.store.schema import STATE_TABLES
+from swarmlet.coordinator.store.work_commands import SubmitWorkload
 from swarmlet.coordinator.views.ephemeral_notes import ephemeral_notes
 from swarmlet.errors import SwarmletError
 from swarmlet.model.ephemeral import ephemeral_uid
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import TokenRecord
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Kept
 from tests.fakes.coordinator import CLAIMS, NOW_MS, Inside, inside
-from tests.fakes.records import profile
+from tests.fakes.records import profile, spec
 
 JTI = "aa" * 16
 DAY_MS = 86_400_000
@@ -100,8 +102,10 @@ class Group:
 
 
 @contextlib.asynccontextmanager
-async def group(directory: Path, uses: int, lasts_ms: int = 30 * DAY_MS) -> AsyncIterator[Group]:
-    async with inside(directory, planning=False) as parts:
+async def group(
+    directory: Path, uses: int, lasts_ms: int = 30 * DAY_MS, *, planning: bool = False
+) -> AsyncIterator[Group]:
+    async with inside(directory, planning=planning) as parts:
         made = Group(parts)
 
         def removed(_command, result) -> None:  # as Members does
@@ -142,6 +146,25 @@ async def test_500_machines_that_come_and_go_in_an_hour_leave_nothing_behind(tmp
         assert removal_lasts_ms(wave[0]) < KEPT_MS
         certificate = Certificate(NODE_ROLE, wave[0], "1", NOW_MS + DAY_MS, expired=False)
         assert objection(certificate, None) == "revoked"
+
+
+async def test_a_record_goes_with_its_past_replicas_unless_it_has_a_result(tmp_path: Path) -> None:
+    async with group(tmp_path, uses=5, planning=True) as nodes:
+        parts, cluster = nodes.parts, nodes.parts.cluster
+        first = await nodes.join()
+        await parts.apply(SubmitWorkload, workload_id="w", spec=spec())
+        await parts.until(lambda: "w.0.1" in cluster.assignments)
+        second = await nodes.join()
+        await parts.apply(RemoveNode, node_uid=first, left=True)
+        await parts.until(lambda: "w.0.2" in cluster.assignments)
+        await parts.observe("w.0.2", AssignmentState.SUCCEEDED, exit_code=0)
+        await parts.apply(RemoveNode, node_uid=second, left=True)
+        await nodes.wait(KEPT_MS // 1000 + 1200)
+        assert (list(cluster.nodes), list(cluster.assignments)) == ([second], ["w.0.2"])
+
+        third = await nodes.join()
+        await parts.apply(SubmitWorkload, workload_id="x", spec=spec("x"))
+        await parts.until(lambda: any(cluster.live_on(third)))
 
 
 async def test_a_full_token_admits_a_node_in_place_of_one_that_is_down(tmp_path: Path) -> None:
