@@ -91,6 +91,9 @@ proof-network: ## Ask three nodes behind two routers 200 times a second, through
 	eval "$$(scripts/caddy.sh)" && PROOF_NETWORK=$(BASE) scripts/engines.sh --image $(BASE) \
 		$(VENV)/python -m pytest -q -s tests/integration/test_network_proof.py
 
+proof-clouds: setup ## Take half of the nodes away under a batch of 2,000 tasks, with stand-ins for the providers
+	PROOF_CLOUDS=1 $(VENV)/python -m pytest -q -s tests/integration/test_clouds.py
+
 proof-ports: setup ## Ask a published port while a node is silent, and after the leader died
 	PROOF_PORTS=1 $(VENV)/python -m pytest -q tests/integration/test_coordinators_ports.py
 

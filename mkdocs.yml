@@ -33,6 +33,7 @@ nav:
       - Security: SECURITY.md
   - Guides:
       - Add devices: docs/joining.md
+      - Nodes in clouds: docs/clouds.md
       - Compose: docs/compose.md
       - Kubernetes: docs/kubectl.md
       - Programs and scripts: docs/scripts.md

@@ -33,6 +33,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     """Set how Hypothesis draws examples, before any test is imported."""
+    os.environ["SWARM_CLOUD"] = "off"  # a machine that runs the tests may be in a cloud itself
     explores = config.getoption("--explore") > 0
     settings.register_profile(
         "swarmlet",

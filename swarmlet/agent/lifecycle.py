@@ -106,6 +106,7 @@ class Life:
             ]
             background.append(group.create_task(parts.health_loop.run()))
             background.append(group.create_task(parts.node.engine.run()))
+            background.append(group.create_task(parts.node.follow_cloud(parts.member.remind)))
             background.append(group.create_task(keep_seat(parts.node)))
             watchdog = Watchdog(parts.notifier, parts.node.link.engine.rounds)
             background.append(group.create_task(watchdog.run()))

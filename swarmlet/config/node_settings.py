@@ -13,6 +13,7 @@ import msgspec
 
 from swarmlet.config import parse
 from swarmlet.config.parse import Parser
+from swarmlet.model.cloud import PROVIDERS
 from swarmlet.model.devices import Listed
 from swarmlet.model.folders import ListedFolder
 
@@ -63,6 +64,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     auth_token_file: str | None = None
     allow_exec: bool | None = None
     metered: str = "auto"
+    cloud: str = "auto"
+    cloud_metadata: str = "169.254.169.254"
     updates: bool = True
     update_keys: tuple[str, ...] = ()
 
@@ -275,6 +278,18 @@ SETTINGS: tuple[Setting, ...] = (
         "whether the connection of this device is paid by what it carries, or has a monthly limit",
         "with auto the agent asks NetworkManager, and knows mobile modems and phones. With yes, other nodes "
         "get new work first, and nothing moves here by itself",
+    ),
+    Setting(
+        "cloud", parse.choice(("auto", "off", *PROVIDERS)), "auto",
+        "the provider of this machine, whose metadata service tells its zone, its type and its interruption",
+        "with auto the agent knows the provider by the firmware's tables, and asks nothing on other "
+        "machines. With off it never asks",
+    ),
+    Setting(
+        "cloud_metadata", parse.peer(), "169.254.169.254",
+        "the address of the provider's metadata service",
+        "you rarely need it: set it on a machine that has only IPv6, as [fd00:ec2::254] on AWS",
+        related="without a port the agent uses 80",
     ),
     Setting(
         "updates", parse.truth(), "true",

@@ -9,6 +9,7 @@ from swarmlet.hardware.facts import DeviceFiles, Host
 from swarmlet.hardware.gpus import described, without_engine
 from swarmlet.hardware.kind import DeviceKind, judge
 from swarmlet.model.classification import classify
+from swarmlet.model.cloud import Cloud
 from swarmlet.model.profile import Capabilities, Enforcement, Hardware, Profile, Thermal
 
 _GIGA = 10**9
@@ -44,6 +45,7 @@ def assemble(facts: DeviceFiles, host: Host, node_name: str | None, enforcement:
         python_closed=host.python_closed or msgspec.UNSET,
         glibc=host.glibc or msgspec.UNSET,
         gpus=described(facts.gpus, host.gpus or ()) or msgspec.UNSET,
+        cloud=Cloud(facts.signs.cloud) if facts.signs.cloud else msgspec.UNSET,
     )
 
 

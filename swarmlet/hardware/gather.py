@@ -141,6 +141,9 @@ def read_signs(reader: Reader, cpu: CpuFacts) -> parse_board.Signs:
         battery=parse_sensors.battery_powered(supplies),
         mains=parse_sensors.has_adapter(supplies),
         lid=parse_sensors.has_lid(reader.text("/proc/bus/input/devices")),
+        cloud=parse_board.cloud_provider(
+            dmi, reader.text(f"{_DMI}/chassis_asset_tag"), reader.text(f"{_DMI}/bios_version")
+        ),
     )
 
 

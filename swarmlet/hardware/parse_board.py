@@ -61,6 +61,26 @@ class Signs(NamedTuple):
     lid: bool = False
     container: bool = False
     part: bool = False  # the container has only a part of the machine
+    cloud: str | None = None  # the provider
+
+
+#: The asset tag of every machine of Azure; its other names are those of Hyper-V anywhere.
+_AZURE_TAG = "7783-7084-3265-9085-8269-3286-77"
+_CLOUD_NAMES = {
+    "Amazon EC2": "aws",
+    "Google Compute Engine": "gcp",
+    "Hetzner": "hetzner",
+    "DigitalOcean": "digitalocean",
+}
+
+
+def cloud_provider(dmi: tuple[str, ...], asset_tag: str | None, firmware_version: str | None) -> str | None:
+    """Return the provider that the firmware's tables name; Amazon's older machines do so in a version."""
+    if asset_tag == _AZURE_TAG:
+        return "azure"
+    if (firmware_version or "").endswith(".amazon"):
+        return "aws"
+    return next((_CLOUD_NAMES[name] for name in dmi if name in _CLOUD_NAMES), None)
 
 
 def is_virtual(signs: Signs) -> bool:

@@ -22,6 +22,7 @@ from swarmlet.hardware.gather import gather
 from swarmlet.hardware.gpus import Told
 from swarmlet.hardware.reader import Reader
 from swarmlet.link.metadata_block import can_bar
+from swarmlet.model.cloud import Cloud
 from swarmlet.model.devices import Listed
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.folders import ListedFolder
@@ -38,6 +39,7 @@ def probe(  # noqa: PLR0913 - the settings that it needs
     found: Callable[[], engine.EngineView] | None = None,
     listed: Sequence[Listed] = (),
     folders: Sequence[ListedFolder] = (),
+    cloud: str = "auto",
 ) -> Profile:
     """Return the profile of the machine whose files are below ``root``.
 
@@ -50,6 +52,7 @@ def probe(  # noqa: PLR0913 - the settings that it needs
         found: Returns the container engine, if the caller asks for it meanwhile; it is called last.
         listed: The devices that its owner lends (``Config.devices``).
         folders: The folders that its owner lends (``Config.folders``).
+        cloud: The provider of the machine, ``auto`` or ``off`` (``Config.cloud``); it is not asked here.
     """
     reader = Reader(root)
     facts = gather(reader)
@@ -70,6 +73,8 @@ def probe(  # noqa: PLR0913 - the settings that it needs
     view = engine.find_engine(docker_host) if found is None else found()
     profile = assemble(facts, host._replace(engine=view.version), node_name, enforced)
     profile = with_engine(profile, EngineReport(view.version, architecture=view.architecture))
+    if cloud != "auto":
+        profile = msgspec.structs.replace(profile, cloud=msgspec.UNSET if cloud == "off" else Cloud(cloud))
     return msgspec.structs.replace(
         profile, marks=marks, devices=(*devices.lent(listed), *lent_folders(folders, data_dir))
     )

@@ -11,6 +11,7 @@ import logging
 import msgspec
 
 from swarmlet.link import network_messages, stream_messages
+from swarmlet.model.cloud import Cloud
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Profile
@@ -221,8 +222,8 @@ class Observed(Message, frozen=True, tag="observed"):
     """All observations that are not acknowledged; sent again until :class:`ObservedAck`.
 
     ``ailments`` lists the device's ailments (``model/node_conditions.py``) whenever they change, ``devices``
-    the devices that it lends to workloads, ``volumes`` its volumes, ``engine`` its container engine; one that
-    is missing has not changed.
+    the devices that it lends to workloads, ``volumes`` its volumes, ``engine`` its container engine,
+    ``cloud`` the facts of its provider; one that is missing has not changed.
     """
 
     observations: tuple[Observation, ...]
@@ -230,6 +231,7 @@ class Observed(Message, frozen=True, tag="observed"):
     devices: tuple[Lent, ...] | None = None
     volumes: tuple[Kept, ...] | None = None
     engine: EngineReport | msgspec.UnsetType = msgspec.UNSET
+    cloud: Cloud | msgspec.UnsetType = msgspec.UNSET
 
 
 class RenewRequest(Message, frozen=True, tag="renew"):

@@ -4,16 +4,18 @@
 a label, and ``label.KEY`` is a label even when its key is one of those words. Values are compared without
 regard to case. A ``*`` at the end matches any rest. Architectures have one name each (``amd64`` is
 ``x86_64``, ``aarch64`` is ``arm64``); ``arm``, as images say, is ``armv6`` or ``armv7``. For a container
-``arch`` is that of the node's engine.
+``arch`` is that of the node's engine. A node in a cloud has labels by itself (``model/cloud.py``); those of
+an administrator replace them.
 """
 
 from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
+from swarmlet.model import cloud
 from swarmlet.model.records import NodeRecord
 
 _FORM = re.compile(r"\s*([A-Za-z0-9][A-Za-z0-9_./-]{0,62})\s*(==|!=)\s*(.{0,253}?)\s*\Z")
@@ -87,7 +89,36 @@ def label_of(constraint: Constraint) -> str:
 def value_of(node: NodeRecord, key: str) -> str | None:
     """Return the value of ``key`` on ``node``; ``None`` when the label is missing or the fact is unknown."""
     read_own = _NODE_KEYS.get(key)
-    return node.labels.get(key.removeprefix(_LABEL)) if read_own is None else read_own(node)
+    if read_own is not None:
+        return read_own(node)
+    key = key.removeprefix(_LABEL)
+    value = node.labels.get(key)
+    return cloud.label(node.profile.cloud, key) if value is None and node.profile.cloud else value
+
+
+def labels_of(node: NodeRecord) -> dict[str, str]:
+    """Return the labels of a node, with those of its cloud."""
+    if not node.profile.cloud:
+        return node.labels
+    values = ((key, value_of(node, key)) for key in cloud.LABELS)
+    return {key: value for key, value in values if value is not None} | node.labels
+
+
+def is_interruptible(node: NodeRecord) -> bool | None:
+    """Return whether a node may be taken away; ``None`` while its provider has yet to tell."""
+    value = value_of(node, cloud.INTERRUPTIBLE)
+    if value is None:
+        return None if node.profile.cloud and node.profile.cloud.is_pending else False
+    return value.lower() == "true"
+
+
+def accepts_interruptible(constraints: Iterable[Constraint]) -> bool:
+    """Return whether constraints decide about machines that may be taken away, or name one node."""
+    return any(
+        label_of(constraint) == cloud.INTERRUPTIBLE
+        or (constraint.key in {"name", "id"} and constraint.equal and not constraint.value.endswith("*"))
+        for constraint in constraints
+    )
 
 
 def explain(constraint: Constraint, node: NodeRecord) -> str | None:

@@ -7,6 +7,7 @@ import functools
 
 import msgspec
 
+from swarmlet.model.cloud import Cloud
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.gpus import Gpu
@@ -114,6 +115,8 @@ class Profile(msgspec.Struct, frozen=True, gc=False):
     #: Set for a member whose container engine is too old to be used.
     old_engine: bool | msgspec.UnsetType = msgspec.UNSET
     glibc: str | msgspec.UnsetType = msgspec.UNSET
+    #: Set for a machine in a cloud.
+    cloud: Cloud | msgspec.UnsetType = msgspec.UNSET
 
 
 def with_engine(profile: Profile, engine: EngineReport) -> Profile:

@@ -71,6 +71,16 @@ class NodeRecord(msgspec.Struct, frozen=True, gc=False):
     replaced_by: str | None = None
     readmitted_ms: int | None = None  # when an administrator allowed a renewal after the grace period
 
+    @property
+    def notice(self) -> str:
+        """The announcement of the node's provider that it takes the machine away; empty without one."""
+        return self.profile.cloud.notice if self.profile.cloud else ""
+
+    @property
+    def is_draining(self) -> bool:
+        """Whether the node gives up its work, for an administrator or for a notice of interruption."""
+        return self.availability is Availability.DRAINING or bool(self.notice)
+
 
 class WorkloadRecord(msgspec.Struct, frozen=True, gc=False):
     """One workload as requested, and the reason for a wait.

@@ -415,6 +415,8 @@ def dropped_capabilities(drop: Iterable[str], add: Iterable[str]) -> tuple[str, 
 
 #: The most processes and threads that Linux can have.
 MOST_PIDS: Final = 1 << 22
+#: The most labels over which one workload spreads.
+MOST_SPREAD_LABELS: Final = 4
 
 
 def is_root(user: str) -> bool:

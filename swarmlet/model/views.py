@@ -490,7 +490,7 @@ class RoundTripView(View, frozen=True, kw_only=True):
 
 
 class EventView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
-    """An event of the cluster or of a user; ``source`` is lease, gossip, volumes, updates or images."""
+    """An event of the cluster or a user; ``source`` is lease, gossip, cloud, volumes, updates or images."""
 
     sequence: int
     at_ms: int

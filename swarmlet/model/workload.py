@@ -13,11 +13,13 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from swarmlet.model.devices import ASKED
+from swarmlet.model.names import LABEL_KEY
 from swarmlet.model.network_spec import MOST_DOMAINS, Domain, PodNetwork, Proxy
 from swarmlet.model.pulls import PULL, Pulled
 from swarmlet.model.runs import Ran
 from swarmlet.model.spec import (
     DAY_S,
+    MOST_SPREAD_LABELS,
     SECRET_FILE,
     SERVICE_NAME,
     SET_BY_COORDINATOR,
@@ -193,6 +195,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         pod: The Services of a pod of Kubernetes.
         domains: The names under which the proxy passes requests to it.
         proxy: Whether it is that proxy.
+        spread_by: Labels of nodes over whose values its replicas spread; by default the zone.
     """
 
     name: Annotated[str, limits(max_length=63, flag="--name")] = ""
@@ -319,6 +322,13 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         UNSET
     )
     proxy: Proxy | UnsetType = UNSET
+    spread_by: (
+        Annotated[
+            tuple[Annotated[str, limits(pattern=LABEL_KEY, takes="the key of a label, such as rack")], ...],
+            limits(max_length=MOST_SPREAD_LABELS, flag="--spread-by"),
+        ]
+        | UnsetType
+    ) = UNSET
 
 
 class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
@@ -382,6 +392,7 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
         names=UNSET,
         pod=UNSET,
         domains=UNSET,
+        spread_by=UNSET,
         proxy=spec.proxy and Proxy(authority_root=spec.proxy.authority_root),
         lease_s=UNSET,
         one_per_core=UNSET,

@@ -32,6 +32,7 @@ from swarmlet.model.coordinators import CoordinatorRecord, VoterRecord
 from swarmlet.model.membership import NodeState
 from swarmlet.model.node_updates import Stage
 from swarmlet.model.people import Granted, PrincipalKind, Proof
+from swarmlet.model.profile import Profile
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Access, Port
 from swarmlet.model.workload import WorkloadSpec
@@ -318,6 +319,13 @@ def test_a_node_knows_that_it_was_removed_until_it_leaves(tmp_path: Path) -> Non
     assert vault.was_removed
     vault.wipe()
     assert not Vault(str(tmp_path)).was_removed
+
+
+def test_a_node_keeps_its_cloud_and_a_workload_its_spread() -> None:
+    stored = (RELEASED / "cloud-1.json").read_bytes()
+    profile, spec = msgspec.json.decode(stored, type=tuple[Profile, WorkloadSpec])
+    assert (profile.cloud.zone, profile.cloud.interruptible) == ("eu-west-1b", True)
+    assert (profile.cloud.notice, spec.spread_by) == ("AWS terminates this spot machine", ("site", "rack"))
 
 
 def test_a_workload_keeps_its_standalone_python_and_its_lease() -> None:

@@ -17,6 +17,7 @@ from swarmlet.link.stream_messages import (
     SecretWant,
     StreamOpen,
 )
+from swarmlet.model.cloud import Cloud
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.volumes import Kept
@@ -99,6 +100,12 @@ class EngineSeen(msgspec.Struct, frozen=True):
     engine: EngineReport
 
 
+class CloudSeen(msgspec.Struct, frozen=True):
+    """The facts of this node's cloud; sent again and again."""
+
+    cloud: Cloud
+
+
 class Keeps(msgspec.Struct, frozen=True):
     """The volumes of this node; sent again and again."""
 
@@ -129,6 +136,7 @@ Event = (
     | MeshSays
     | Ails
     | EngineSeen
+    | CloudSeen
     | Keeps
 )
 

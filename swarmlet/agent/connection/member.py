@@ -122,9 +122,11 @@ class Member:
             self.post(ev.Unanswered())
 
     def remind(self) -> None:
-        """Report new observations, volumes and the container engine; called regularly."""
+        """Report new observations, volumes, the container engine and the cloud; called regularly."""
         self._changed()
         self.post(ev.EngineSeen(self._node.engine.report))
+        if self._node.profile.cloud:
+            self.post(ev.CloudSeen(self._node.profile.cloud))
 
     def engine_changed(self) -> None:
         """Report the container engine, and end the pauses of containers that wait for it."""

@@ -44,6 +44,7 @@ from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import UpdateTarget
 from swarmlet.mesh.gossip import Gossiping
 from swarmlet.model import features
+from swarmlet.model.cloud import Cloud
 from swarmlet.model.devices import Lent
 from swarmlet.model.profile import Profile, with_engine
 from swarmlet.model.restores import Copied, Restore, copied_by
@@ -141,6 +142,18 @@ class Node:
         """Note that a restore gave this node's identity to another machine."""
         self.displaced_to = restore.machine
         await asyncio.to_thread(note_copy_elsewhere, self.data_dir, copied_by(restore, is_here=False))
+
+    async def follow_cloud(self, on_changed: Callable[[], None]) -> None:
+        """Keep the facts of this machine's cloud in the profile, if it is in one."""
+        if not self.profile.cloud:
+            return
+        from swarmlet.hardware.cloud_metadata import MetadataService  # noqa: PLC0415 - only in clouds
+
+        def take(cloud: Cloud) -> None:
+            self._device = self._device._replace(profile=msgspec.structs.replace(self.profile, cloud=cloud))
+            on_changed()
+
+        await MetadataService(self.profile.cloud.provider, self._dialer.config.cloud_metadata).follow(take)
 
     def lent(self) -> tuple[Lent, ...]:
         """Return the current state of what the owner lends: users may unplug devices and disks."""

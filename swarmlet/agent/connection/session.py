@@ -61,6 +61,7 @@ from swarmlet.link.stream_messages import (
     StreamClose,
     StreamOpen,
 )
+from swarmlet.model.cloud import Cloud
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.restores import Restore, outranks
@@ -100,6 +101,7 @@ _ANY_TIME: dict[type[ev.Event], frozenset[State]] = {
     ev.MeshSays: _LIVE,
     ev.Ails: _LIVE,
     ev.EngineSeen: _LIVE,
+    ev.CloudSeen: _LIVE,
     ev.Keeps: _LIVE,
     ev.RenewalDue: _LIVE,
     ev.Observations: _LIVE,
@@ -164,6 +166,7 @@ class Session:
         self._devices: tuple[Lent, ...] = ()  # likewise
         self.volumes: tuple[Kept, ...] = ()  # likewise, from the hello on
         self.engine = EngineReport()  # likewise
+        self.cloud: Cloud | msgspec.UnsetType = msgspec.UNSET  # likewise
         self._handlers: dict[type[ev.Event], Callable[[Any], list[ev.Action]]] = {
             ev.Opened: self._on_opened,
             ev.Received: self._on_received,
@@ -182,6 +185,7 @@ class Session:
             ev.MeshSays: self._on_mesh_says,
             ev.Ails: self._on_ails,
             ev.EngineSeen: self._on_engine_seen,
+            ev.CloudSeen: self._on_cloud_seen,
             ev.Keeps: self._on_keeps,
         }
         self._takers: dict[type, Callable[[Any], list[ev.Action]]] = {
@@ -346,6 +350,12 @@ class Session:
             return []
         self.engine = event.engine
         return [ev.Send(Observed((), engine=event.engine))]
+
+    def _on_cloud_seen(self, event: ev.CloudSeen) -> list[ev.Action]:
+        if self.state is not State.READY or event.cloud == self.cloud:
+            return []
+        self.cloud = event.cloud
+        return [ev.Send(Observed((), cloud=event.cloud))]
 
     def _on_keeps(self, event: ev.Keeps) -> list[ev.Action]:
         # A size counts only when it has doubled or halved: it changes all the time, and users can request it.

@@ -43,6 +43,7 @@ async def read_device(config: Config, clock: Clock) -> Device:
             found=engine.result,
             listed=config.devices,
             folders=config.folders,
+            cloud=config.cloud,
         )
         boot = boot_id() or f"unknown-{random.getrandbits(64):016x}"
         watch = EngineWatch(config.docker_host, engine.result())

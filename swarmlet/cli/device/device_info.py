@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import argparse
 
+import msgspec
+
 from swarmlet.cli.device.user_switch import settle
 from swarmlet.cli.numbers import instant
 from swarmlet.cli.parser import Parser, add_common, add_output
@@ -42,7 +44,15 @@ def profile(args: argparse.Namespace, render: Renderer) -> Exit:
         docker_host=config.docker_host,
         listed=config.devices,
         folders=config.folders,
+        cloud=config.cloud,
     )
+    if hardware.cloud:
+        import asyncio  # noqa: PLC0415 - only machines in clouds need these
+
+        from swarmlet.hardware.cloud_metadata import MetadataService  # noqa: PLC0415
+
+        service = MetadataService(hardware.cloud.provider, config.cloud_metadata)
+        hardware = msgspec.structs.replace(hardware, cloud=asyncio.run(service.ask()))
     render.emit(hardware, args.output, table=lambda _wide: ([], []), names=list)
     return Exit.DONE
 

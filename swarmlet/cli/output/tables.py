@@ -45,10 +45,17 @@ def nodes(items: Sequence[NodeRow | NodeView], *, wide: bool) -> Table:
         for node in items
     ]
     if wide:
-        headers += ["ADDRESS", "LABELS", "UID", "WHY"]
+        from swarmlet.model import cloud  # noqa: PLC0415 - ``ps`` does without
+
+        has_clouds = any(cloud.PROVIDER in node.labels for node in items)
+        headers += ["ADDRESS", "LABELS", "UID", *(["CLOUD", "INSTANCE"] if has_clouds else ()), "WHY"]
         for row, node in zip(rows, items, strict=True):
-            labels = ",".join(f"{key}={value}" for key, value in sorted(node.labels.items()))
-            row += [node.seen, labels or "-", node.node_uid, node.reason or "-"]
+            in_columns = cloud.LABELS if cloud.PROVIDER in node.labels else ()
+            own = (f"{key}={value}" for key, value in sorted(node.labels.items()) if key not in in_columns)
+            row += [node.seen, ",".join(own) or "-", node.node_uid]
+            if has_clouds:
+                row += [cloud.summary(node.labels) or "-", node.labels.get("cloud.id", "-")]
+            row.append(node.reason or "-")
     if any(node.behind for node in items):
         at = len(headers) - wide  # the reason has blanks, so it stays the last column
         headers.insert(at, "BEHIND")

@@ -228,7 +228,10 @@ def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> De
             )
             if any(item.together and item.together.after for item in request.workloads):
                 reporter.warn(_OLD_ORDER)
-            known = (replace(item, together=item.together and item.together.for_node()) for item in plain)
+            known = (
+                replace(item, together=item.together and item.together.for_node(), spread_by=UNSET)
+                for item in plain
+            )
             return _with_old_starts(api, replace(request, compose=UNSET, workloads=tuple(known)), reporter)
     return request
 

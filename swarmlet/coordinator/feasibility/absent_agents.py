@@ -35,8 +35,10 @@ def with_features(facts: NodeFacts) -> NodeFacts:
 
 
 def at_best(facts: NodeFacts) -> NodeFacts:
-    """Return the facts of a node once it is ready and healthy."""
-    return with_features(facts)._replace(state=NodeState.READY, health=Health.OK, overdue=False)
+    """Return the facts of a node once it is ready and healthy, and its provider has answered."""
+    return with_features(facts)._replace(
+        state=NodeState.READY, health=Health.OK, overdue=False, interruptible=bool(facts.interruptible)
+    )
 
 
 def with_first_agents_present(groups: Groups) -> Groups:

@@ -1,4 +1,4 @@
-"""Caches the nodes that do not meet each set of constraints. Pure.
+"""Caches the nodes that do not meet each set of constraints, and the values of labels. Pure.
 
 Judging ten thousand nodes costs as much as all the rest of a plan, and many workloads have equal constraints.
 The cache is updated for each node whose name, labels or hardware changed.
@@ -6,16 +6,48 @@ The cache is updated for each node whose name, labels or hardware changed.
 
 from __future__ import annotations
 
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Mapping
 from typing import Final
 
 from swarmlet.coordinator.feasibility.filters import NodeRefusal, unmet
-from swarmlet.model.constraints import Constraint
+from swarmlet.model.constraints import Constraint, value_of
+from swarmlet.model.membership import PAST
 from swarmlet.model.records import NodeRecord
 
-#: Most cached sets of constraints; the least recently used ones are dropped.
+#: Most cached sets of constraints, and of labels; the least recently used ones are dropped.
 MOST: Final = 64
+
+#: The values of some labels on a node; a missing one is empty.
+Domain = tuple[str, ...]
+
+
+class Topology:
+    """The domains of the nodes by some ``labels``."""
+
+    def __init__(self, labels: tuple[str, ...], nodes: Mapping[str, NodeRecord]) -> None:
+        self.labels = labels
+        self._nodes = nodes
+        #: The number of members in each domain that has any.
+        self.domains = Counter(self._of(node) for node in nodes.values() if node.state not in PAST)
+
+    def of(self, node_uid: str) -> Domain:
+        """Return the domain of a node."""
+        node = self._nodes.get(node_uid)
+        return ("",) * len(self.labels) if node is None else self._of(node)
+
+    def changed(self, before: NodeRecord | None, after: NodeRecord) -> None:
+        """Count a node's new record in place of the old."""
+        if after.state not in PAST:
+            self.domains[self._of(after)] += 1
+        if before is not None and before.state not in PAST:
+            domain = self._of(before)
+            self.domains[domain] -= 1
+            if not self.domains[domain]:
+                del self.domains[domain]
+
+    def _of(self, node: NodeRecord) -> Domain:
+        return tuple((value_of(node, label) or "").lower() for label in self.labels)
 
 
 class Conditions:
@@ -28,6 +60,15 @@ class Conditions:
     def __init__(self, nodes: Mapping[str, NodeRecord]) -> None:
         self._nodes = nodes
         self._unmet: OrderedDict[tuple[Constraint, ...], dict[str, NodeRefusal]] = OrderedDict()
+        self._topologies: dict[tuple[str, ...], Topology] = {}
+
+    def topology(self, labels: tuple[str, ...]) -> Topology:
+        """Return the domains of the nodes by some labels."""
+        topology = self._topologies.pop(labels, None) or Topology(labels, self._nodes)
+        self._topologies[labels] = topology
+        if len(self._topologies) > MOST:
+            del self._topologies[next(iter(self._topologies))]
+        return topology
 
     def unmet(self, constraints: tuple[Constraint, ...]) -> Mapping[str, NodeRefusal]:
         """Return the nodes that do not meet all of these constraints, each with the first that fails."""
@@ -48,6 +89,8 @@ class Conditions:
         """Update the cache for a node's new record."""
         if before is not None and _constrained_facts(before) == _constrained_facts(after):
             return
+        for topology in self._topologies.values():
+            topology.changed(before, after)
         for constraints, refusals in self._unmet.items():
             refusal = unmet(constraints, after)
             if refusal is None:
@@ -58,4 +101,4 @@ class Conditions:
 
 def _constrained_facts(node: NodeRecord) -> tuple[object, ...]:
     """Return the parts of a node that constraints can refer to."""
-    return node.name, node.labels, node.profile
+    return node.name, node.labels, node.profile, node.state in PAST

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
-from swarmlet.model.constraints import Constraint, parse_constraint
+from swarmlet.model.cloud import ZONE
+from swarmlet.model.constraints import Constraint, accepts_interruptible, is_interruptible, parse_constraint
 from swarmlet.model.devices import Lent
 from swarmlet.model.features import MAPS_ROOT, Feature, needs, needs_root, network_rights
 from swarmlet.model.health import Health
@@ -110,6 +111,9 @@ class Demand(NamedTuple):
     root: bool = False  # its containers have to begin as root
     rights: tuple[str, ...] = ()  # capabilities of the node that it needs for its network
     own_program: bool = False  # it brings a program, or packages with machine code
+    lasting: bool = False  # it stays off machines that may be taken away
+    spread_by: tuple[str, ...] = ()  # labels over whose values its replicas spread
+    spreads_strictly: bool = False  # the workload names these labels
 
     def most(self, facts: NodeFacts) -> int | None:
         """Return the most concurrent replicas on a node; ``None`` when only its room limits them."""
@@ -155,6 +159,8 @@ class NodeFacts(NamedTuple):
         rights: What containers may do there with the network.
         noexec: Whether the node's data directory is mounted noexec.
         falters: Whether work lately did not start by a fault of the node.
+        interruptible: Whether the node may be taken away; ``None`` while its provider has yet to tell.
+        noticed: Whether the node's provider has announced that it takes it away.
     """
 
     state: NodeState
@@ -191,6 +197,8 @@ class NodeFacts(NamedTuple):
     noexec: bool = False
     falters: bool = False
     old_engine: bool = False
+    interruptible: bool | None = False
+    noticed: bool = False
 
 
 def may_queue(spec: WorkloadSpec) -> bool:
@@ -209,14 +217,16 @@ def tasks_at_once(facts: NodeFacts) -> int:
 
 def demand_of(spec: WorkloadSpec) -> Demand:
     """Return the demand of a workload, whose specification was checked at submission."""
+    constraints = tuple(
+        parse_constraint(text, of_container=spec.kind.needs_engine) for text in spec.constraints
+    )
+    keeps_data = bool(spec.volumes) and spec.mode is not Mode.DAEMON and not spec.one_off
     return Demand(
         kind=spec.kind,
         singleton=spec.on_partition is OnPartition.STOP,
         needs=needs(spec),
         node_type=spec.node_type,
-        constraints=tuple(
-            parse_constraint(text, of_container=spec.kind.needs_engine) for text in spec.constraints
-        ),
+        constraints=constraints,
         resources=spec.resources,
         per_core=1 if spec.one_per_core else TASKS_A_CORE if spec.mode is Mode.BATCH else 0,
         platforms=() if spec.pushed is None else spec.pushed.platforms,
@@ -234,6 +244,9 @@ def demand_of(spec: WorkloadSpec) -> Demand:
         root=needs_root(spec),
         rights=network_rights(spec),
         own_program=_has_own_program(spec),
+        lasting=keeps_data and not accepts_interruptible(constraints),
+        spread_by=spec.spread_by or (() if spec.mode in {Mode.BATCH, Mode.DAEMON} else (ZONE,)),
+        spreads_strictly=bool(spec.spread_by),
     )
 
 
@@ -291,6 +304,8 @@ def facts_of(  # noqa: PLR0913 - one parameter for each source
         here=here,
         root="root" in node.capabilities or MAPS_ROOT in features,
         rights=tuple(right for right in ("host-network", "net-admin") if right in node.capabilities),
+        interruptible=is_interruptible(node),
+        noticed=bool(node.notice),
     )
 
 

@@ -82,9 +82,17 @@ def _state(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - ev
 
 def _availability(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - as above
     if facts.availability is Availability.ACTIVE:
-        return None
+        return "its provider takes it away" if facts.noticed else None
     action = "drained" if facts.availability is Availability.DRAINING else facts.availability
     return f"an administrator has {action} it"
+
+
+def _interruption(demand: Demand, facts: NodeFacts) -> str | None:
+    if not demand.lasting or facts.interruptible is False:
+        return None
+    if facts.interruptible is None:
+        return "its provider has yet to tell whether it may be taken away"
+    return "it may be taken away, and the volumes with it"
 
 
 def _certificate(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - as above
@@ -271,6 +279,7 @@ _NODE_FILTERS: tuple[tuple[str, Callable[[Demand, NodeFacts], str | None]], ...]
     ("device", _device),
     ("folder", _folder),
     ("storage", _storage),
+    ("interruption", _interruption),
 )
 
 

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
 from swarmlet.model.address import is_loopback
+from swarmlet.model.constraints import is_interruptible
 from swarmlet.model.features import VOTES
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.node_conditions import Ailment
@@ -35,6 +36,8 @@ def steadiest(
         return (
             node.state is NodeState.READY
             and node.availability is Availability.ACTIVE
+            and is_interruptible(node) is False
+            and not node.notice
             and VOTES in features.get(node.node_uid, ())
             and not node.profile.capabilities.battery_powered
             and _AGAINST.isdisjoint(ailments.get(node.node_uid, ()))

@@ -22,7 +22,13 @@ from swarmlet.coordinator.mesh.node_events import Happening, Happenings
 from swarmlet.coordinator.mesh.round_trips import Measuring
 from swarmlet.coordinator.nodes.connections import Handler, Peer, node_bytes
 from swarmlet.coordinator.nodes.session import Phase
-from swarmlet.coordinator.store.commands import AnyCommand, NodeTransition, RecallRemovals, SuspectNodes
+from swarmlet.coordinator.store.commands import (
+    AnyCommand,
+    NodeTransition,
+    RecallRemovals,
+    SuspectNodes,
+    UpdateNode,
+)
 from swarmlet.coordinator.store.results import Apply, Result
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link import messages as m
@@ -319,6 +325,8 @@ class Hub:
         elif isinstance(command, SuspectNodes):
             for node_uid in command.nodes:
                 self.became(node_uid, NodeState.SUSPECT, command.reason)
+        elif isinstance(command, UpdateNode) and command.profile.cloud:
+            self.happenings.add_notice(command.at_ms, command.node_uid, command.profile.cloud.notice)
 
     def became(self, node_uid: str, state: NodeState, reason: str) -> None:
         """Add a recorded state to the events, and declare a node as down to all members."""

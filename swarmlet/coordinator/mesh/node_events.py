@@ -18,7 +18,7 @@ class Happening(NamedTuple):
     Attributes:
         sequence: The number of the event; it also grows over restarts of the coordinator.
         at_ms: Unix milliseconds by the coordinator's clock.
-        source: ``lease`` (decisive) or ``gossip`` (advisory).
+        source: ``lease`` (decisive), ``gossip`` (advisory), or the part of the cluster that saw it.
         what: A stable word for the kind of event.
         node_uid: The node that the event is about.
         detail: The reason, or the text of a user's event.
@@ -47,6 +47,16 @@ class Happenings:
         """Add an event."""
         self._last += 1
         self._kept.append(Happening(self._last, at_ms, source, what, node_uid, detail))
+
+    def add_notice(self, at_ms: int, node_uid: str, notice: str) -> None:
+        """Add an event if a node's notice of interruption came, changed or was withdrawn."""
+        own = (event for event in reversed(self._kept) if event.node_uid == node_uid)
+        last = next((event for event in own if event.source == "cloud" or event.what == "down"), None)
+        before = last.detail if last is not None and last.what == "interruption" else ""
+        detail = notice and f"{notice}, so its work moves"
+        if detail != before:
+            what = "interruption" if notice else "withdrawn"
+            self.add(at_ms, "cloud", what, node_uid, detail or "its provider no longer takes it away")
 
     def after(self, sequence: int, most: int) -> tuple[Happening, ...]:
         """Return the newest ``most`` events after number ``sequence``, oldest first."""

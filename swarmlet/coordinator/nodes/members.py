@@ -29,7 +29,7 @@ from swarmlet.coordinator.nodes.relay import Stream
 from swarmlet.coordinator.nodes.reports import Reports, without_sealed
 from swarmlet.coordinator.nodes.session import Phase, confirms_next, plain_serial
 from swarmlet.coordinator.nodes.streams import Streams
-from swarmlet.coordinator.nodes.volume_records import engine_command, volumes_command
+from swarmlet.coordinator.nodes.volume_records import cloud_command, engine_command, volumes_command
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store.command import ACTOR
@@ -277,6 +277,10 @@ class Members:
                 await self._record(peer, update)
         if message.engine is not msgspec.UNSET:
             await self._record_engine(peer, message.engine)
+        if message.cloud is not msgspec.UNSET:
+            with contextlib.suppress(SwarmletError):  # the node's next hello repeats it
+                node = self._cluster.nodes[peer.node_uid]
+                await self._record(peer, cloud_command(node, message.cloud, self._clock.wall_ms()))
         self._reports.add(peer, message)
 
     async def _record_engine(self, peer: Peer, engine: EngineReport) -> None:

@@ -75,6 +75,8 @@ class NodeStates:
         self._startup_grace = StartupGrace()
         self._present: set[str] = set()
         self._away: dict[str, float] = {}
+        #: The nodes that are away without a notice of interruption: only they may be a fault of the network.
+        self._missed: dict[str, float] = {}
         self._down: dict[str, float] = {}
         self._removed: dict[str, float] = {}
         self._end_reasons: dict[str, str] = {}
@@ -99,7 +101,7 @@ class NodeStates:
             if node.state not in _LEASED:
                 continue
             expected.append(node.node_uid)
-            self._mark_away(node.node_uid, now)
+            self._mark_away(node, now)
             if node.state is NodeState.READY:
                 ready.append(node.node_uid)
         self._startup_grace = StartupGrace(expected, self.lease_s + self._return_s, just_lapsed)
@@ -126,7 +128,7 @@ class NodeStates:
         # A removed node is not missing, though its record may not have the removal yet.
         if state is None or node.state is NodeState.REVOKED or node.node_uid in self._removed:
             return None
-        self._record_state(node.node_uid, state, now)
+        self._record_state(node, state, now)
         if node.state is state or not may_follow(node.state, state):
             return None
         return _transition(node, state, self._reason(node, change, age_ms), at_ms)
@@ -169,29 +171,34 @@ class NodeStates:
         """Return why reassignment is suspended (N6), if it is."""
         # The tables have the nodes in the order in which they went away.
         lapsed = next(reversed(self._down.values()), None)
-        braked = self._brake.update(now, len(self._present), self._away.values(), lapsed)
+        braked = self._brake.update(now, len(self._present), self._missed.values(), lapsed)
         return braked or self._startup_grace.suspended(now, self._down)
 
     def _mark_back(self, node_uid: str) -> None:
-        since = self._away.pop(node_uid, None)
+        self._away.pop(node_uid, None)
+        since = self._missed.pop(node_uid, None)
         if since is not None:
             self._brake.came(since)
         self._down.pop(node_uid, None)
         self._end_reasons.pop(node_uid, None)
 
-    def _mark_away(self, node_uid: str, now: float) -> None:
-        if node_uid not in self._away:
-            self._away[node_uid] = now
+    def _mark_away(self, node: NodeRecord, now: float) -> None:
+        if node.node_uid in self._away:
+            return
+        self._away[node.node_uid] = now
+        if not node.notice:
+            self._missed[node.node_uid] = now
             self._brake.went(now)
 
-    def _record_state(self, node_uid: str, state: NodeState, now: float) -> None:
+    def _record_state(self, node: NodeRecord, state: NodeState, now: float) -> None:
+        node_uid = node.node_uid
         if state is NodeState.READY:
             self._mark_back(node_uid)
             self._present.add(node_uid)
             self._startup_grace.record_return(node_uid, now)
             return
         self._present.discard(node_uid)
-        self._mark_away(node_uid, now)
+        self._mark_away(node, now)
         if state is NodeState.DOWN:
             self._down.setdefault(node_uid, now)
 

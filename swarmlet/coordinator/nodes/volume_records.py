@@ -1,4 +1,4 @@
-"""Builds the record of the volumes and the container engine that a node reports. Pure.
+"""Builds the record of the volumes, the container engine and the cloud that a node reports. Pure.
 
 A connected node reports a volume no more once it has removed it. One that is missing when the node connects
 is lost, and stays in the record until the node has it again or a user removes it.
@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.store.commands import UpdateNode
 from swarmlet.link.messages import Hello
+from swarmlet.model.cloud import Cloud, with_known_facts
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.features import VOLUMES
 from swarmlet.model.profile import Profile, with_engine
@@ -27,6 +28,8 @@ def greeted(node: NodeRecord, profile: Profile, hello: Hello, now_ms: int) -> Pr
 
     The architecture of containers stays while no engine answers: constraints must not change with a boot.
     """
+    if profile.cloud:
+        profile = _with_cloud(node, profile, profile.cloud, is_same_boot=hello.boot_id == node.boot_id)
     if profile.container_engine is None and not profile.container_architecture:
         architecture = node.profile.container_architecture or ""
         profile = with_engine(
@@ -50,6 +53,16 @@ def engine_command(node: NodeRecord, engine: EngineReport, now_ms: int) -> Updat
     version = engine.version and printable(engine.version, _MOST_ENGINE)
     engine = replace(engine, version=version, architecture=printable(engine.architecture, _MOST_ENGINE))
     return _command(node, with_engine(node.profile, engine), now_ms)
+
+
+def cloud_command(node: NodeRecord, cloud: Cloud, now_ms: int) -> UpdateNode:
+    """Return the command that records the changed facts of a node's cloud."""
+    return _command(node, _with_cloud(node, node.profile, cloud, is_same_boot=True), now_ms)
+
+
+def _with_cloud(node: NodeRecord, profile: Profile, cloud: Cloud, *, is_same_boot: bool) -> Profile:
+    known = node.profile.cloud or cloud
+    return replace(profile, cloud=with_known_facts(cloud, known, is_same_boot=is_same_boot))
 
 
 def _command(node: NodeRecord, profile: Profile, now_ms: int) -> UpdateNode:

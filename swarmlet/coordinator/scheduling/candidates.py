@@ -18,7 +18,8 @@ from swarmlet.coordinator.feasibility.groups import Group, NodeRef
 from swarmlet.coordinator.feasibility.refusals import Refusals
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.ranking import Ranking
-from swarmlet.coordinator.scheduling.scoring import worth
+from swarmlet.coordinator.scheduling.scoring import Row, worth
+from swarmlet.coordinator.scheduling.spread import Spread
 from swarmlet.model.features import QUEUES
 from swarmlet.model.membership import Availability
 from swarmlet.model.records import AssignmentRecord
@@ -48,15 +49,6 @@ def tasks_ahead(ended: Iterable[AssignmentRecord], now_ms: int) -> int:
         and record.state_since_ms - record.created_ms <= SHORT_MS
     ]
     return min(len(nodes) // len(set(nodes)), MOST_AHEAD) if nodes else 0
-
-
-class Row(NamedTuple):
-    """A node in the heap, ordered by best score, then by name."""
-
-    rank: float
-    name: str
-    node_uid: str
-    parts: tuple[float, ...]
 
 
 class Pick(NamedTuple):
@@ -114,6 +106,9 @@ class Candidates:
         self._is_sifted = scope is not None
         self._nodes = pool if scope is None else scope.nodes
         self._heap: list[Row] = []
+        self._spread: Spread | None = None
+        if demand.spread_by and len((topology := pool.topology(demand.spread_by)).domains) > 1:
+            self._spread = Spread(topology, self._replica_counts, nodes_first=not demand.spreads_strictly)
         self._queues: dict[str, _NodeQueue] = {}
         #: Groups in the heap whose best node is not looked up yet, each with the rest of its kind.
         self._pushed_groups: dict[str, tuple[Group, _Rest]] = {}
@@ -139,24 +134,30 @@ class Candidates:
         if not rows:
             return None
         best, *unused = rows
-        for row in unused:
-            heapq.heappush(self._heap, row)
+        self._put_back(unused)
         self._add_replica(best.node_uid)
         return Pick(best.node_uid, best.name, tuple(rows))
 
     def best_rows(self, count: int) -> tuple[Row, ...]:
         """Return the first rows of the score table, without placing a replica."""
         rows = self._pop_best(count)
-        for row in rows:
-            heapq.heappush(self._heap, row)
+        self._put_back(rows)
         return tuple(rows)
+
+    def _put_back(self, rows: Iterable[Row]) -> None:
+        for row in rows:
+            if self._spread is None:
+                heapq.heappush(self._heap, row)
+            else:
+                self._spread.put(row)
 
     def _pop_best(self, count: int) -> list[Row]:
         rows: list[Row] = []
-        self._resolve_groups()
-        while self._heap and len(rows) < count:
-            rows.append(self._pop())
-            self._resolve_groups()
+        while len(rows) < count:
+            row = self._pop() if self._spread is None else self._spread.take(self._pop)
+            if row is None:
+                break
+            rows.append(row)
         return rows
 
     def place_on(self, node_uid: str, *, past_cordon: bool = False) -> Pick | None:
@@ -177,6 +178,8 @@ class Candidates:
         unmet, facts = self._unmet.get(node_uid), group.facts
         if past_cordon and facts.availability is Availability.CORDONED:
             facts = facts._replace(availability=Availability.ACTIVE)
+        if facts.interruptible is not False:  # somebody chose this node, or the volumes are there already
+            facts = facts._replace(interruptible=False)
         return barred(self._demand, facts) or unmet or crowded(self._demand, facts, usage)
 
     def settle(self) -> None:
@@ -269,7 +272,11 @@ class Candidates:
         parts = worth(group.facts, usage, self._demand.resources, same, load)
         heapq.heappush(self._heap, Row(-sum(parts), name, uid, parts))
 
-    def _pop(self) -> Row:
+    def _pop(self) -> Row | None:
+        """Remove and return the node with the best score, if one is left."""
+        self._resolve_groups()
+        if not self._heap:
+            return None
         row = heapq.heappop(self._heap)
         queue = self._queues.pop(row.node_uid, None)
         if queue is not None:
@@ -303,6 +310,8 @@ class Candidates:
         usage, refusal = self._filled(group.facts, self._usage.get(node_uid, group.usage))
         self._usage[node_uid] = usage
         self._replica_counts[node_uid] += 1
+        if self._spread is not None:
+            self._spread.add(node_uid)
         if refusal is None and self._is_served(group.facts, self._replica_counts[node_uid], self._ahead):
             refusal = SERVED
         if refusal is None:

@@ -18,7 +18,6 @@ from swarmlet.coordinator.feasibility.facts import Demand, Usage, demand_of
 from swarmlet.coordinator.feasibility.filters import NodeRefusal, crowded
 from swarmlet.coordinator.scheduling.candidates import Candidates, Pick
 from swarmlet.coordinator.scheduling.node_pool import NodePool
-from swarmlet.coordinator.scheduling.updates.replica_evaluation import is_drained
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of, why_lost
@@ -143,7 +142,12 @@ def _may_stay(node: NodeRecord | None) -> bool:
     """Return whether an application may stay on a node: it is neither gone nor being emptied."""
     if node is None or node.state in PAST or node.state is NodeState.DOWN:
         return False
-    return node.availability is not Availability.DRAINING
+    return not node.is_draining
+
+
+def _has_left_volumes(node: NodeRecord) -> bool:
+    """Return whether an administrator has drained a member; a notice of interruption gives up no data."""
+    return node.state not in PAST and node.availability is Availability.DRAINING
 
 
 class Best(NamedTuple):
@@ -163,7 +167,7 @@ def best_place(cluster: ClusterState, pool: NodePool, specs: Collection[tuple[Wo
             used_ms = {
                 uid: at_ms
                 for uid, at_ms in cluster.homes.last_used(spec.name, replica).items()
-                if uid in cluster.nodes and not is_drained(cluster.nodes[uid])
+                if uid in cluster.nodes and not _has_left_volumes(cluster.nodes[uid])
             }
             if used_ms:
                 homes[max(used_ms, key=lambda uid: (used_ms[uid], uid))] += 1
@@ -204,6 +208,7 @@ def _times(demand: Demand, count: int) -> Demand:
             gpus * count,
         ),
         stays=False,
+        spread_by=(),
         published=NO_PORTS,
     )
 
@@ -225,6 +230,7 @@ def _both(one: Demand, other: Demand) -> Demand:
         folders=tuple(dict.fromkeys((*one.folders, *other.folders))),
         files=one.files + other.files,
         root=one.root or other.root,
+        lasting=one.lasting or other.lasting,
         rights=tuple(dict.fromkeys((*one.rights, *other.rights))),
     )
 

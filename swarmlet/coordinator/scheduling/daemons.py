@@ -20,7 +20,7 @@ from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, crowde
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_on, misses_volume, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
-from swarmlet.model.membership import PAST, Availability
+from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, Rollout, format_numbers
@@ -175,7 +175,7 @@ def unwanted(demand: Demand, node: NodeRecord) -> bool:
     """Return whether a node must lose its replica; passing trouble (an engine that is down) is no reason."""
     wanted_class, node_class = demand.node_type, node.profile.classification.node_class
     return (
-        node.availability is Availability.DRAINING
+        node.is_draining
         or (wanted_class is not None and wanted_class.lower() != node_class.lower())
         or unmet(demand.constraints, node) is not None
     )

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Final, NamedTuple
 
-from swarmlet.coordinator.feasibility.conditions import Conditions
+from swarmlet.coordinator.feasibility.conditions import Conditions, Topology
 from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage
 from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, crowded, unmet
 from swarmlet.coordinator.feasibility.groups import Group, Groups, NodeRef
@@ -161,6 +161,10 @@ class NodePool:
     def unmet(self, constraints: tuple[Constraint, ...]) -> Mapping[str, NodeRefusal]:
         """Return the nodes that do not meet all of these constraints, each with the first that fails."""
         return self._conditions.unmet(constraints)
+
+    def topology(self, labels: tuple[str, ...]) -> Topology:
+        """Return the domains of the nodes by some labels."""
+        return self._conditions.topology(labels)
 
     def opens(self, demand: Demand) -> bool:
         """Return whether a changed node can run a replica of ``demand``, for which no node had room before.

@@ -18,6 +18,7 @@ from swarmlet.coordinator.feasibility.groups import Group
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.model.cloud import INTERRUPTIBLE
 from swarmlet.model.constraints import Constraint, label_of
 from swarmlet.model.devices import Lent, asked, entries_for, find_lent
 from swarmlet.model.engines import UPDATE_ENGINE
@@ -149,6 +150,10 @@ _CURES = (
         "run the agent on {name} as root and outside a container, so that it may change the routing",
     ),
     _Cure(lambda facts: facts._replace(features=every_feature()), "update swarmlet on {name}"),
+    _Cure(
+        lambda facts: facts._replace(interruptible=False),
+        f"add a node that stays, or accept the risk on {{name}} with the constraint  {INTERRUPTIBLE}==true",
+    ),
 )
 
 

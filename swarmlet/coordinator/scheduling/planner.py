@@ -339,8 +339,8 @@ class _Planner:
         lives = record is not None and is_live(record)
         if stays and lives and step in {Step.MOVE, Step.HOLD}:
             return Step.KEEP
-        # A replica that runs to its end may finish on a drained node.
-        finishing = record is not None and is_finishing(record, workload.spec)
+        # A replica that runs to its end may finish on a drained node, unless that machine is about to go.
+        finishing = record is not None and is_finishing(record, workload.spec) and not (node and node.notice)
         return Step.KEEP if finishing and step is Step.STOP else step
 
     def _apply_step(self, step: Step, record: AssignmentRecord, *, singleton: bool) -> None:

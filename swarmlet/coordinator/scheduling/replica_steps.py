@@ -9,7 +9,7 @@ from collections.abc import Set as AbstractSet
 from typing import NamedTuple
 
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
-from swarmlet.model.membership import PAST, Availability, NodeState
+from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord
 from swarmlet.model.states import AssignmentState
 
@@ -108,8 +108,7 @@ def _judge_live(current: AssignmentRecord, node: NodeRecord | None) -> Step:
         return Step.LOSE
     if node.state is NodeState.DOWN:
         return Step.MOVE
-    is_draining = node.availability is Availability.DRAINING
-    return Step.STOP if is_draining and not current.stop else Step.KEEP
+    return Step.STOP if node.is_draining and not current.stop else Step.KEEP
 
 
 def patience(

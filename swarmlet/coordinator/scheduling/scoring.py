@@ -27,6 +27,15 @@ FALTER_WEIGHT = 12.0
 _UNKNOWN = 0.5
 
 
+class Row(NamedTuple):
+    """A node with its score, ordered by best score, then by name."""
+
+    rank: float
+    name: str
+    node_uid: str
+    parts: tuple[float, ...]
+
+
 class Score(NamedTuple):
     """The score of a node for one replica. ``parts`` add up to ``total``."""
 

@@ -34,7 +34,7 @@ from swarmlet.coordinator.state.volume_locations import Homes, volumes_of
 from swarmlet.model.devices import Lent, plain
 from swarmlet.model.features import Feature, needs
 from swarmlet.model.health import Health
-from swarmlet.model.membership import PAST, Availability
+from swarmlet.model.membership import PAST
 from swarmlet.model.people import PrincipalRecord
 from swarmlet.model.records import (
     AssignmentRecord,
@@ -173,7 +173,7 @@ class ClusterState:
             self.loads.put(NodeRef(node.name, node.node_uid))
         self.conditions.changed(before, node)
         names = self.homes.put_node(before, node)
-        if before is not None and (before.state, before.availability) != (node.state, node.availability):
+        if before is not None and _standing(before) != _standing(node):
             names.update(volume.workload for volume in volumes_of(node))
         self.mark_dirty(self._waiting_for_volumes(names))
         if not is_same_home(before, node):
@@ -350,7 +350,7 @@ class ClusterState:
 
     def _is_on_draining_node(self, record: AssignmentRecord) -> bool:
         node = self.nodes.get(record.node_uid)
-        return node is not None and node.availability is Availability.DRAINING
+        return node is not None and node.is_draining
 
     def _update_usage(self, record: AssignmentRecord) -> None:
         """Update a node's usage after an assignment began or ended."""
@@ -525,3 +525,8 @@ def _set_membership(marked: set[str], workload_id: str, *, on: bool) -> None:
 def _scheduler_input(workload: WorkloadRecord) -> tuple[object, ...]:
     """Return the parts of a workload's record that the scheduler depends on."""
     return workload.version, workload.rollout, workload.spec, workload.stopping
+
+
+def _standing(node: NodeRecord) -> tuple[object, ...]:
+    """Return the parts of a node for which a replica may wait whose volumes are there."""
+    return node.state, node.availability, node.notice

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from typing import Any
 
 from swarmlet.errors import Code
-from swarmlet.model.membership import PAST, Availability, NodeState
+from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import TERMINAL, AssignmentState
@@ -145,7 +145,7 @@ def is_settled(
         return not outdated
     if not is_live(record) or node is None or node.state in PAST or node.state is NodeState.DOWN:
         return False
-    return record.stop or (node.availability is not Availability.DRAINING and not lacks_volume(record))
+    return record.stop or (not node.is_draining and not lacks_volume(record))
 
 
 def is_same_home(before: NodeRecord | None, after: NodeRecord) -> bool:
@@ -153,5 +153,5 @@ def is_same_home(before: NodeRecord | None, after: NodeRecord) -> bool:
     return before is not None and _home_state(before) == _home_state(after)
 
 
-def _home_state(node: NodeRecord) -> tuple[bool, bool, bool]:
-    return node.state in PAST, node.state is NodeState.DOWN, node.availability is Availability.DRAINING
+def _home_state(node: NodeRecord) -> tuple[bool, ...]:
+    return node.state in PAST, node.state is NodeState.DOWN, node.is_draining, bool(node.notice)

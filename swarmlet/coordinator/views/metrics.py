@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.text import printable
-from swarmlet.model.views import ClusterView
+from swarmlet.model.views import ClusterView, WaitsFor
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric
@@ -20,7 +20,8 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
-from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_well
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live, is_well
+from swarmlet.model.constraints import value_of
 from swarmlet.model.health import Reading
 from swarmlet.model.mesh import MeshView
 from swarmlet.model.node_conditions import Ailment
@@ -110,6 +111,19 @@ def families(snapshot: Snapshot) -> Iterator[Metric]:
         "Seconds since the last heartbeat of the node that is silent for longest, by state.",
         {state: age_ms / 1000 for state, age_ms in tally.silence_ms.items()},
     )
+    yield _labelled(
+        "stratoswarm_nodes_in_clouds",
+        "Ready nodes in clouds, by what their providers tell.",
+        tally.clouds,
+        *_OF_CLOUDS,
+    )
+    for name, meaning, amounts in (
+        ("replicas", "Replicas and tasks without a node", tally.unplaced),
+        ("cpu_cores", "Cores that those ask for", tally.unplaced_cores),
+        ("memory_bytes", "Memory that those ask for", tally.unplaced_bytes),
+    ):
+        meant = f"{meaning}, by what they wait for: room, a node that is away, or a change."
+        yield _labelled(f"stratoswarm_waiting_{name}", meant, amounts, "waits_for")
     zeros = {state.value: 0 for state in WorkloadState}
     yield _labelled("stratoswarm_workloads", "Workloads by state.", zeros | view.workloads)
     for name, meaning, value in _gauges(snapshot):
@@ -130,6 +144,7 @@ def _gauges(snapshot: Snapshot) -> Iterator[tuple[str, str, float]]:
     yield "stratoswarm_uptime_seconds", "Seconds since this coordinator started.", uptime_s
     yield "stratoswarm_replicas_wanted", "Replicas that should run now.", tally.wanted
     yield "stratoswarm_replicas_running", "Replicas that run, healthy where that is checked.", tally.running
+    yield "stratoswarm_nodes_interrupted", "Ready nodes with a notice of interruption.", tally.interrupted
     yield "stratoswarm_nodes_behind", "Nodes with a lower version than the cluster's agent.", tally.behind
     suspended = view.reassignment_suspended is not None
     yield "stratoswarm_reassignment_suspended", "1 while most nodes are away and no work moves.", suspended
@@ -171,6 +186,7 @@ def _labelled(name: str, meaning: str, counts: Mapping[Any, float], *labels: str
 _NOTHING: Final = "unknown"
 #: States of nodes without heartbeats.
 SILENT: Final = (NodeState.SUSPECT, NodeState.DOWN)
+_OF_CLOUDS: Final = ("provider", "region", "zone", "type", "interruptible")
 
 
 class Tally:
@@ -185,6 +201,11 @@ class Tally:
         wanted: Replicas that should run now. Those that ended by themselves do not count, nor those that
             wait for their schedule.
         running: Wanted replicas that run, and are healthy where that is checked.
+        clouds: Ready members by the facts of their clouds.
+        interrupted: Ready members with a notice of interruption.
+        unplaced: Replicas without a node, by what they wait for.
+        unplaced_cores: The cores that they ask for, likewise.
+        unplaced_bytes: The memory that they ask for, likewise.
     """
 
     def __init__(self) -> None:
@@ -195,6 +216,11 @@ class Tally:
         self.behind = 0
         self.wanted = 0
         self.running = 0
+        self.clouds: Counter[tuple[str, ...]] = Counter()
+        self.interrupted = 0
+        self.unplaced, self.unplaced_cores, self.unplaced_bytes = (
+            dict.fromkeys(WaitsFor, 0.0) for _ in range(3)
+        )
 
     def add_node(self, node: NodeRecord, peer: MeshView | None, ailments: Sequence[str]) -> None:
         """Count a node, unless it is a past one."""
@@ -205,6 +231,9 @@ class Tally:
         self.classes[node.profile.classification.node_class, state] += 1
         if node.state is NodeState.READY:
             self.ailments.update(ailment for ailment in ailments if ailment in self.ailments)
+            self.interrupted += bool(node.notice)
+            if node.profile.cloud:
+                self.clouds[tuple(value_of(node, f"cloud.{name}") or "" for name in _OF_CLOUDS)] += 1
 
     def add_silent(self, node: NodeRecord, heartbeat: tuple[int, Reading] | None, now_ms: int) -> None:
         """Record how long a silent node had no heartbeat: since its state began, if no heartbeat is known."""
@@ -220,6 +249,20 @@ class Tally:
         current = [latest[number] for number in row.numbers if number in latest]
         self.wanted += max(0, row.wanted - sum(_is_idle(row, record) for record in current))
         self.running += sum(is_well(record, row.spec, nodes.get(record.node_uid)) for record in current)
+
+    def add_waiting(
+        self, row: WorkloadRecord, latest: Mapping[int, AssignmentRecord], waits_for: WaitsFor | None
+    ) -> None:
+        """Count the replicas of a waiting workload that have no node, as far as they may run at a time."""
+        current = [latest[number] for number in row.numbers if number in latest]
+        live = sum(map(is_live, current))
+        count = row.wanted - live - sum(record.state in ENDED_ITSELF for record in current)
+        if row.spec.parallel is not None:
+            count = min(count, row.spec.parallel - live)
+        if count > 0 and waits_for is not None:
+            self.unplaced[waits_for] += count
+            self.unplaced_cores[waits_for] += count * (row.spec.resources.cpu or 0)
+            self.unplaced_bytes[waits_for] += count * (row.spec.resources.memory_mb or 0) * 1_000_000
 
 
 def _is_idle(row: WorkloadRecord, record: AssignmentRecord) -> bool:

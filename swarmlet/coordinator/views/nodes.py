@@ -10,6 +10,7 @@ from swarmlet.coordinator.feasibility.filters import OVERDUE
 from swarmlet.coordinator.joining.admission_rules import GRACE_MS, counts_from_ms
 from swarmlet.coordinator.joining.pairings import Pairing
 from swarmlet.model.brief_views import MeshNodeView, NodeRow, TokenRow
+from swarmlet.model.constraints import labels_of
 from swarmlet.model.health import Reading
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.mesh import MeshView, peers_remark
@@ -58,12 +59,17 @@ def _report_of(
     mesh = None if peers is None else _mesh_view(node, peers)
     if twice is not None:
         reason = two_speak(twice)
-    elif ailments or (mesh is not None and mesh.note):
-        notes = (node.state_reason, "" if mesh is None else mesh.note, explain(ailments))
+    elif ailments or node.profile.cloud or (mesh is not None and mesh.note):
+        of_cloud = node.profile.cloud.notice or node.profile.cloud.trouble if node.profile.cloud else ""
+        notes = (node.state_reason, "" if mesh is None else mesh.note, explain(ailments), of_cloud)
         reason = "; ".join(note for note in notes if note)
     else:
         reason = node.state_reason
     return _Report(age_ms, reading, ailments, reason, mesh)
+
+
+def _availability(node: NodeRecord) -> Availability:
+    return Availability.DRAINING if node.notice else node.availability
 
 
 def is_behind(node: NodeRecord, newest: str) -> bool:
@@ -108,7 +114,7 @@ def node_view(  # noqa: PLR0913, PLR0917 - one value per thing that is known
         since_ms=node.state_since_ms,
         reason=f"{report.reason}; {OVERDUE}" if overdue else report.reason,
         next_step=_step(node, now_ms, twice, report.ailments),
-        availability=node.availability,
+        availability=_availability(node),
         health=None if reading is None else _HEALTH.get(reading.health),
         node_class=classification.node_class,
         suitability=classification.suitability,
@@ -126,7 +132,7 @@ def node_view(  # noqa: PLR0913, PLR0917 - one value per thing that is known
         heartbeat_age_ms=report.age_ms,
         version=node.version,
         behind=newest if is_behind(node, newest) else None,
-        labels=node.labels,
+        labels=labels_of(node),
         capabilities=node.capabilities,
         limits=node.limits,
         seen=node.seen,
@@ -160,7 +166,7 @@ def node_row(  # noqa: PLR0913, PLR0917 - as above
         name=node.name,
         state=node.state,
         reason=report.reason,
-        availability=node.availability,
+        availability=_availability(node),
         health=None if reading is None else _HEALTH.get(reading.health),
         node_class=node.profile.classification.node_class,
         arch=hardware.architecture,
@@ -174,7 +180,7 @@ def node_row(  # noqa: PLR0913, PLR0917 - as above
         heartbeat_age_ms=report.age_ms,
         version=node.version,
         behind=newest if is_behind(node, newest) else None,
-        labels=node.labels,
+        labels=labels_of(node),
         seen=node.seen,
         mesh=report.mesh,
         ailments=report.ailments,

@@ -10,13 +10,14 @@ from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.fields import Fields
 from swarmlet.manifests.document import Value
 from swarmlet.manifests.values import items_of, parts_of, text_of
-from swarmlet.model.spec import MOST_PIDS
+from swarmlet.model.names import LABEL_KEY
+from swarmlet.model.spec import MOST_PIDS, MOST_SPREAD_LABELS
 from swarmlet.model.update_policy import MOST_UNAVAILABLE
 
 _GPU_COUNT: Final = "nodes have different numbers of GPUs: say how many each replica needs,  count: 1"
 #: Keys in ``deploy`` that change nothing here: Swarm's network, its pace, and what it sets aside.
 _SILENT_DEPLOY: Final = frozenset({
-    "delay", "endpoint_mode", "labels", "max_failure_ratio", "preferences", "rollback_config", "window",
+    "delay", "endpoint_mode", "labels", "max_failure_ratio", "rollback_config", "window",
 })  # fmt: skip
 #: A delay between two starts up to which the growing pauses here do the same.
 _SHORT_DELAY_S: Final = 10
@@ -183,8 +184,24 @@ class Placement(Fields):
             else:
                 self._constrain(entry, text)
         for name, entry in parts.items():
-            if name != "constraints":
+            if name == "preferences":
+                self._deploy_preferences(entry)
+            elif name != "constraints":
                 self._lose_deploy(name, entry)
+
+    def _deploy_preferences(self, value: Value) -> None:
+        labels = []
+        for entry in items_of(value):
+            spread = parts_of(entry).get("spread", entry)
+            label = text_of(spread).removeprefix("node.").removeprefix("labels.")
+            if text_of(spread).startswith("node.labels.") and re.match(LABEL_KEY, label):
+                labels.append(spread._replace(content=label))
+            else:
+                self._lose(spread)
+        for surplus in labels[MOST_SPREAD_LABELS:]:
+            self._lose(surplus)
+        if labels:
+            self._fields["spread_by"] = value._replace(content=labels[:MOST_SPREAD_LABELS])
 
     def _deploy_update_config(self, value: Value) -> None:
         for name, entry in parts_of(value).items():

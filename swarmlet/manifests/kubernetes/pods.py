@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Any, Final
 
@@ -15,8 +16,9 @@ from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.services import protocol_of, target_of
 from swarmlet.manifests.kubernetes.steps import set_steps
 from swarmlet.model.digest import sha256_hex
-from swarmlet.model.names import few, is_node_name
+from swarmlet.model.names import LABEL_KEY, few, is_node_name
 from swarmlet.model.network_spec import MOST_SERVICES
+from swarmlet.model.spec import MOST_SPREAD_LABELS
 
 #: The labels and fields of nodes that are facts of the node here.
 _NODE_KEYS: Final = {"kubernetes.io/arch": "arch", "kubernetes.io/hostname": "name", "metadata.name": "name"}
@@ -45,6 +47,7 @@ def drafts_of(pod: Pod, sources: Sources) -> list[Draft]:
         draft.put("stop_grace_s", grace.whole(30), grace)
     main, *sidecars = drafts
     set_steps(main)
+    _set_spread(main)
     _set_network(main)
     _set_ports(main)
     _set_sidecars(main, sidecars)
@@ -149,11 +152,25 @@ def _set_constraints(draft: Draft) -> None:
             value.refuse("nodes run containers of Linux")
 
 
+def _set_spread(draft: Draft) -> None:
+    """Spread the replicas by the keys of a pod's constraints; over nodes they spread anyway."""
+    for constraint in draft.pod.spec.at("topologySpreadConstraints").items():
+        key, strictness = constraint.at("topologyKey"), constraint.at("whenUnsatisfiable")
+        label = key.text().removeprefix("beta.")
+        if not re.match(LABEL_KEY, label) or len(draft.fields.get("spread_by", ())) == MOST_SPREAD_LABELS:
+            constraint.warn(f"is left out: {tables.SPREAD}")
+            continue
+        if label != "kubernetes.io/hostname":
+            draft.add("spread_by", _NODE_KEYS.get(label, key.text()), key)
+        if strictness.text() != "ScheduleAnyway":
+            constraint.warn("is a preference here: a replica runs where there is room, instead of waiting")
+
+
 def _affinity(affinity: Part) -> Iterator[tuple[str, str, Part]]:
     """Yield the label, the operator and the value of each required condition; warn of the others."""
     for name in ("podAffinity", "podAntiAffinity"):
         if any(affinity.at(name).entries().values()):
-            affinity.at(name).warn(f"is left out: {tables.POD['topologySpreadConstraints'].text}")
+            affinity.at(name).warn(f"is left out: {tables.SPREAD}")
     required = affinity.at("nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
     terms = required.at("nodeSelectorTerms").items()
     if terms[1:]:

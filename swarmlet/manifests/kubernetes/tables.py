@@ -160,9 +160,7 @@ CONTROLLERS: Final[Mapping[str, Mapping[str, Row]]] = {
 }
 
 _ALONE: Final = _refused("a container sees only itself: leave it out")
-_SPREAD: Final = _warned(
-    "replicas spread over the nodes, and share one where they must; nodeSelector chooses nodes"
-)
+SPREAD: Final = "replicas spread over the nodes, and share one where they must; nodeSelector chooses nodes"
 POD: Final[Mapping[str, Row]] = {
     "containers": _kept("a workload each: `NAME`, and its sidecars `NAME-CONTAINER`"),
     "initContainers": _kept(
@@ -185,7 +183,7 @@ POD: Final[Mapping[str, Row]] = {
     ),
     "serviceAccountName": _NO_API,
     "priorityClassName": KINDS["PriorityClass"].row,
-    "topologySpreadConstraints": _SPREAD,
+    "topologySpreadConstraints": _kept("`spread_by`, by each `topologyKey`; `DoNotSchedule` gets a warning"),
     "dnsConfig": _warned("containers ask the name servers of their node"),
     "subdomain": _kept("a pod is found as `HOSTNAME.SERVICE` by each of its headless Services"),
     "resources": _warned("each container has limits of its own"),

@@ -61,6 +61,8 @@ ACCEPTED = [
     ("allow_exec", "yes", True),
     ("updates", "false", False),
     ("update_keys", "A" * 64 + ", " + "b" * 64, ("a" * 64, "b" * 64)),
+    ("cloud", "AWS", "aws"),
+    ("cloud_metadata", "[fd00:ec2::254]", "[fd00:ec2::254]"),
     ("metered", "yes", "yes"),
     ("docker_host", "unix:///run/podman/podman.sock", "/run/podman/podman.sock"),
     ("docker_host", "Auto", "auto"),

@@ -74,6 +74,12 @@ def add_options(parser: Parser) -> None:
         metavar="EXPR",
         help="run only on nodes like this: zone==garden, arch!=armv7, 'name==pi-*' (repeat for more)",
     )
+    add(
+        "--spread-by",
+        **_MANY,
+        metavar="LABEL",
+        help="give the nodes with each value of this label equally many replicas (repeat for levels)",
+    )
     add("--cpu", dest="resources.cpu", type=number, metavar="CORES", help="cores each replica may use")
     add(
         "--memory",

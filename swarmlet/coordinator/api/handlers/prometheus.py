@@ -14,8 +14,10 @@ from swarmlet.coordinator.control import paging
 from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.http.call import Call
+from swarmlet.coordinator.scheduling.pending_reasons import prospect_of
 from swarmlet.coordinator.views.metrics import SILENT, Disk, Snapshot, Tally, exposition
 from swarmlet.coordinator.views.nodes import is_behind
+from swarmlet.model.constraints import labels_of
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.views import ClusterView
 
@@ -56,6 +58,8 @@ async def _count_replicas(services: Services, tally: Tally) -> None:
     cluster, counted = services.cluster, 0
     for row in list(cluster.workloads.values()):
         tally.add_workload(row, cluster.latest(row.workload_id), cluster.nodes)
+        if row.pending_reason and not row.stopping:
+            tally.add_waiting(row, cluster.latest(row.workload_id), prospect_of(cluster, row).waits_for)
         counted += 1 + len(row.numbers)
         if counted >= _SLICE:
             counted = 0
@@ -106,7 +110,7 @@ def target(node: NodeRecord) -> Target:
         "arch": node.profile.hardware.architecture or "",
         "state": node.state.value,
     }
-    return Target((node.name,), labels | own_labels(node.labels))
+    return Target((node.name,), labels | own_labels(labels_of(node)))
 
 
 def own_labels(labels: Mapping[str, str]) -> dict[str, str]:

@@ -62,7 +62,7 @@ async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Seale
     specs = list(specs)
     is_newer = any(getattr(spec.container, name, None) for spec in specs for name in _NEWER_OPTIONS)
     is_newer = is_newer or any(spec.outputs or spec.lease_s or spec.names is not UNSET for spec in specs)
-    is_newer = is_newer or any(spec.pod or spec.domains or spec.proxy for spec in specs)
+    is_newer = is_newer or any(spec.pod or spec.domains or spec.proxy or spec.spread_by for spec in specs)
     is_newer = is_newer or any(port.proxy_protocol is not UNSET for spec in specs for port in spec.ports)
     if services.group is not None and is_newer and await older_coordinator(services):
         await services.group.prepare(copied_values.FORM, ())
@@ -84,12 +84,14 @@ async def unsealed_warnings(services: Services, specs: Iterable[WorkloadSpec]) -
 
 
 async def for_coordinators(services: Services, specs: Sequence[WorkloadSpec]) -> Sequence[WorkloadSpec]:
-    """Return workloads without single files, listings and newer parts of their order, beside an older one.
+    """Return workloads without single files, listings, spread and newer order, beside an older coordinator.
 
     That coordinator would drop these fields, and its chain of commands would differ from the others'.
     """
     if services.group is None:
         return specs
     plain = (with_plain_files(without_listings(spec)) for spec in specs)
-    known = [replace(spec, together=spec.together and spec.together.for_node()) for spec in plain]
+    known = [
+        replace(spec, together=spec.together and spec.together.for_node(), spread_by=UNSET) for spec in plain
+    ]
     return known if known != [*specs] and await older_coordinator(services) else specs

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple, Protocol
 
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_in_place, is_live
-from swarmlet.model.membership import PAST, Availability, NodeState
+from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle
 from swarmlet.model.spec import CHECK_PENDING, Mode
@@ -166,4 +166,4 @@ def _evaluated(workload: WorkloadRecord, copy: Copy, observed: Now) -> Copy:
 
 def is_drained(node: NodeRecord | None) -> bool:
     """Return whether a member is being emptied."""
-    return node is not None and node.state not in PAST and node.availability is Availability.DRAINING
+    return node is not None and node.state not in PAST and node.is_draining

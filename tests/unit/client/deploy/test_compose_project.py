@@ -230,7 +230,8 @@ services:
       rollback_config: {parallelism: 1}
 """,
     )
-    assert asked("stack.yaml")["proxy"].mode == "daemon"
+    proxy = asked("stack.yaml")["proxy"]
+    assert (proxy.mode, proxy.spread_by) == ("daemon", ("zone",))
     warnings = [line.split()[2] for line in capsys.readouterr().err.splitlines()]
     assert warnings == [
         "services.proxy.hostname",

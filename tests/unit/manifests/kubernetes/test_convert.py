@@ -150,6 +150,15 @@ def test_a_required_affinity_may_name_a_node_and_ask_for_any_system() -> None:
     assert only(workload(pod=f"affinity: {{nodeAffinity: {{{required}}}}}")).constraints == ("name==pi",)
 
 
+@pytest.mark.parametrize("strictness", ["ScheduleAnyway", "DoNotSchedule"])
+def test_topology_keys_spread_the_replicas_as_a_preference(strictness: str) -> None:
+    keys = ("topology.kubernetes.io/zone", "kubernetes.io/hostname", "rack")
+    listed = ", ".join(f"{{maxSkew: 1, topologyKey: {key}, whenUnsatisfiable: {strictness}}}" for key in keys)
+    pod = workload(pod=f"topologySpreadConstraints: [{listed}]")
+    assert only(pod).spread_by == ("topology.kubernetes.io/zone", "rack")
+    assert ("is a preference here" in warnings(pod)) is (strictness == "DoNotSchedule")
+
+
 def test_a_source_that_is_null_is_not_that_of_a_volume() -> None:
     pod = workload(
         container="volumeMounts: [{name: v, mountPath: /v}]",

@@ -1,0 +1,136 @@
+"""Asks the metadata service of a cloud for the facts of this machine, and for notices of interruption."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+from collections.abc import Callable, Mapping
+from http import HTTPStatus
+from typing import Final
+
+from msgspec import DecodeError
+from msgspec.structs import replace
+
+from swarmlet.hardware.cloud_providers import PROVIDERS, TOKEN_HEADER, TOKEN_REQUEST, Answers, facts_of
+from swarmlet.model.address import parse_address
+from swarmlet.model.cloud import Cloud
+from swarmlet.model.engine_http import END_OF_HEAD, request_head, status_of
+
+_log = logging.getLogger("swarmlet.agent.cloud")
+
+#: Seconds to wait for one answer.
+ANSWER_S: Final = 2.0
+#: Seconds between two requests for notices on a machine that may be taken away: the shortest notice is 30 s.
+SPOT_S: Final = 2.0
+#: Likewise on other machines, whose groups announce their end minutes ahead.
+STEADY_S: Final = 15.0
+#: Most seconds between two requests to a service that does not tell the facts.
+MOST_PAUSE_S: Final = 300.0
+_MOST_BYTES: Final = 256 * 1024
+_GARBAGE: Final = "answers in an unknown form"
+
+
+class _NoAnswerError(Exception):
+    """The service gave no usable answer; the message completes "the metadata service ..."."""
+
+
+class MetadataService:
+    """The metadata service of ``provider`` at ``address`` (``HOST`` or ``HOST:PORT``)."""
+
+    def __init__(self, provider: str, address: str) -> None:
+        self._provider = PROVIDERS[provider]
+        self._address = parse_address(address, 80)
+        self._facts: Answers = {}
+        self._token: dict[str, str] | None = None
+        self.cloud = Cloud(provider)
+
+    async def follow(self, on_changed: Callable[[Cloud], None]) -> None:
+        """Ask for the facts, then for notices until cancelled; return if the provider has no notices."""
+        pause_s = SPOT_S
+        while True:
+            before = self.cloud
+            if await self.ask() != before:
+                _log_change(before, self.cloud)
+                on_changed(self.cloud)
+            if not self._facts:
+                pause_s = min(2 * pause_s, MOST_PAUSE_S)
+            elif self._provider.notices:
+                pause_s = SPOT_S if self.cloud.interruptible or self.cloud.notice else STEADY_S
+            else:
+                return
+            await asyncio.sleep(pause_s if before.instance_id or not self._facts else 0)
+
+    async def ask(self) -> Cloud:
+        """Ask for the facts, or once they are known for a notice; a failure to get one changes nothing."""
+        try:
+            if self._facts:
+                answers = await self._read(self._provider.notices)
+                self.cloud = replace(self.cloud, notice=self._provider.notice({**self._facts, **answers}))
+            else:
+                answers = await self._read(self._provider.facts)
+                self.cloud, self._facts = facts_of(self._provider, answers), answers
+        except (_NoAnswerError, ValueError, DecodeError, RecursionError) as failure:
+            self._token = None
+            why = f"the metadata service {failure if isinstance(failure, _NoAnswerError) else _GARBAGE}"
+            if self._facts:
+                _log.debug("%s", why)
+            else:
+                self.cloud = replace(self.cloud, trouble=why)
+        return self.cloud
+
+    async def _read(self, paths: Mapping[str, str]) -> Answers:
+        if self._token is None:
+            self._token = await self._session()
+        headers = {**self._provider.headers, **self._token}
+        return {name: await self._request("GET", path, headers) for name, path in paths.items()}
+
+    async def _session(self) -> dict[str, str]:
+        """Return the header of a new session; without one the service may still answer."""
+        token = ""
+        if self._provider.token:
+            with contextlib.suppress(_NoAnswerError):
+                token = await self._request("PUT", self._provider.token, TOKEN_REQUEST)
+        return {TOKEN_HEADER: token} if token and token.isascii() and token.isprintable() else {}
+
+    async def _request(self, method: str, path: str, headers: Mapping[str, str]) -> str:
+        """Return one value; an empty text where the service has none."""
+        head = request_head(method, path, {"Host": self._address.host, **headers})
+        try:
+            async with asyncio.timeout(ANSWER_S):
+                answer = await self._exchange(head)
+        except TimeoutError:
+            raise _NoAnswerError(f"does not answer within {ANSWER_S:g} s") from None
+        except OSError as failure:
+            why = os.strerror(failure.errno) if failure.errno and failure.errno > 0 else "no such address"
+            raise _NoAnswerError(f"cannot be reached: {why.lower()}") from None
+        head, _, body = answer.partition(END_OF_HEAD)
+        status = status_of(head)
+        if status == HTTPStatus.UNAUTHORIZED and self._provider.token:
+            raise _NoAnswerError("gives no session token; a container on a bridge needs a hop limit of 2")
+        if status not in {HTTPStatus.OK, HTTPStatus.NOT_FOUND}:
+            raise _NoAnswerError(_GARBAGE if status is None else f"answers with status {status}")
+        return body.decode(errors="replace").strip() if status == HTTPStatus.OK else ""
+
+    async def _exchange(self, request: bytes) -> bytes:
+        reader, writer = await asyncio.open_connection(self._address.host, self._address.port)
+        try:
+            writer.write(request)
+            await reader.readexactly(_MOST_BYTES)
+        except asyncio.IncompleteReadError as ended:  # an answer to HTTP/1.0 ends with its connection
+            return ended.partial
+        finally:
+            writer.close()
+        raise _NoAnswerError(_GARBAGE)
+
+
+def _log_change(before: Cloud, after: Cloud) -> None:
+    if after.trouble:
+        _log.warning("this node works without the facts of its cloud: %s", after.trouble)
+    elif after.notice:
+        _log.warning("this node is drained: %s", after.notice)
+    elif before.notice:
+        _log.info("the notice of interruption was withdrawn")
+    else:
+        _log.info("this machine is in a cloud", extra={"provider": after.provider, "zone": after.zone})

@@ -1,0 +1,153 @@
+"""Replicas spread over zones and labels, and leave or avoid machines that may be taken away."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from swarmlet.coordinator.group.voter_choice import steadiest
+from swarmlet.coordinator.mesh.node_events import Happenings
+from swarmlet.coordinator.nodes.node_states import NodeStates
+from swarmlet.coordinator.scheduling.pending_reasons import prospect_of
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.model.cloud import ZONE, Cloud
+from swarmlet.model.features import VOTES
+from swarmlet.model.membership import Availability, NodeState
+from swarmlet.model.spec import Mode
+from swarmlet.model.states import AssignmentState
+from swarmlet.model.views import WaitsFor
+from tests.fakes.records import assignment, node, profile, workload
+from tests.unit.coordinator.scheduling.test_volume_affinity import DATA, cluster, decide
+
+
+def machine(name: str, zone: str = "a", *, spot: bool = False, notice: str = "", **given):
+    cloud = Cloud("aws", "eu", zone, "t4g.small", f"i-{name}", spot, notice)
+    return node(name, profile=replace(profile(name), cloud=cloud), **given)
+
+
+def placed(made: ClusterState) -> list[str]:
+    return [made.nodes[place.node_uid].name for place in decide(made).place]
+
+
+def zones(sizes: dict[str, int]):
+    return [machine(f"{zone}{number:02}", zone) for zone, size in sizes.items() for number in range(size)]
+
+
+def test_replicas_spread_over_zones_by_default() -> None:
+    made = cluster(zones({"a": 5, "b": 5, "c": 5}), [workload(replicas=6)])
+    assert placed(made) == ["a00", "b00", "c00", "a01", "b01", "c01"]
+
+
+def test_a_small_zone_gets_no_second_replica_on_a_node_while_others_have_none() -> None:
+    made = cluster(zones({"a": 9, "b": 1}), [workload(replicas=6)])
+    assert Counter(name[0] for name in placed(made)) == {"a": 5, "b": 1}
+
+
+def test_a_further_replica_goes_to_the_zone_without_one() -> None:
+    running = [assignment(replica=0, node_uid="uid-a00"), assignment(replica=1, node_uid="uid-c00")]
+    assert placed(cluster(zones({"a": 3, "b": 3, "c": 3}), [workload(replicas=3)], running)) == ["b00"]
+
+
+def test_a_zone_that_takes_nothing_holds_nothing_up() -> None:
+    nodes = [*zones({"a": 2}), machine("b00", "b", availability=Availability.CORDONED)]
+    assert sorted(placed(cluster(nodes, [workload(replicas=4)]))) == ["a00", "a00", "a01", "a01"]
+
+
+def test_a_hot_node_is_not_chosen_for_its_zone() -> None:
+    made = cluster(zones({"a": 3, "b": 1}), [workload(replicas=3)])
+    made.put_ailments("uid-b00", ("hot",))
+    assert placed(made) == ["a00", "a01", "a02"]
+
+
+def test_a_label_of_an_administrator_makes_a_zone_also_later() -> None:
+    made = cluster([node(name) for name in ("a", "b", "c")], [workload(replicas=2)])
+    assert placed(made) == ["a", "b"]
+    made.put_node(node("c", labels={ZONE: "cellar"}))
+    assert placed(made) == ["a", "c"]
+    made.put_node(node("c", labels={ZONE: "cellar"}, state=NodeState.LEFT))
+    assert dict(made.conditions.topology((ZONE,)).domains) == {("",): 2}
+
+
+@given(st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from("123")), min_size=1), st.integers(1, 30))
+def test_named_labels_get_equally_many_replicas_at_each_level(places, replicas: int) -> None:
+    nodes = [node(f"n{n}", labels={"room": room, "rack": rack}) for n, (room, rack) in enumerate(places)]
+    chosen = placed(cluster(nodes, [workload(replicas=replicas, spread_by=("room", "rack"))]))
+    counts = Counter(dict.fromkeys(places, 0))
+    counts.update(places[int(name[1:])] for name in chosen)
+    racks = {room: [count for place, count in counts.items() if place[0] == room] for room, _ in places}
+    assert len(chosen) == replicas
+    for level in ([sum(room) for room in racks.values()], *racks.values()):
+        assert max(level) - min(level) <= 1
+
+
+def test_volumes_stay_off_a_machine_that_may_be_taken_away() -> None:
+    row = workload(volumes=DATA)
+    assert placed(cluster([machine("a", spot=True), machine("b")], [row])) == ["b"]
+    made = cluster([machine("a", spot=True)], [row])
+    assert "it may be taken away" in decide(made).pending["w"]
+    prospect = prospect_of(made, row)
+    assert prospect.waits_for is WaitsFor.CHANGE
+    assert "cloud.interruptible==true" in prospect.remedy
+
+
+@pytest.mark.parametrize("constraint", ["cloud.interruptible==true", "name==a"])
+def test_a_constraint_accepts_the_risk(constraint: str) -> None:
+    row = workload(volumes=DATA, constraints=(constraint,))
+    assert placed(cluster([machine("a", spot=True), machine("b")], [row])) == ["a"]
+
+
+def test_a_label_accepts_the_risk_or_names_it() -> None:
+    nodes = [node("a", labels={"cloud.interruptible": "true"})]
+    nodes.append(machine("b", spot=True, labels={"cloud.interruptible": "false"}))
+    assert placed(cluster(nodes, [workload(volumes=DATA)])) == ["b"]
+
+
+def test_volumes_wait_for_the_first_answer_of_a_provider_and_no_longer() -> None:
+    def telling(cloud: Cloud) -> list[str]:
+        return placed(cluster([node(profile=replace(profile(), cloud=cloud))], [workload(volumes=DATA)]))
+
+    assert (telling(Cloud("aws")), telling(Cloud("aws", trouble="it hangs"))) == ([], ["n"])
+
+
+def test_a_replica_returns_to_its_volumes_on_such_a_machine_but_never_leaves_them() -> None:
+    row, stopped = workload(volumes=DATA), assignment(node_uid="uid-a", state=AssignmentState.STOPPED)
+    assert placed(cluster([machine("a", spot=True), machine("b")], [row], [stopped])) == ["a"]
+    made = cluster([machine("a", spot=True, notice="it goes"), machine("b")], [row], [stopped])
+    assert placed(made) == []
+    assert "its provider takes it away" in decide(made).pending["w"]
+
+
+def test_a_notice_stops_a_task_that_a_drain_would_let_finish() -> None:
+    row, task = workload(mode=Mode.BATCH), assignment(node_uid="uid-a", state=AssignmentState.RUNNING)
+    made = cluster([machine("a", availability=Availability.DRAINING), machine("b")], [row], [task])
+    assert decide(made).stop == ()
+    made.put_node(machine("a", notice="it goes"))
+    assert decide(made).stop == (task.assignment_id,)
+
+
+def test_no_vote_goes_to_such_a_machine_by_itself() -> None:
+    nodes = [machine("a", spot=True, seen="192.0.2.1"), machine("b", seen="192.0.2.2")]
+    assert steadiest(nodes, {one.node_uid: (VOTES,) for one in nodes}, {}, ()) == "uid-b"
+
+
+@pytest.mark.parametrize(("notice", "is_suspended"), [("", True), ("it goes", False)])
+def test_announced_losses_do_not_look_like_a_fault_of_the_network(notice: str, is_suspended: bool) -> None:
+    states, nodes = NodeStates(15_000), [machine(name, notice=notice) for name in "abcd"]
+    for one in nodes:
+        states.lease(one, "joined", 0, 0.0, 0)
+    for one in nodes[:3]:
+        states.lease(one, "lost", 15_000, 100.0, 0)
+    assert (states.suspended(101.0) is not None) is is_suspended
+
+
+def test_each_notice_is_one_event_and_a_new_start_withdraws_none() -> None:
+    events = Happenings(0)
+    for notice in ("", "it goes", "it goes", "", "", "it goes"):
+        events.add_notice(1, "uid-a", notice)
+    events.add(2, "lease", "down", "uid-a")
+    events.add_notice(3, "uid-a", "")
+    assert [one.what for one in events.after(0, 9)] == ["interruption", "withdrawn", "interruption", "down"]

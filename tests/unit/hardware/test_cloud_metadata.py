@@ -1,0 +1,162 @@
+"""The facts and notices of five providers, from stand-ins on loopback."""
+
+from __future__ import annotations
+
+import asyncio
+
+import msgspec
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from swarmlet.hardware import cloud_metadata
+from swarmlet.hardware.cloud_metadata import MetadataService
+from swarmlet.hardware.cloud_providers import PROVIDERS, facts_of
+from swarmlet.hardware.probe import probe
+from swarmlet.model import cloud
+from swarmlet.model.cloud import Cloud
+from tests.fakes.metadata_services import MetadataStandIn
+
+FACTS = [
+    Cloud("aws", "eu-west-1", "eu-west-1b", "t4g.small", "i-00000000000000001", interruptible=True),
+    Cloud("gcp", "europe-west4", "europe-west4-b", "e2-medium", "4520031799277581760", interruptible=True),
+    Cloud(
+        "azure",
+        "westeurope",
+        "westeurope-2",
+        "Standard_D2s_v5",
+        "02aab8a4-74ef-476e-8182-000000000001",
+        interruptible=True,
+    ),
+    Cloud("hetzner", "hel1", "hel1-dc2", "", "43", interruptible=False),
+    Cloud("digitalocean", "nyc3", "nyc3", "", "2756295", interruptible=False),
+]
+NOTICES = {
+    "aws": "AWS terminates this spot machine at 2026-09-18T08:22:00Z",
+    "gcp": "Google Cloud preempts this machine",
+    "azure": "Azure evicts this machine at Mon, 19 Sep 2026 18:29:47 GMT",
+}
+
+
+def ask(service: MetadataService) -> Cloud:
+    answer = asyncio.run(service.ask())
+    assert msgspec.json.decode(msgspec.json.encode(answer), type=Cloud) == answer  # a coordinator takes it
+    return answer
+
+
+@pytest.mark.parametrize(
+    ("files", "provider"),
+    [
+        ({"sys_vendor": "Amazon EC2", "product_name": "t4g.small"}, "aws"),
+        ({"sys_vendor": "Xen", "product_name": "HVM domU", "bios_version": "4.11.amazon"}, "aws"),
+        ({"sys_vendor": "Google", "product_name": "Google Compute Engine"}, "gcp"),
+        (
+            {"product_name": "Virtual Machine", "chassis_asset_tag": "7783-7084-3265-9085-8269-3286-77"},
+            "azure",
+        ),
+        ({"sys_vendor": "Hetzner", "product_name": "vServer"}, "hetzner"),
+        ({"sys_vendor": "DigitalOcean", "product_name": "Droplet"}, "digitalocean"),
+        ({"sys_vendor": "Microsoft Corporation", "product_name": "Virtual Machine"}, None),
+        ({"sys_vendor": "Google", "product_name": "Eve"}, None),  # a Chromebook
+        ({"sys_vendor": "QEMU"}, None),
+        ({}, None),
+    ],
+)
+def test_the_firmware_names_the_provider(tmp_path, files, provider) -> None:
+    (tables := tmp_path / "sys/class/dmi/id").mkdir(parents=True)
+    for name, text in files.items():
+        (tables / name).write_text(f"{text}\n")
+    assert probe(str(tmp_path)).cloud == (Cloud(provider) if provider else msgspec.UNSET)
+
+
+@pytest.mark.parametrize("facts", FACTS, ids=lambda facts: facts.provider)
+def test_each_provider_tells_its_facts(facts: Cloud) -> None:
+    assert set(PROVIDERS) == set(cloud.PROVIDERS)
+    with MetadataStandIn(facts.provider, zone="b", spot=True) as stand_in:
+        assert ask(MetadataService(facts.provider, stand_in.address)) == facts
+    with MetadataStandIn(facts.provider) as stand_in:
+        assert ask(MetadataService(facts.provider, stand_in.address)).interruptible is False
+
+
+@pytest.mark.parametrize("provider", NOTICES)
+def test_a_notice_comes_outlasts_faults_and_is_withdrawn(provider: str) -> None:
+    with MetadataStandIn(provider, spot=True) as stand_in:
+        service = MetadataService(provider, stand_in.address)
+        facts = ask(service)
+        assert ask(service) == facts
+        stand_in.fault = "garbage"
+        assert ask(service) == facts
+        stand_in.fault, stand_in.has_notice = "", True
+        assert ask(service).notice == NOTICES[provider]
+        for stand_in.fault in ("garbage", "error"):
+            assert ask(service).notice == NOTICES[provider]
+        stand_in.fault, stand_in.has_notice = "", False
+        assert ask(service) == facts
+
+
+def test_a_session_lasts_until_its_token_is_refused() -> None:
+    with MetadataStandIn("aws") as stand_in:
+        service = MetadataService("aws", stand_in.address)
+        ask(service), ask(service)
+        assert stand_in.requests.count("/latest/api/token") == 1
+        stand_in.token, stand_in.has_notice = "AQAEASecondToken==", True
+        ask(service)
+        assert ask(service).notice == "its Auto Scaling group terminates this machine"
+
+
+@pytest.mark.parametrize(
+    ("fault", "why"),
+    [
+        ("hang", "does not answer within"),
+        ("garbage", "answers in an unknown form"),
+        ("endless", "answers in an unknown form"),
+        ("error", "answers with status 503"),
+        ("no-token", "a container on a bridge needs a hop limit of 2"),
+    ],
+)
+def test_a_faulty_service_gives_a_reason_and_later_the_facts(monkeypatch, fault: str, why: str) -> None:
+    with MetadataStandIn("aws") as stand_in:
+        service = MetadataService("aws", stand_in.address)
+        stand_in.fault = fault
+        with monkeypatch.context() as patch:
+            patch.setattr(cloud_metadata, "ANSWER_S", 0.05 if fault == "hang" else 2.0)
+            answer = ask(service)
+        assert why in answer.trouble
+        assert answer == Cloud("aws", trouble=answer.trouble)
+        stand_in.fault = ""
+        assert (ask(service).zone, service.cloud.trouble) == ("eu-west-1a", "")
+
+
+def test_a_service_that_is_not_there_gives_a_reason() -> None:
+    with MetadataStandIn("gcp") as stand_in:
+        service = MetadataService("gcp", stand_in.address)
+    assert ask(service).trouble == "the metadata service cannot be reached: connection refused"
+
+
+def test_a_provider_without_notices_is_asked_once() -> None:
+    seen: list[Cloud] = []
+    with MetadataStandIn("hetzner") as stand_in:
+        asyncio.run(MetadataService("hetzner", stand_in.address).follow(seen.append))
+    assert (seen, len(stand_in.requests)) == ([FACTS[3]], 2)
+
+
+@given(st.sampled_from(cloud.PROVIDERS), st.data())
+def test_any_answers_give_valid_facts_or_are_refused(name: str, data) -> None:
+    provider = PROVIDERS[name]
+    texts = st.text(max_size=70) | st.text("ab-/1", max_size=70) | st.just('{"action": "x", "time": "\\n"}')
+    answers = {key: data.draw(texts) for key in (*provider.facts, *provider.notices)}
+    try:
+        facts = msgspec.structs.replace(facts_of(provider, answers), notice=provider.notice(answers))
+    except (ValueError, msgspec.DecodeError):
+        return
+    assert msgspec.json.decode(msgspec.json.encode(facts), type=Cloud) == facts
+
+
+def test_a_restart_keeps_the_known_facts_and_a_boot_ends_the_notice() -> None:
+    known = msgspec.structs.replace(FACTS[0], notice=NOTICES["aws"])
+    assert cloud.with_known_facts(Cloud("aws"), known, is_same_boot=True) == known
+    assert cloud.with_known_facts(Cloud("aws"), known, is_same_boot=False) == FACTS[0]
+    assert cloud.with_known_facts(FACTS[0], known, is_same_boot=True) == FACTS[0]
+    assert cloud.with_known_facts(Cloud("gcp"), known, is_same_boot=True) == Cloud("gcp")
+    troubled = cloud.with_known_facts(Cloud("aws", trouble="it hangs"), FACTS[0], is_same_boot=True)
+    assert (troubled.zone, troubled.trouble) == ("eu-west-1b", "it hangs")
