@@ -80,6 +80,16 @@ class NodeRecord(msgspec.Struct, frozen=True, gc=False):
         """Whether the node joined with an ephemeral token, and so is removed when it stays away."""
         return self.remove_after_s > 0
 
+    @property
+    def notice(self) -> str:
+        """The announcement of the node's provider that it takes the machine away; empty without one."""
+        return self.profile.cloud.notice if self.profile.cloud else ""
+
+    @property
+    def is_draining(self) -> bool:
+        """Whether the node gives up its work, for an administrator or for a notice of interruption."""
+        return self.availability is Availability.DRAINING or bool(self.notice)
+
 
 class WorkloadRecord(msgspec.Struct, frozen=True, gc=False):
     """One workload as requested, and the reason for a wait.
