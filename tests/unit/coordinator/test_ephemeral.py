@@ -153,14 +153,15 @@ async def test_a_record_goes_with_its_past_replicas_unless_it_has_a_result(tmp_p
         parts, cluster = nodes.parts, nodes.parts.cluster
         first = await nodes.join()
         await parts.apply(SubmitWorkload, workload_id="w", spec=spec())
-        await parts.until(lambda: "w.0.1" in cluster.assignments)
+        await parts.until(lambda: any(cluster.live_on(first)))
         second = await nodes.join()
         await parts.apply(RemoveNode, node_uid=first, left=True)
-        await parts.until(lambda: "w.0.2" in cluster.assignments)
-        await parts.observe("w.0.2", AssignmentState.SUCCEEDED, exit_code=0)
+        await parts.until(lambda: any(cluster.live_on(second)))
+        result = next(cluster.live_on(second)).assignment_id
+        await parts.observe(result, AssignmentState.SUCCEEDED, exit_code=0)
         await parts.apply(RemoveNode, node_uid=second, left=True)
         await nodes.wait(KEPT_MS // 1000 + 1200)
-        assert (list(cluster.nodes), list(cluster.assignments)) == ([second], ["w.0.2"])
+        assert (list(cluster.nodes), list(cluster.assignments)) == ([second], [result])
 
         third = await nodes.join()
         await parts.apply(SubmitWorkload, workload_id="x", spec=spec("x"))
