@@ -67,7 +67,7 @@ PLAIN = {
     "PairingRequest": "on",
     "ApproveRequest": "allow",
     "MintRequest": """public_key expires_s max_uses node_classes allow cidrs name_pattern endpoints force
-        labels""",
+        labels ephemeral remove_after_s""",
     "RevokeRequest": "cascade",
     "ReadmitRequest": "allow",
     "AvailabilityRequest": "availability leave_volumes",
