@@ -30,6 +30,8 @@ def page(text: str) -> str:
         "`securityContext`": tables.SECURITY.items(),
         "volume": (*tables.VOLUMES.items(), ("nfs", tables.OTHER_VOLUME), ("csi", tables.OTHER_VOLUME)),
         "`spec` of a Service": tables.SERVICE.items(),
+        "`spec` of an Ingress": tables.INGRESS.items(),
+        "`backend` of an Ingress": tables.INGRESS_BACKEND.items(),
     }
     lines = [
         "Made from `swarmlet/manifests/kubernetes/tables.py` by `make docs`, with the fields of a",

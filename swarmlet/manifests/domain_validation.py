@@ -35,6 +35,11 @@ def several_ports(name: str, ports: Sequence[int]) -> str:
     return f"the domain {name} needs  port,  since the container has several ({listed}): {name}:{ports[0]}"
 
 
+def needs_certificate(name: str) -> bool:
+    """Return whether a name is a wildcard for which the proxy can get no certificate by itself."""
+    return name.startswith("*.") and not is_private(name)
+
+
 def _unreachable(request: SubmitRequest) -> Iterator[FieldFault]:
     ends = request.mode is None and request.restart is not RestartPolicy.ALWAYS
     if ends or request.mode in {Mode.BATCH, Mode.CRON}:
@@ -58,7 +63,7 @@ def _of_domain(domain: Domain, field: str) -> Iterator[FieldFault]:
     if domain.key and not domain.certificate:
         detail = f"the domain {domain.name} has a key without a certificate: name both secrets"
         yield FieldFault(f"{field}.key", detail, "certificate: SECRET")
-    if domain.name.startswith("*.") and not domain.certificate and not is_private(domain.name):
+    if needs_certificate(domain.name) and not domain.certificate:
         detail = (
             f"{domain.name} needs  certificate,  since authorities issue wildcards only by DNS: name a secret"
             " that has one, or list each name"

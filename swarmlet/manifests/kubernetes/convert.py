@@ -18,6 +18,7 @@ from swarmlet.manifests.budget import MOST_FAULTS, Budget, TooLargeError
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.differences import warn_of_differences
 from swarmlet.manifests.kubernetes.drafts import Sources
+from swarmlet.manifests.kubernetes.ingress_domains import check_ingress
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, Manifest, app_of, secret_name
 from swarmlet.manifests.kubernetes.namespaces import Namespace, Options
 from swarmlet.manifests.kubernetes.object_reader import Effect, Part, Remark, Wait, part_of
@@ -43,7 +44,7 @@ class Converted(NamedTuple):
         workloads: One for each container; none if the object is refused or waits.
         contents: The contents of the workloads' files by digest, which the cluster needs first.
         secrets: The values of a Secret by their names in the cluster; an empty value has none.
-        uses: The ConfigMaps, Secrets, claims and Services that the workloads depend on, missing ones too.
+        uses: The ConfigMaps, Secrets, claims, Services and Ingresses of the workloads, missing ones too.
         claims: The names of the volumes that other objects may use as well.
         refusals: The faults of the object.
         waits: The places that name a missing object.
@@ -139,6 +140,8 @@ def _convert_object(key: Key, manifest: Manifest, namespace: Namespace) -> Conve
     top, row, result = part_of(manifest), row_of(manifest), Converted()
     if row.effect is Effect.REFUSED:
         top.at("kind").refuse(row.text, key.kind)
+    elif key.kind == "Ingress" and key.kind in namespace.options.without:
+        top.at("kind").warn("is left out (--without)")
     elif row.effect is Effect.WARNED:
         top.at("kind").warn(f"is left out: {row.text}")
     else:
@@ -187,6 +190,8 @@ def _convert_kind(key: Key, top: Part, namespace: Namespace) -> Converted:
         return Converted(secrets=_secrets(key, top))
     if key.kind == "Service":
         namespace.check(Service(key, top.at("spec")))
+    elif key.kind == "Ingress":
+        check_ingress(key, top, namespace)
     elif key.kind == "ConfigMap":
         data_of(top)
     elif key.kind == "PersistentVolumeClaim":

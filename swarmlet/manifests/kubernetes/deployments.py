@@ -89,6 +89,8 @@ class Manifests:
             without=options.without,
             deployed=_deployed(facts),
             renewed=renewed_by_deploy(manifests),
+            own_without=dict.fromkeys(self._stored.keys() - manifests.keys(), ()),
+            may_lack_secrets=True,
         )
         among = {**self._stored, **manifests}
         results = convert_all(among, conversion, manifests)

@@ -10,12 +10,14 @@ import re
 from collections.abc import Collection, Mapping
 from functools import cache, cached_property
 from itertools import islice
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.claims import Claims
 from swarmlet.manifests.kubernetes.deployed import Deployed
+from swarmlet.manifests.kubernetes.ingresses import INGRESS, Routing, ingress_in
 from swarmlet.manifests.kubernetes.names import Key, Manifest, is_usable_ip
 from swarmlet.manifests.kubernetes.object_reader import Effect, Part, part_of
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
@@ -43,6 +45,8 @@ class Options(NamedTuple):
         deployed: The workloads of the cluster.
         renewed: The objects whose pods the user replaces, so that they may get what they lack so far.
         edited: Those of them whose pods start anew in any case; ``deploy`` renews unchanged ones too.
+        own_without: The ``without`` of stored objects, which holds for them whatever is converted.
+        may_lack_secrets: Whether the cluster may have Secrets that are not at hand, as for an operator.
     """
 
     stored_secrets: Collection[str] = ()
@@ -53,6 +57,8 @@ class Options(NamedTuple):
     deployed: Deployed = Deployed()
     renewed: Collection[Key] = ()
     edited: Collection[Key] = ()
+    own_without: Mapping[Key, Collection[str]] = MappingProxyType({})
+    may_lack_secrets: bool = False
 
 
 class Namespace:
@@ -84,6 +90,13 @@ class Namespace:
         """The claims, and the pods that mount them."""
         names = [key.name for key in self.objects if key.kind == "PersistentVolumeClaim"]
         return Claims(self.pods, names, self.options.volumes)
+
+    @cached_property
+    def routing(self) -> Routing:
+        """The routes of the Ingresses that are not left out."""
+        own, usual = self.options.own_without, self.options.without
+        keys = (key for key in self.objects if key.kind == INGRESS and INGRESS not in own.get(key, usual))
+        return Routing(ingress_in(key, self.objects[key].quiet()) for key in keys)
 
     def find(self, kind: str, name: str) -> Part | None:
         """Return an object of the namespace."""

@@ -11,6 +11,7 @@ import msgspec
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.containers import set_container, set_dropped_capabilities
 from swarmlet.manifests.kubernetes.drafts import Draft, Sources
+from swarmlet.manifests.kubernetes.ingress_domains import set_domains
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.services import protocol_of, target_of
@@ -50,6 +51,7 @@ def drafts_of(pod: Pod, sources: Sources) -> list[Draft]:
     _set_spread(main)
     _set_network(main)
     _set_ports(main)
+    set_domains(main)
     _set_sidecars(main, sidecars)
     for draft in drafts:
         _set_update(draft)

@@ -37,10 +37,7 @@ class KindRow(NamedTuple):
 
 
 _NO_API: Final = _warned("workloads have no account, and no API of Kubernetes to ask")
-_NO_HTTP: Final = _refused(
-    "Swarmlet passes connections on and reads no HTTP: give the program, or a proxy, a Service of type"
-    " LoadBalancer"
-)
+_NO_GATEWAY: Final = _refused("the Gateway API is not read: write an Ingress for these hosts and paths")
 _ON_NODES: Final = _warned("a volume lies on the disk of its node, and begins empty")
 _NO_QUOTA: Final = _warned("the owner of each device sets its limits")
 _RBAC: Final = "rbac.authorization.k8s.io"
@@ -79,10 +76,10 @@ KINDS: Final[Mapping[str, KindRow]] = {
         "networking.k8s.io",
         _warned("pods reach the Services of all namespaces, and all that their node reaches"),
     ),
-    "Ingress": KindRow("networking.k8s.io", _NO_HTTP),
-    "IngressClass": KindRow("networking.k8s.io", _NO_HTTP),
-    "Gateway": KindRow("gateway.networking.k8s.io", _NO_HTTP),
-    "HTTPRoute": KindRow("gateway.networking.k8s.io", _NO_HTTP),
+    "Ingress": KindRow("networking.k8s.io", _kept("`domains` of the pods behind its Services")),
+    "IngressClass": KindRow("networking.k8s.io", _warned("the proxy of the cluster serves every Ingress")),
+    "Gateway": KindRow("gateway.networking.k8s.io", _NO_GATEWAY),
+    "HTTPRoute": KindRow("gateway.networking.k8s.io", _NO_GATEWAY),
     "Endpoints": KindRow("", _refused("a name leads to pods only: use  hostAliases  for an address")),
     "CustomResourceDefinition": KindRow(
         "apiextensions.k8s.io", _refused("no operator runs here: deploy the workloads that it would make")
@@ -291,6 +288,26 @@ VOLUMES: Final[Mapping[str, Row]] = {
     "hostPath": _kept("`devices` for a path below `/dev`; the time zone is left out; all else is refused"),
 }
 OTHER_VOLUME: Final = _refused("a volume lies on the disk of its node: use a persistentVolumeClaim")
+
+INGRESS: Final[Mapping[str, Row]] = {
+    "rules": _kept("a domain for each `host` and `path`; a rule without `host` gets a warning"),
+    "defaultBackend": _kept("serves `/` of its hosts, where no rule does"),
+    "tls": _kept("`certificate` and `key` of its `hosts`, while that Secret exists"),
+    "backend": _refused("this field is of v1beta1: write  defaultBackend"),
+    **_silent("ingressClassName"),
+}
+INGRESS_RULE: Final[Mapping[str, Row]] = _silent("host http")
+INGRESS_HTTP: Final[Mapping[str, Row]] = _silent("paths")
+INGRESS_PATH: Final[Mapping[str, Row]] = _silent("path pathType backend")
+INGRESS_TLS: Final[Mapping[str, Row]] = _silent("hosts secretName")
+INGRESS_BACKEND: Final[Mapping[str, Row]] = {
+    "service": _kept("the `targetPort` of each pod that it selects, and that runs all the time"),
+    "resource": _warned("a domain leads to pods only"),
+    **dict.fromkeys(
+        ("serviceName", "servicePort"),
+        _refused("this field is of v1beta1: write  service.name  and  service.port.number"),
+    ),
+}
 
 SERVICE: Final[Mapping[str, Row]] = {
     "selector": _kept("the workloads that get its names and ports"),

@@ -140,7 +140,7 @@ def test_all_faults_have_their_lines_and_the_command_that_leaves_them_out() -> N
     }
     answer = refused(files, *files, "-n", "shop")
     assert "a.yaml:17 Pod/web spec.containers[0].securityContext.privileged: no container" in answer
-    assert "b.yaml:2 Ingress/web kind: " in answer
+    assert "b.yaml:1 Ingress/web spec: it is missing" in answer
     assert (
         "\nstratoswarm deploy a.yaml b.yaml --namespace=shop --without Ingress,privileged  leaves" in answer
     )

@@ -366,7 +366,7 @@ POD, FIRST = "spec.template.spec", "spec.template.spec.containers[0]"
         ),
         (workload("Web"), "metadata.name: 'Web' is no name"),
         (made("Secret", "s", "data: {a: 'not base64!'}"), "data.a: it is not base64"),
-        (made("Ingress", "web"), "kind: Swarmlet passes connections on"),
+        (made("HTTPRoute", "web"), "kind: the Gateway API is not read: write an Ingress"),
         (
             made("Service", "web") | {"apiVersion": "serving.knative.dev/v1"},
             "kind: Service is a custom resource",

@@ -1,0 +1,122 @@
+"""Reads the annotations that an Ingress has for controllers such as ingress-nginx and Traefik. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from swarmlet.manifests.domains import is_network
+from swarmlet.manifests.kubernetes.object_reader import Part
+from swarmlet.model.network_spec import Upstream
+
+#: The protocols that annotations and ``appProtocol`` name, in small letters.
+UPSTREAMS: Final[Mapping[str, Upstream]] = {
+    **dict.fromkeys(("http", "auto_http", "h1", "kubernetes.io/ws"), Upstream.HTTP),
+    **dict.fromkeys(("https", "grpcs", "h1-ssl", "h2-ssl", "kubernetes.io/wss"), Upstream.HTTPS),
+    **dict.fromkeys(("grpc", "h2c", "h2", "kubernetes.io/h2c"), Upstream.H2C),
+}
+#: The annotation of a Service by which Traefik learns the protocol of its pods.
+SERVERS_SCHEME: Final = "traefik.ingress.kubernetes.io/service.serversscheme"
+
+_MOST_VISITORS: Final = 64
+_CONTROLLER: Final = re.compile(
+    r"ingress|nginx|traefik|haproxy|konghq|apisix|contour|zalando|pomerium|higress|gke\.io|cloud\.google"
+)
+_CERTIFICATES: Final = re.compile(r"cert-?manager\.(k8s\.)?io\Z")
+_PROTOCOL: Final = frozenset({"backend-protocol", "service.serversscheme"})
+_VISITORS: Final = frozenset({"whitelist-source-range", "allowlist-source-range"})
+#: Names that ask for what happens anyway.
+_SILENT: Final = frozenset(
+    [
+        "ingress.class",
+        "ingress.allow-http",
+        "ssl-redirect",
+        "force-ssl-redirect",
+        "redirect-to-https",
+        "router.entrypoints",
+        "router.tls",
+        "router.tls.certresolver",
+        "websocket-services",
+    ]
+)
+_ONLY_GUARD: Final = "and it may be the only password: let the program ask for one, and remove this"
+#: Patterns of names that are refused, each with its reason; the first holds for any prefix.
+_REFUSED: Final = (
+    (
+        r"(\A|[-._])(o?auth[nz2]?|jwt|oidc)([-._]|\Z)",
+        f"the proxy asks for no sign-in or client certificate, {_ONLY_GUARD}",
+    ),
+    (
+        r"tls\.options|mtls|authentication|client-(ca|cert)",
+        f"the proxy asks for no client certificate, {_ONLY_GUARD}",
+    ),
+    (
+        r"snippet|middleware|plugin|filter|predicate|polic(y|ies)|config-(backend|frontend)|\Aallow(ed)?_",
+        f"the proxy runs no rules of another one, {_ONLY_GUARD}",
+    ),
+    (
+        r"\A(?!limit-).*(deny|block|black|allow|white)[-_]?list|inbound-cidrs|security-groups",
+        "the proxy has one list of visitors: name those who may come in  allowlist-source-range",
+    ),
+    (
+        r"rewrite|regex|strip-path",
+        "a program gets plain paths unchanged: remove this, and give it a host of its own or its base path",
+    ),
+)
+
+
+class Settings(NamedTuple):
+    """The settings for all paths of an Ingress; a canary gets no requests."""
+
+    upstream: Upstream | None = None
+    visitors: tuple[str, ...] = ()
+    is_canary: bool = False
+
+
+def settings_of(annotations: Part) -> Settings:
+    """Return the settings in annotations; refuse those that guard or rewrite, and warn of the others."""
+    settings = Settings()
+    for whole, entry in annotations.entries().items():
+        prefix, _, name = whole.lower()[:320].rpartition("/")
+        if not entry or name in _SILENT or _CERTIFICATES.search(prefix):
+            continue
+        is_of_controller = _CONTROLLER.search(prefix or name) is not None
+        if name in _VISITORS:
+            settings = settings._replace(visitors=_visitors(entry, settings.visitors))
+        elif name in _PROTOCOL:
+            settings = settings._replace(upstream=_upstream(entry))
+        elif reason := _why_refused(name, entry.text(), is_of_controller=is_of_controller):
+            entry.refuse(reason)
+        elif is_of_controller and name == "canary" and entry.flag():
+            entry.warn("the Ingress is left out: let one Service select the old and the new pods")
+            settings = settings._replace(is_canary=True)
+        elif is_of_controller:
+            entry.warn("is left out: the proxy has no such setting")
+    return settings
+
+
+def _why_refused(name: str, value: str, *, is_of_controller: bool) -> str:
+    if value.lower() == "false":
+        return ""
+    subject = value.lower() if name == "router.pathmatcher" else name
+    rows = _REFUSED if is_of_controller else _REFUSED[:1]
+    return next((reason for pattern, reason in rows if re.search(pattern, subject[:320])), "")
+
+
+def _upstream(entry: Part) -> Upstream | None:
+    upstream = UPSTREAMS.get(entry.text().strip().lower())
+    if upstream is None:
+        entry.refuse(f"the proxy does not speak {entry.text()[:40]!r}: write HTTP, HTTPS, GRPC or GRPCS")
+    return upstream
+
+
+def _visitors(entry: Part, earlier: tuple[str, ...]) -> tuple[str, ...]:
+    visitors = tuple(dict.fromkeys(entry.text().replace(",", " ").split()))
+    if not 0 < len(visitors) <= _MOST_VISITORS:
+        entry.refuse(f"it may have 1 to {_MOST_VISITORS} addresses or networks, with commas between them")
+    elif wrong := next((text for text in visitors if not is_network(text)), ""):
+        entry.refuse(f"{wrong[:45]!r} is no IP address or network: write 192.168.0.0/16")
+    elif earlier and set(earlier) != set(visitors):
+        entry.refuse("another annotation lists other visitors: keep one of them")
+    return visitors
