@@ -88,6 +88,12 @@ def _is_same(context: Context, record: SecretRecord, value: bytes) -> bool:
         return False
 
 
+def removal_of(context: Context, name: str) -> RemoveSecret:
+    """Return the command that removes a secret."""
+    now_ms = context.services.clock.wall_ms()
+    return RemoveSecret(at_ms=now_ms, actor=context.actor, key=context.key, name=name)
+
+
 async def remove(context: Context, name: str) -> SecretView:
     """Remove a secret that no workload needs."""
     view = await _read_view(context, name)
@@ -96,9 +102,7 @@ async def remove(context: Context, name: str) -> SecretView:
         raise invalid_request(
             detail, "take  certificate  from that domain and deploy it, or stop its workload"
         )
-    await context.writer.apply(
-        RemoveSecret(at_ms=context.services.clock.wall_ms(), actor=context.actor, key=context.key, name=name)
-    )
+    await context.writer.apply(removal_of(context, name))
     return view
 
 

@@ -14,6 +14,7 @@ from swarmlet.coordinator.kube.records import Record
 from swarmlet.manifests.budget import TooLargeError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, convert_all, too_large
 from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS, Deployed
+from swarmlet.manifests.kubernetes.ingress_domains import behind_ingresses
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.namespaces import Namespace
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
@@ -28,6 +29,7 @@ _CLAIM: Final = re.compile(r'"claimname":"[^"]*"')
 def converted(records: Mapping[Key, Record], keys: Collection[Key], options: Options) -> dict[Key, Converted]:
     """Return the results for ``keys`` among ``records``, each with the options that ``deploy`` had for it."""
     manifests, results = _manifests(records), dict[Key, Converted]()
+    options = _with_own(options, records)
     for without in {records[key].without for key in keys}:
         alike = [key for key in keys if records[key].without == without]
         try:
@@ -35,6 +37,10 @@ def converted(records: Mapping[Key, Record], keys: Collection[Key], options: Opt
         except TooLargeError as excess:
             return dict.fromkeys(keys, too_large(excess))
     return results
+
+
+def _with_own(options: Options, records: Mapping[Key, Record]) -> Options:
+    return options._replace(own_without={key: record.without for key, record in records.items()})
 
 
 def _manifests(records: Mapping[Key, Record]) -> dict[Key, Object]:
@@ -72,10 +78,13 @@ def affected(
     These are the pods that changed, name a changed object, are selected by a changed Service, or begin or
     cease to run together. A Service changes with the pods that it selects, a ConfigMap with the Services that
     it names. Pods of ``32b09f17`` get their Services with any change, since others need those from then on.
-    All objects are of one namespace.
+    A changed Ingress or certificate affects the pods of all Ingresses, which may share hosts. All objects
+    are of one namespace.
     """
     namespace = next(iter(changed)).namespace
-    old, new = (Namespace(namespace, _manifests(records), options) for records in (before, after))
+    old, new = (
+        Namespace(namespace, _manifests(records), _with_own(options, records)) for records in (before, after)
+    )
     pods = [pod for pod in (*old.pods, *new.pods) if pod.key in changed]
     services = [
         service
@@ -88,15 +97,22 @@ def affected(
     variables = {name.lower() for service in services for name in service.variables}
     was_together = {pod.key: old.is_together(pod) for pod in old.pods}
     claims = {claim for pod in pods if pod.key in before for claim in _claims(before[pod.key])}
+    routed = {key for side in (old, new) if _changes_routes(changed, side) for key in behind_ingresses(side)}
     return {
         pod.key
         for pod in new.pods
         if pod.key in changed
+        or pod.key in routed
         or _has(after[pod.key], names | claims | variables)
         or any(service.selects(pod) or service.type == "ExternalName" for service in services)
         or was_together.get(pod.key) != new.is_together(pod)
         or new.lacks_services(pod)
     }
+
+
+def _changes_routes(changed: Collection[Key], namespace: Namespace) -> bool:
+    secrets = {name for names in namespace.routing.secrets.values() for name in names}
+    return any(key.kind == "Ingress" or (key.kind == "Secret" and key.name in secrets) for key in changed)
 
 
 def with_partners(keys: Iterable[Key], records: Mapping[Key, Record]) -> set[Key]:

@@ -20,6 +20,7 @@ from swarmlet.coordinator.kube.conversion import affected, converted, digest_of
 from swarmlet.coordinator.kube.protocol.resources import BY_KIND
 from swarmlet.coordinator.kube.protocol.status import Object, StatusError
 from swarmlet.coordinator.kube.records import Record, lock_of, namespace_key, records_of
+from swarmlet.coordinator.kube.views.ingresses import is_left_out
 from swarmlet.coordinator.kube.writes import bodies, delayed_start
 from swarmlet.coordinator.kube.writes.kept_values import texts_in
 from swarmlet.coordinator.kube.writes.reconciler import HELD, current_records, options_for
@@ -57,7 +58,7 @@ async def usable(context: Context, namespace: str, *, prune: bool) -> ObjectList
             record.manifest
             for key, record in (await records_of(context)).items()
             if key.namespace == namespace and key.kind not in WORKLOAD_KINDS and _may_use(context, key)
-            if not (prune and _is_pruned(key, record))
+            if not (prune and _is_pruned(key, record)) and not is_left_out(key, record)
         )
     )
 

@@ -19,6 +19,7 @@ from swarmlet.coordinator.kube.records import Record
 from swarmlet.coordinator.kube.views import events
 from swarmlet.coordinator.kube.views.claims import claim_views
 from swarmlet.coordinator.kube.views.controllers import controller_view
+from swarmlet.coordinator.kube.views.ingresses import ingress_view, proxy_hosts
 from swarmlet.coordinator.kube.views.nodes import node_object
 from swarmlet.coordinator.kube.views.plain_objects import implied_namespace, stored_view
 from swarmlet.coordinator.kube.views.pods import Replica, pod_view, replicas_of
@@ -86,6 +87,8 @@ class Objects:
             case "PersistentVolumeClaim":
                 yield from list(claim_views(self._cluster, self._all_owners, self._records))
                 yield from self._stored(kind)
+            case "Ingress":
+                yield from self._ingresses()
             case _:
                 yield from self._controllers({kind}) if kind in WORKLOAD_KINDS else self._stored(kind)
 
@@ -174,6 +177,14 @@ class Objects:
                     if kind == "Service"
                     else stored_view(key, record)
                 )
+
+    def _ingresses(self) -> Iterator[Object]:
+        services = self._context.services
+        for key, record in list(self._records.items()):
+            if key.kind == "Ingress" and self._selection.has(key.namespace, key.name):
+                own_host = next(iter(services.hosts()), "")
+                hosts = proxy_hosts(self._cluster, services.network.directory.proxies, own_host)
+                yield ingress_view(key, record, hosts)
 
     @cached_property
     def _publishers(self) -> dict[Place, tuple[Owner, WorkloadRecord]]:

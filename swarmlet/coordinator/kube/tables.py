@@ -133,10 +133,18 @@ def _completions(job: Object) -> str:
     return f"{job['status'].get('succeeded', 0)}/{spec.get('completions') or spec['parallelism']}"
 
 
+def _addresses(view: Object) -> str:
+    entries = mappings(view, "status", "loadBalancer", "ingress")
+    return ",".join(address for entry in entries for address in entry.values())
+
+
 def _external(service: Object) -> str:
-    entries = mappings(service, "status", "loadBalancer", "ingress")
-    missing = "<pending>" if service["spec"]["type"] == "LoadBalancer" else _NONE
-    return ",".join(address for entry in entries for address in entry.values()) or missing
+    return _addresses(service) or ("<pending>" if service["spec"]["type"] == "LoadBalancer" else _NONE)
+
+
+def _hosts(ingress: Object) -> str:
+    hosts = (str(rule["host"]) for rule in mappings(ingress, "spec", "rules") if rule.get("host"))
+    return ",".join(dict.fromkeys(hosts)) or "*"
 
 
 def _ports(service: Object) -> str:
@@ -235,6 +243,14 @@ _COLUMNS: Final[dict[str, tuple[Column, ...]]] = {
         Column("Port(s)", lambda service: _ports(service) or _NONE),
         _AGE,
         Column("Selector", lambda service: _pairs(mapping(service, "spec", "selector")), is_wide=True),
+    ),
+    "Ingress": (
+        _NAME,
+        Column("Class", _at("spec.ingressClassName")),
+        Column("Hosts", _hosts),
+        Column("Address", _addresses),
+        Column("Ports", lambda _: "80, 443"),
+        _AGE,
     ),
     "ConfigMap": (_NAME, Column("Data", _keys), _AGE),
     "Secret": (_NAME, Column("Type", _at("type")), Column("Data", _keys), _AGE),

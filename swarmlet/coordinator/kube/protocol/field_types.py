@@ -19,6 +19,8 @@ _LIST: Final = "a list"
 _MAP: Final = "a mapping"
 _PORT: Final = "a whole number or a text"
 _QUANTITY: Final = "a quantity such as 500m or 64Mi"
+#: The one ``port`` that is a mapping, in an Ingress.
+_BACKEND_PORT: Final = (".backend.service.port", ".defaultBackend.service.port")
 _AMOUNT: Final = re.compile(r"[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,3})?\Z")
 
 
@@ -28,11 +30,12 @@ def _all(kind: str, names: str) -> dict[str, str]:
 
 #: The type of the items of lists, and of the values of mappings that have any keys.
 _ITEMS: Final = {
-    **_all(_TEXT, "command args values accessModes finalizers hostnames add drop"),
+    **_all(_TEXT, "command args values accessModes finalizers hostnames add drop hosts"),
     **_all(
         _MAP,
         "containers initContainers env envFrom ports volumes volumeMounts volumeClaimTemplates items sources"
-        " tolerations imagePullSecrets hostAliases matchExpressions ownerReferences httpHeaders",
+        " tolerations imagePullSecrets hostAliases matchExpressions ownerReferences httpHeaders rules"
+        " paths tls",
     ),
 }
 _VALUES: Final = {
@@ -43,12 +46,13 @@ _TYPES: Final = {
     **_all(
         _TEXT,
         "name generateName value image key path mountPath subPath workingDir secretName claimName prefix type"
-        " protocol schedule serviceName hostname nodeName storageClassName operator effect",
+        " protocol schedule serviceName hostname nodeName storageClassName operator effect host pathType"
+        " ingressClassName",
     ),
     **_all(
         _NUMBER,
         "replicas containerPort hostPort nodePort completions parallelism backoffLimit defaultMode runAsUser"
-        " runAsGroup fsGroup failureThreshold successThreshold revisionHistoryLimit mode",
+        " runAsGroup fsGroup failureThreshold successThreshold revisionHistoryLimit mode number",
     ),
     **_all(
         _FLAG,
@@ -76,7 +80,7 @@ def type_faults(holder: dict[str, Any], path: str = "") -> Iterator[Remark]:
     """Yield a remark for each field of an object that has a wrong type."""
     for name, value in holder.items():
         place = f"{path}.{name}" if path else name
-        wanted = _type_of(name)
+        wanted = _MAP if place.endswith(_BACKEND_PORT) else _type_of(name)
         if not _fits(value, wanted):
             yield Remark(place, f"it has to be {wanted}")
         elif _has_any_keys(name, value):

@@ -35,6 +35,16 @@ _MESSAGES: Final = {
     "ServiceSpec": "1=ports:[ServicePort 2=selector:{text 3=clusterIP 4=type 5=externalIPs:[text"
     " 7=sessionAffinity 8=loadBalancerIP 10=externalName",
     "ServicePort": "1=name 2=protocol 3=port:int 4=targetPort:either 5=nodePort:int 6=appProtocol",
+    "Ingress": "1=metadata:Meta 2=spec:IngressSpec 3=-",
+    "IngressSpec": "1=defaultBackend:Backend 2=tls:[Tls 3=rules:[Rule 4=ingressClassName",
+    "Tls": "1=hosts:[text 2=secretName",
+    "Rule": "1=host 2=:RuleValue",
+    "RuleValue": "1=http:Paths",
+    "Paths": "1=paths:[Path",
+    "Path": "1=path 2=backend:Backend 3=pathType",
+    "Backend": "4=service:BackendService",
+    "BackendService": "1=name 2=port:BackendPort",
+    "BackendPort": "1=name 2=number:int",
     "Deployment": "1=metadata:Meta 2=spec:DeploymentSpec 3=-",
     "DeploymentSpec": "1=replicas:int? 2=selector:Selector 3=template:Template 4=strategy:Strategy"
     " 5=minReadySeconds:int 6=revisionHistoryLimit:int? 7=paused:bool 9=progressDeadlineSeconds:int?",

@@ -76,6 +76,7 @@ _FIELDS: Final = {
     "Service": "selector:texts ports:[]open externalIPs:[] loadBalancerSourceRanges:[] clusterIPs:[]"
     " allocateLoadBalancerNodePorts:bool healthCheckNodePort:int ipFamilies:[] publishNotReadyAddresses:bool"
     " sessionAffinityConfig:open",
+    "Ingress": "rules:[]open tls:[]open defaultBackend:open backend:open",
     "ServiceStatus": "loadBalancer:open conditions:[]open",
     "PersistentVolumeClaim": "accessModes:[] resources:Resources selector:Selector storageClassName"
     " volumeMode volumeName dataSource:open dataSourceRef:open volumeAttributesClassName",
@@ -98,6 +99,7 @@ _ROWS: Final[Mapping[str, Mapping[str, Row]]] = {
     "Mount": tables.MOUNT,
     "Volume": {**dict.fromkeys(_VOLUME_SOURCES.split(), tables.OTHER_VOLUME), **tables.VOLUMES},
     "Service": tables.SERVICE,
+    "Ingress": tables.INGRESS,
 }
 _PLAIN: Final[dict[str, Object]] = {
     "": {"type": "string"},

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from ipaddress import ip_address
 
 from swarmlet.coordinator.kube.protocol.status import Object
@@ -29,8 +29,14 @@ def service_view(key: Key, record: Record, host: str, why_closed: Callable[[Serv
         closed = condition("PortsOpen", record.created_ms, "PortClosed", why, holds=False)
         status |= {"message": why, "conditions": [closed]}
     elif host and service.type == "LoadBalancer":
-        status["loadBalancer"] = {"ingress": [{_field_for(host): host}]}
+        status["loadBalancer"] = load_balancer([host])
     return stored_view(key, record) | {"spec": spec, "status": status}
+
+
+def load_balancer(hosts: Iterable[str]) -> Object:
+    """Return the ``loadBalancer`` of a status with these addresses."""
+    entries = [{_field_for(host): host} for host in hosts]
+    return {"ingress": entries} if entries else {}
 
 
 def _port(service: Service, port: Part) -> Object:

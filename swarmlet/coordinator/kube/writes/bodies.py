@@ -17,6 +17,7 @@ from swarmlet.coordinator.kube.protocol.status import Object, StatusError, bad_r
 from swarmlet.coordinator.kube.redaction import containers_of, without_copies, words_of
 from swarmlet.coordinator.kube.views.controllers import REVISION
 from swarmlet.coordinator.kube.views.values import mapping, mappings, template_in
+from swarmlet.manifests.kubernetes.ingresses import OLD_VERSIONS
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED, Key
 from swarmlet.manifests.kubernetes.object_reader import Effect, Remark
 from swarmlet.manifests.kubernetes.tables import KINDS
@@ -97,7 +98,8 @@ def manifest_of(key: Key, body: Object) -> Object:
     manifest["metadata"] = {name: part for name, part in metadata.items() if part != {}}
     if len(msgspec.json.encode(manifest)) > MOST_BYTES:
         raise _too_large(key)
-    return manifest | {"apiVersion": resource.api_version, "kind": key.kind}
+    is_old = key.kind == "Ingress" and body.get("apiVersion") in OLD_VERSIONS  # the conversion refuses it
+    return manifest | {"apiVersion": body["apiVersion"] if is_old else resource.api_version, "kind": key.kind}
 
 
 def _too_large(key: Key) -> StatusError:

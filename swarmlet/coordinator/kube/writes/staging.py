@@ -70,6 +70,7 @@ class Staging:
         self._steps: list[ObjectStep] = []
         self._secrets: dict[str, SetSecret] = {}
         self._reverted: dict[str, int] = {}
+        self._certificates: list[str] = []
 
     # ---- the writer and the reader of operations
 
@@ -103,14 +104,35 @@ class Staging:
         versions = await self.context.reader.read(queries.secrets, name)
         stops = (step.workload_id for step in self._steps if isinstance(step, StopWorkload))
         stopped = {services.cluster.workloads[item].spec.name for item in stops}
-        users = sorted({user for version in versions for user in version.used_by} - stopped)
-        if users := users or secrets.domains_with(self.context, name):
-            self.warnings.append(
-                f"the secret {name} stays in the cluster, as {', '.join(users[:5])} still has it:"
-                f"  stratoswarm secret rm {name}  removes it afterwards"
-            )
+        if users := sorted({user for version in versions for user in version.used_by} - stopped):
+            self._warn_of_kept(name, users)
+        elif versions and secrets.domains_with(self.context, name):
+            self._certificates.append(name)
         elif versions:
             await secrets.remove(self._staged, name)
+
+    def _warn_of_kept(self, name: str, users: list[str]) -> None:
+        self.warnings.append(
+            f"the secret {name} stays in the cluster, as {', '.join(users[:5])} still has it:"
+            f"  stratoswarm secret rm {name}  removes it afterwards"
+        )
+
+    async def _remove_certificates(self) -> None:
+        """Remove the secrets of domains that this change takes from them; warn of the others."""
+        rows = self.context.services.cluster.workloads.values() if self._certificates else ()
+        specs = {row.workload_id: row.spec for row in rows if not row.stopping}
+        for step in self._steps:
+            if isinstance(step, StopWorkload):
+                specs.pop(step.workload_id, None)
+            elif isinstance(step, Deploy):
+                specs |= {asked.workload_id: asked.spec for asked in (*step.submit, *step.update)}
+                specs |= {adjusted.workload_id: adjusted.spec for adjusted in step.adjust}
+        domains = [domain for spec in specs.values() for domain in spec.domains or ()]
+        for name in self._certificates:
+            if users := {domain.name for domain in domains if name in {domain.certificate, domain.key}}:
+                self._warn_of_kept(name, sorted(users))
+            else:
+                await self.apply(secrets.removal_of(self._staged, name))
 
     async def stored_secrets(self) -> frozenset[str]:
         """Return the names of the secrets, with those of this change."""
@@ -244,6 +266,7 @@ class Staging:
             if record is not None and key.kind in WORKLOAD_KINDS:
                 self.records[key] = with_authors(record, stored.get(key), access, self.sent)
         check_configs(services.cluster, stored, self.records, access)
+        await self._remove_certificates()
         steps = (
             *sorted(self._steps, key=lambda step: not isinstance(step, StopWorkload)),
             *self._secrets.values(),
