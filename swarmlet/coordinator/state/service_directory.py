@@ -107,7 +107,7 @@ class ServiceDirectory:
                 self._members[app].append(row)
                 self._shared += [(row, *name) for name in self._shared_by(row) if serves(row)]
         #: The domains, each with its workloads.
-        self.sites: Sequence[Site] = sites_of(row for row in rows if row.workload_id not in ended)
+        self.sites: Sequence[Site] = sites_of(rows, ended)
         #: The workloads that serve them; there is one, unless a request has made more.
         self.proxies = [row for row in self._members.get(PROXY_APP, ()) if not row.stopping]
         #: The targets of each namespace for itself, and for the others by their scopes and by name.

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.domains import Site, place_of, proxy_replica
+from swarmlet.coordinator.state.domains import Site, place_of, proxy_node, proxy_replica, with_certificates
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.state.replicas import HEARD_OF
@@ -17,7 +17,7 @@ from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
 from swarmlet.model.names import few
 from swarmlet.model.network_spec import Domain, is_private
-from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import DomainList, DomainState, DomainView, ProxyView
 
@@ -46,8 +46,8 @@ class Domains:
         )
         self._is_limited = cluster is not cluster.whole
         self._row = next(iter(network.directory.proxies), None)
-        homes = self._cluster.replicas(self._row.workload_id).homes if self._row else {}
-        self._node: NodeRecord | None = next((self._cluster.nodes[uid] for uid in homes), None)
+        self._node = proxy_node(self._cluster, network.directory.proxies)
+        self._brought = with_certificates(site.domain for site in network.directory.sites)
         member = self._node and self._cluster.groups.find(self._node.node_uid)
         #: The addresses of the proxy's node, as far as the cluster knows them.
         self.addresses = (
@@ -131,25 +131,21 @@ class Domains:
             return self._of_proxy
         if site.domain not in self._status.loaded:
             return _Verdict(DomainState.WAITING, "the proxy does not have it yet")
-        of_certificate = self._certificate_verdict(site.domain)
+        of_certificate = self._certificate_verdict(site.domain.name)
         if of_certificate.state is DomainState.SERVED and (
             why := reached(self._cluster, self._network, site.target).why
         ):
             return _Verdict(DomainState.FAILED, f"visitors get the error 502: {why}")
         return of_certificate
 
-    def _certificate_verdict(self, domain: Domain) -> _Verdict:
-        status, name = self._status, domain.name
+    def _certificate_verdict(self, name: str) -> _Verdict:
+        status, brought = self._status, self._brought.get(name)
         certificate, failure = status.certificates.get(name), status.failures.get(name)
         if name in status.unusable:
             return _Verdict(DomainState.FAILED, status.unusable[name])
         if certificate and not certificate.is_overdue(self._now_ms):
             return _SERVED
-        advice = (
-            f"set the secret {domain.certificate} anew"
-            if domain.certificate
-            else "; ".join(self._causes(name))
-        )
+        advice = f"set the secret {brought.certificate} anew" if brought else "; ".join(self._causes(name))
         if certificate is None:
             if failure:
                 return _Verdict(DomainState.FAILED, f"it has no certificate: {advice}")

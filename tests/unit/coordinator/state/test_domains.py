@@ -1,0 +1,52 @@
+"""Which workloads get the requests of a domain, and which names are announced."""
+
+from __future__ import annotations
+
+import pytest
+
+from swarmlet.coordinator.discovery.mdns import LocalName
+from swarmlet.coordinator.state.domains import local_names, sites_of
+from swarmlet.link.network_messages import NodePort
+from swarmlet.model.network_spec import Domain
+from swarmlet.model.spec import Port
+from tests.fakes.network import service
+from tests.unit.coordinator.domains.samples import PROXY, SHOP, with_proxy
+
+WEB = service("shop/web", domains=(Domain(SHOP),))
+ADMIN = service("shop/admin", domains=(Domain(SHOP, "/admin", visitors=("10.0.0.1",)),))
+OPEN = service("shop/open", domains=(Domain(SHOP, "/Admin/"),))
+TWIN = service("shop/twin", domains=(Domain(SHOP, port=81),))
+OTHER = service("other/web", domains=(Domain(SHOP, "/other"),))
+
+
+@pytest.mark.parametrize(
+    ("rows", "ended", "served"),
+    [
+        ([WEB, TWIN, OTHER], [], {"/": ("shop-web", "shop-twin")}),
+        ([ADMIN, OPEN], [], {"/admin": ("shop-admin",)}),
+        ([WEB, ADMIN], ["shop-admin"], {"/": ("shop-web",), "/admin": ("shop-admin",)}),
+        ([WEB, TWIN], ["shop-web"], {"/": ("shop-twin",)}),
+        ([WEB, OTHER], ["shop-web"], {"/other": ("other-web",)}),
+    ],
+    ids=["shared", "another spelling", "failed guard", "failed twin", "failed application"],
+)
+def test_each_path_goes_to_the_workloads_of_the_first_application(rows, ended, served) -> None:
+    assert {site.domain.path: site.target.workload_ids for site in sites_of(rows, ended)} == served
+
+
+def test_local_names_that_mdns_can_carry_lead_to_the_node_of_the_proxy() -> None:
+    names = "shop.local", "a.shop.local", "*.shop.local", f"{'a' * 60}.shop.local", "shop.lan"
+    named = with_proxy(*map(Domain, names))
+    announced = local_names(named.cluster, named.state.directory.proxies, named.state.directory.sites)
+    assert announced == dict.fromkeys(("shop", "a.shop"), LocalName(80, "192.0.2.1"))
+
+
+def test_the_ports_of_the_proxy_go_before_published_ones_on_its_node() -> None:
+    named = with_proxy(Domain(SHOP))
+    named.run(service("blog/web", ports=(Port(80, 80), Port(81, 81))), "gate")
+    rows = (row for row in named.state.table_of("gate").values() if isinstance(row, NodePort))
+    assert {(row.port.publish, row.workload_id) for row in rows} == {
+        (80, PROXY),
+        (443, PROXY),
+        (81, "blog-web"),
+    }

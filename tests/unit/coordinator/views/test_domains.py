@@ -1,0 +1,52 @@
+"""What people are told of a domain and of its proxy."""
+
+from __future__ import annotations
+
+import pytest
+
+from swarmlet.coordinator.state.proxy_status import Certificate, ProxyStatus
+from swarmlet.coordinator.views.domains import Domains
+from swarmlet.model.membership import NodeState
+from swarmlet.model.network_spec import Domain
+from swarmlet.model.states import AssignmentState
+from tests.fakes.network import Named
+from tests.unit.coordinator.domains.samples import PROXY, SHOP, with_proxy
+
+ISSUED = {"certificates": {SHOP: Certificate("Own", 0, 100)}}
+FAILED = {"failures": {SHOP: "too many"}}
+
+
+def seen(named: Named, now_ms: int = 0, **status) -> Domains:
+    loaded = frozenset(site.domain for site in named.state.directory.sites)
+    named.state.proxy = ProxyStatus(loaded=loaded, root="root", **status)
+    return Domains(named.cluster, named.state, now_ms, ("192.0.2.9",))
+
+
+@pytest.mark.parametrize(
+    ("now_ms", "status", "state", "why", "warns"),
+    [
+        (0, {}, "waiting", "its certificate is ordered", False),
+        (0, FAILED, "failed", "it has no certificate: the order failed with: too many", False),
+        (75, ISSUED, "served", "", False),
+        (76, ISSUED | FAILED, "served", "its certificate runs out: the order failed with: too many", True),
+        (100, ISSUED, "failed", "its certificate has run out", True),
+    ],
+)
+def test_a_domain_has_the_state_of_its_certificate(now_ms, status, state, why, warns) -> None:
+    domains = seen(with_proxy(Domain(SHOP)), now_ms, **status)
+    (view,) = domains.listing().items
+    assert (view.state, view.why, any(domains.warnings())) == (state, why, warns)
+
+
+def test_all_paths_of_a_name_have_the_certificate_that_one_of_them_brings() -> None:
+    named = with_proxy(Domain(SHOP), Domain(SHOP, "/admin", certificate="tls"))
+    reasons = [view.why for view in seen(named, 80, **ISSUED).listing().items]
+    assert reasons == ["its certificate runs out: set the secret tls anew"] * 2
+
+
+def test_the_proxy_keeps_its_node_when_that_is_off() -> None:
+    named = with_proxy(Domain(SHOP))
+    named.node("gate", state=NodeState.DOWN)
+    named.change(f"{PROXY}.0.1", state=AssignmentState.LOST)
+    proxy = seen(named).listing().proxy
+    assert (proxy.node, proxy.state, proxy.why) == ("gate", "failed", "gate, the node of the proxy, is down")
