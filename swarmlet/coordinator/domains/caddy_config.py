@@ -5,11 +5,12 @@ It names sockets of the node, never a replica, so updates and moves change nothi
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from swarmlet.coordinator.domains.certificates import KeyPair
-from swarmlet.coordinator.state.domains import Site
+from swarmlet.coordinator.state.domains import Site, place_of
 from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
 from swarmlet.model.network_spec import PROXY_FOLDER, PROXY_ROOT, Proxy, Upstream, is_private
 from swarmlet.model.proxy_workload import ADMIN_SOCKET, proxy_socket
@@ -50,10 +51,20 @@ def caddy_config(proxy: Proxy, sites: Sequence[Site], brought: Mapping[str, KeyP
     }
 
 
+def refused_pair(refusal: str, brought: Mapping[str, KeyPair]) -> tuple[KeyPair | None, str]:
+    """Return the pair for which Caddy has refused a configuration, if it names one, and its reason."""
+    named = re.search(r"PEM pair ([0-9]{1,9}): (.*)", refusal)
+    return (dict(enumerate(_pairs(brought))).get(int(named[1])), named[2]) if named else (None, refusal)
+
+
+def _pairs(brought: Mapping[str, KeyPair]) -> list[KeyPair]:
+    return sorted({*brought.values()})
+
+
 def _precedence(site: Site) -> tuple[bool, str, int, bool]:
     """Return the order in which sites are tried: wildcards last, and long paths first."""
-    domain = site.domain
-    return domain.name.startswith("*"), domain.name, -len(domain.path), not domain.exact
+    name, path, exact = place_of(site.domain)
+    return name.startswith("*"), name, -len(path), not exact
 
 
 def _server(port: int, routes: list[Json], protocols: list[str]) -> Json:
@@ -138,10 +149,9 @@ def _tls(proxy: Proxy, issued: Sequence[str], brought: Mapping[str, KeyPair]) ->
     ]
     if private := [*filter(is_private, issued)]:  # Caddy's own 12 hours are too short for wrong clocks
         policies.insert(0, {"subjects": private, "issuers": [{"module": "internal", "lifetime": "90d"}]})
-    pairs = sorted({*brought.values()})
     certificates = {
         "automate": issued,
-        "load_pem": [{"certificate": chain, "key": key} for chain, key in pairs],
+        "load_pem": [{"certificate": chain, "key": key} for chain, key in _pairs(brought)],
     }
     return {
         "certificates": {name: items for name, items in certificates.items() if items},

@@ -50,7 +50,7 @@ def key_pair(name: str, pem: bytes) -> KeyPair:
     try:
         chain = x509.load_pem_x509_certificates(pem)
         names = _names_in(chain[0])
-    except (ValueError, x509.InvalidVersion, x509.DuplicateExtension):
+    except (ValueError, x509.InvalidVersion, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
         raise ValueError("has no certificate as PEM") from None
     try:
         key = serialization.load_pem_private_key(pem, None)

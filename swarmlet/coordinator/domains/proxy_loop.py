@@ -6,16 +6,16 @@ import asyncio
 import contextlib
 import logging
 import socket
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
 
 from swarmlet.coordinator.control.context import Services
-from swarmlet.coordinator.domains.caddy_config import caddy_config
+from swarmlet.coordinator.domains.caddy_config import caddy_config, refused_pair
 from swarmlet.coordinator.domains.certificates import KeyPair, certificate_of, failures_in, key_pair
 from swarmlet.coordinator.domains.proxy_client import FAILURES, ProxyClient
-from swarmlet.coordinator.state.domains import Site, proxy_replica
+from swarmlet.coordinator.state.domains import Site, proxy_replica, with_certificates
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
@@ -32,8 +32,9 @@ _COLLECT_S: Final = 0.1
 _RETRY_S: Final = (0.25, 30.0)
 _AGAIN_S: Final = 600.0
 _LOOKUP_S: Final = 3.0
-#: Domains that are looked at at a time.
+#: Domains that are looked at at a time, and names that are looked up: each of those holds a thread.
 _AT_ONCE: Final = 8
+_LOOKUPS: Final = 2
 
 
 class _Answer(msgspec.Struct):
@@ -51,8 +52,10 @@ class ProxyLoop:
         self._secret_changes = 0
         #: What the running proxy was configured from.
         self._loaded: object = None
-        #: Whether the next look is at all certificates, and not only at those that lack.
-        self._is_whole = True
+        #: The run of the proxy and the key pairs with which it showed its certificates.
+        self._shown: object = None
+        #: When a look is at all certificates again, and not only at those that lack.
+        self._whole_s = 0.0
         self._turns = asyncio.Semaphore(_AT_ONCE)
         services.on_changed(self._note)
 
@@ -93,12 +96,16 @@ class ProxyLoop:
         services, status = self._services, self._status
         directory = services.network.directory
         if (replica := proxy_replica(services.cluster, directory.proxies)) is None:
-            status.trouble, status.loaded = "", frozenset()
+            self._loaded, status.trouble, status.root, status.loaded = None, "", "", frozenset()
+            if not directory.proxies:
+                status.certificates = {}
             return True
         client, proxy = ProxyClient(services.members, replica), directory.proxies[0].spec.proxy or Proxy()
         try:
-            if inputs != self._loaded and await self._load(client, proxy, directory.sites):
-                self._loaded = inputs
+            if inputs != self._loaded:
+                self._loaded = None  # a load that fails may have taken effect, and leaves its trouble
+                if await self._load(client, proxy, directory.sites, replica.assignment_id):
+                    self._loaded = inputs
             return await self._look(client) and inputs == self._loaded
         except FAILURES as failure:
             why = (
@@ -109,27 +116,28 @@ class ProxyLoop:
             logger.exception("the proxy could not be configured")
         return False
 
-    async def _load(self, client: ProxyClient, proxy: Proxy, sites: Sequence[Site]) -> bool:
-        status, brought, unusable = self._status, dict[str, KeyPair](), dict[str, str]()
-        for domain in (site.domain for site in sites if site.domain.certificate):
+    async def _load(self, client: ProxyClient, proxy: Proxy, sites: Sequence[Site], run: str) -> bool:
+        status, domains = self._status, with_certificates(site.domain for site in sites)
+        brought, faults = dict[str, KeyPair](), dict[str, str]()
+        for name, domain in domains.items():
             try:
-                brought[domain.name] = brought.get(domain.name) or await self._key_pair(domain)
+                brought[name] = await self._key_pair(domain)
             except ValueError as fault:
-                unusable[domain.name] = f"the secret {domain.certificate} {fault}"
-        code, answer = await client.ask(
-            "POST", "/load", msgspec.json.encode(caddy_config(proxy, sites, brought))
-        )
-        if code != 200:
-            status.trouble = f"Caddy refuses its configuration: {printable(_decoded(answer).error, 300)}"
-            return False
-        status.trouble, status.loaded, status.unusable = (
-            "",
-            frozenset(site.domain for site in sites),
-            unusable,
-        )
-        kept = {domain.name for domain in status.loaded} - unusable.keys()
+                faults[name] = str(fault)
+        while refusal := await _refusal_of(client, caddy_config(proxy, sites, brought)):
+            pair, why = refused_pair(refusal, brought)
+            if pair is None:
+                status.trouble = f"Caddy refuses its configuration: {why}"
+                return False
+            for name in [name for name in brought if brought[name] == pair]:
+                del brought[name]
+                faults[name] = f"has a certificate that Caddy refuses: {why}"
+        status.trouble, status.loaded = "", frozenset(site.domain for site in sites)
+        status.unusable = {name: f"the secret {domains[name].certificate} {faults[name]}" for name in faults}
+        kept = {domain.name for domain in status.loaded} - faults.keys()
         status.certificates = {name: one for name, one in status.certificates.items() if name in kept}
-        self._is_whole = True
+        if (shown := (run, proxy, brought)) != self._shown:
+            self._shown, self._whole_s = shown, 0.0
         status.root = _decoded((await client.ask("GET", "/pki/ca/local"))[1]).root_certificate
         return True
 
@@ -149,21 +157,20 @@ class ProxyLoop:
             known = status.certificates
             return [name for name in names if name not in known or known[name].is_overdue(now_ms)]
 
+        is_whole = (now_s := asyncio.get_running_loop().time()) >= self._whole_s
         for result in await asyncio.gather(
-            *(self._ask(client, name) for name in (names if self._is_whole else lacking())),
+            *(self._ask(client, name) for name in (names if is_whole else lacking())),
             return_exceptions=True,
         ):
             if isinstance(result, BaseException):
                 raise result
-        missing = lacking()
-        self._is_whole = not missing
-        if missing:
+        if is_whole:
+            self._whole_s = now_s + _AGAIN_S
+        if missing := lacking():
             failures: Mapping[str, str] = status.failures | failures_in(await client.output())
             status.failures = {name: failures[name] for name in missing if failures.get(name)}
             public = [name for name in missing if not (is_private(name) or name.startswith("*"))]
-            status.addresses = dict(
-                zip(public, await asyncio.gather(*map(self._addresses, public)), strict=True)
-            )
+            status.addresses = await _addresses(public)
         return not missing
 
     async def _ask(self, client: ProxyClient, name: str) -> None:
@@ -173,13 +180,29 @@ class ProxyLoop:
             except ValueError:
                 self._status.certificates.pop(name, None)
 
-    async def _addresses(self, name: str) -> tuple[str, ...]:
-        """Return the addresses to which a name leads from here."""
-        with contextlib.suppress(OSError):
-            async with self._turns, asyncio.timeout(_LOOKUP_S):
+
+async def _refusal_of(client: ProxyClient, config: object) -> str:
+    """Load a configuration; return why Caddy refuses it, if it does."""
+    code, answer = await client.ask("POST", "/load", msgspec.json.encode(config))
+    return "" if code == 200 else printable(_decoded(answer).error, 300) or f"status {code}"
+
+
+async def _addresses(names: Iterable[str]) -> dict[str, tuple[str, ...]]:
+    """Return the addresses to which names lead from here, without the names that get no answer in time."""
+    addresses, waiting = dict[str, tuple[str, ...]](), iter(names)
+
+    async def look_up() -> None:
+        for name in waiting:
+            try:
                 answers = await asyncio.get_running_loop().getaddrinfo(name, None, type=socket.SOCK_STREAM)
-                return tuple(sorted({str(answer[4][0]) for answer in answers}))
-        return ()
+            except OSError:
+                answers = []
+            addresses[name] = tuple(sorted({str(answer[4][0]) for answer in answers}))
+
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(_LOOKUP_S):
+            await asyncio.gather(*(look_up() for _ in range(_LOOKUPS)))
+    return addresses
 
 
 def _decoded(answer: bytes) -> _Answer:
