@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.domains import are_alike, owner_of, place_of
+from swarmlet.coordinator.state.domains import Site, are_alike, owner_of, place_of
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.targets import serves
 from swarmlet.errors import invalid_request
 from swarmlet.model.network_spec import Domain
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.rollout import Phase
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -36,19 +38,16 @@ def claimed(
     if not any(spec.domains or spec.proxy for spec in specs):
         return list(specs), []
     replaced = {*ending, *(spec.name for spec in specs)}
-    rows = (row for row in cluster.workloads.values() if row.spec.domains or row.spec.proxy)
-    others = [
-        row.spec
-        for row in rows
-        if row.spec.name not in replaced and serves(row) and not is_over(cluster, row)
-    ]
-    proxies = [spec for spec in (*others, *specs) if spec.proxy]
-    if any(spec.proxy for spec in specs) and (proxies[1:] or proxies[0].replicas > 1):
-        raise invalid_request("a cluster has one proxy for domains", "stratoswarm domains on NODE  moves it")
+    rows = [row for row in cluster.workloads.values() if row.spec.name not in replaced and serves(row)]
+    others = [row.spec for row in rows if (row.spec.domains or row.spec.proxy) and not is_over(cluster, row)]
+    if any(spec.proxy for spec in specs):
+        _refuse_proxies(sum(spec.replicas for spec in (*others, *specs) if spec.proxy))
     claims = _Claims(cluster)
     for spec in others:
         for domain in spec.domains or ():
             claims.add(spec, domain)
+    for spec in (spec for row in rows for spec in _possible_versions(cluster, row)):
+        claims.reserve(spec)
     kept, warnings = [], []
     for spec in specs:
         faults = {domain: claims.add(spec, domain) for domain in spec.domains or ()}
@@ -64,6 +63,33 @@ def claimed(
     return kept, warnings
 
 
+def refuse_taken(sites: Iterable[Site], spec: WorkloadSpec, replicas: int = 1) -> None:
+    """Refuse to start a stored workload whose domain went to another application, or a second proxy.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    if spec.proxy:
+        _refuse_proxies(replicas)
+    names = {domain.name for domain in spec.domains or ()}
+    for site in sites if names else ():
+        if site.domain.name in names and owner_of(site.target.row.spec) != owner_of(spec):
+            detail = f"the domain {site.domain.name} belongs to another application now"
+            raise invalid_request(detail, f"deploy {spec.own_name} with another domain")
+
+
+def _refuse_proxies(count: int) -> None:
+    if count > 1:
+        raise invalid_request("a cluster has one proxy for domains", "stratoswarm domains on NODE  moves it")
+
+
+def _possible_versions(cluster: ClusterState, row: WorkloadRecord) -> list[WorkloadSpec]:
+    """Return the versions that a workload may get without a request: after a failure, and in its window."""
+    rollout = row.rollout
+    numbers = (None if rollout.phase is Phase.SETTLED else rollout.good, rollout.next)
+    return [cluster.version(row.workload_id, number).spec for number in numbers if number is not None]
+
+
 class _Claims:
     """The first workload of each name, and of each name with a path."""
 
@@ -71,6 +97,12 @@ class _Claims:
         self._cluster = cluster
         self._names: dict[str, WorkloadSpec] = {}
         self._places: dict[object, tuple[WorkloadSpec, Domain]] = {}
+        self._brought: dict[str, Domain] = {}
+
+    def reserve(self, spec: WorkloadSpec) -> None:
+        """Keep the names of a workload's domains for its application, unless another one has them."""
+        for domain in spec.domains or ():
+            self._names.setdefault(domain.name, spec)
 
     def add(self, spec: WorkloadSpec, domain: Domain) -> str:
         """Give a workload a domain, or return why it does not get it."""
@@ -81,6 +113,9 @@ class _Claims:
         holder, first = self._places.setdefault(place_of(domain), (spec, domain))
         if not are_alike(domain, first):
             return f"{holder.own_name} has {domain.name}{domain.path.rstrip('/')} too, with other settings"
+        brought = self._brought.setdefault(domain.name, domain) if domain.certificate else domain
+        if (brought.certificate, brought.key) != (domain.certificate, domain.key):
+            return f"{domain.name} has the certificate {brought.certificate}, which counts for all its paths"
         return ""
 
 

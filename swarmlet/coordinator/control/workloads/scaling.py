@@ -10,6 +10,7 @@ from swarmlet.coordinator.control import lookup, volumes
 from swarmlet.coordinator.control.access.name_checks import refuse_in_place
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.deploy import TRIES, steer_of
+from swarmlet.coordinator.control.deployments.domain_claims import refuse_taken
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
 from swarmlet.coordinator.control.workloads.submissions import run_again
@@ -91,6 +92,8 @@ async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
         name = shown_name(context.services.cluster, main.spec)
         detail = f"{row.spec.own_name} is a sidecar, with a replica beside each of {name}"
         raise invalid_request(detail, f"stratoswarm scale {name}={replicas}")
+    if replicas:
+        refuse_taken(context.services.network.directory.sites, row.spec, replicas)
     intent = context.intent(ScaleRequest(replicas=replicas))
     return await _apply_decision(
         context, lambda row: (sized(row.rollout, row.numbers, replicas), row.version), row, intent
@@ -108,6 +111,7 @@ async def restart(context: Context, ref: str, replicas: int | None = None) -> Wo
         )
     env = context.services.cluster.version(row.workload_id).env
     wanted = row.wanted if replicas is None else replicas
+    refuse_taken(context.services.network.directory.sites, row.spec, wanted)
     # A user with a scope gives a workload no secret, and takes none from it.
     spec = row.spec if context.access.scope else await with_secrets(context.reader, row.spec)
     application = Dependencies(context.services.cluster, row.spec.app) if row.spec.together else None
@@ -142,9 +146,9 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
                     f"{row.spec.name} has no earlier version to go back to", "deploy another"
                 )
             step = go_back(row, now_ms)
-            refuse_in_place(
-                context.access, [context.services.cluster.version(row.workload_id, step.version).spec]
-            )
+            earlier = context.services.cluster.version(row.workload_id, step.version).spec
+            refuse_in_place(context.access, [earlier])
+            refuse_taken(context.services.network.directory.sites, earlier)
             return step.rollout or rollout, step.version
         under_way = rollout.phase not in {Phase.SETTLED, Phase.PAUSED}
         if action is UpdateAction.PAUSE and under_way:

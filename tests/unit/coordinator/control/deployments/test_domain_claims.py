@@ -1,0 +1,108 @@
+"""A domain has one application, and a cluster one proxy, by whichever request a workload starts."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from swarmlet.coordinator.control.deployments.deploy import steer_of
+from swarmlet.coordinator.control.deployments.domain_claims import claimed
+from swarmlet.coordinator.store.work_commands import SteerWorkload
+from swarmlet.errors import SwarmletError
+from swarmlet.model import features
+from swarmlet.model.network_spec import Domain, Proxy
+from swarmlet.model.proxy_workload import proxy_deployment
+from swarmlet.model.redeploy_request import as_copy, deployment_of
+from swarmlet.model.rollout import Rollout
+from swarmlet.model.states import AssignmentState
+from tests.fakes.network import service
+from tests.unit.coordinator.api.test_api import Client, api
+from tests.unit.coordinator.domains.samples import SHOP, with_proxy
+
+
+@pytest.mark.parametrize(
+    ("path", "fields", "why"),
+    [
+        ("blog/web", {"domains": (Domain(SHOP, "/blog"),)}, "belongs to the application shop"),
+        ("shop/api", {"domains": (Domain(SHOP, "/ADMIN/"),)}, "too, with other settings"),
+        ("shop/api", {"domains": (Domain(SHOP, certificate="new"),)}, "has the certificate tls"),
+        ("blog/proxy", {"proxy": Proxy()}, "one proxy"),
+    ],
+)
+def test_a_deployment_is_refused_what_another_workload_has(path, fields, why) -> None:
+    named = with_proxy(Domain(SHOP, "/admin", visitors=("10.0.0.1",), certificate="tls"))
+    with pytest.raises(SwarmletError, match=why):
+        claimed(named.cluster, [service(path, **fields).spec])
+
+
+def test_labels_lose_all_paths_of_a_name_with_one_that_is_taken() -> None:
+    implied = Domain(SHOP, "/admin", visitors=("10.0.0.1",), implied=True), Domain(SHOP, implied=True)
+    asked = service("shop/api", domains=(*implied, Domain("api.local"))).spec
+    (spec,), (warning,) = claimed(with_proxy(Domain(SHOP, "/admin")).cluster, [asked])
+    assert (spec.domains, "gets no domain from its labels" in warning) == ((Domain("api.local"),), True)
+
+
+async def deploy(client: Client, app: str, name: str, word: str = "first") -> int:
+    web = {
+        "kind": "process",
+        "name": "web",
+        "mode": "service",
+        "command": [word],
+        "domains": [{"name": name}],
+    }
+    web |= {"restart": "never", "update": {"healthy_for_s": 0}}
+    status, answer = await client.ask("POST", "/v1/deployments", {"app": app, "workloads": [web]})
+    assert status == 200 or "belongs to" in str(answer)
+    return status
+
+
+async def replica_in(client: Client, state: AssignmentState) -> str:
+    """Bring the only replica into a state; return the id of its workload."""
+    await client.parts.until(lambda: client.parts.cluster.assignments)
+    (record,) = client.parts.cluster.assignments.values()
+    await client.parts.observe(record.assignment_id, state)
+    return record.workload_id
+
+
+async def test_a_failed_service_does_not_come_back_to_a_domain_that_another_has_taken(tmp_path) -> None:
+    async with api(tmp_path) as client:
+        client.parts.cluster.put_features(await client.parts.join("pi"), features.names())
+        assert await deploy(client, "shop", SHOP) == 200
+        shop = await replica_in(client, AssignmentState.FAILED)
+        assert await deploy(client, "blog", SHOP) == 200
+        for action, body in (("restart", {}), ("scale", {"replicas": 2})):
+            _, answer = await client.ask("POST", f"/v1/workloads/{shop}/{action}", body)
+            assert "belongs to another application now" in str(answer)
+
+
+async def test_an_update_keeps_the_domain_to_which_it_may_go_back(tmp_path) -> None:
+    async with api(tmp_path) as client:
+        client.parts.cluster.put_features(await client.parts.join("pi"), features.names())
+        await deploy(client, "shop", SHOP)
+        await replica_in(client, AssignmentState.RUNNING)
+        assert await deploy(client, "shop", "new.example.com", "second") == 200
+        assert await deploy(client, "blog", SHOP) == 400
+
+
+async def test_a_revert_does_not_take_a_domain_back_from_another_application(tmp_path) -> None:
+    async with api(tmp_path, planning=False) as client:
+        await deploy(client, "shop", SHOP)
+        (shop,) = client.parts.cluster.workloads
+        await deploy(client, "shop", "new.example.com", "second")
+        row = client.parts.cluster.workloads[shop]
+        settled = steer_of(row, Rollout(newest=2, previous=1), 2)
+        await client.parts.apply(SteerWorkload, steer=settled)
+        assert await deploy(client, "blog", SHOP) == 200
+        _, answer = await client.ask("POST", f"/v1/workloads/{shop}/update", {"action": "revert"})
+        assert "belongs to another application now" in str(answer)
+
+
+async def test_neither_scaling_nor_a_restored_copy_makes_a_second_proxy(tmp_path) -> None:
+    request = proxy_deployment(Proxy(email="ana@example.com"), "")
+    async with api(tmp_path) as client:
+        await client.ask("POST", "/v1/deployments", raw=msgspec.json.encode(request))
+        _, answer = await client.ask("POST", "/v1/workloads/domains/scale", {"replicas": 2})
+        restored = deployment_of([row.spec for row in client.parts.cluster.workloads.values()])
+    assert "one proxy" in str(answer)
+    assert restored.workloads[0].proxy == request.workloads[0].proxy
+    assert not as_copy(restored, "copy", {}).workloads[0].proxy
