@@ -18,9 +18,9 @@ from swarmlet.model import coordinator_paths
 from swarmlet.model.membership import NodeState
 from swarmlet.model.names import few
 from swarmlet.model.network_spec import Proxy
-from swarmlet.model.proxy_workload import IMAGE, proxy_deployment
+from swarmlet.model.proxy_workload import APP, IMAGE, proxy_deployment
 from swarmlet.model.requests import DeployRequest, MigrateRequest
-from swarmlet.model.views import DomainList, DomainState, NodeView, ProxyView
+from swarmlet.model.views import DomainList, DomainState, NodeView
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.system import portable
 
@@ -64,8 +64,15 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
         way = f"stratoswarm nodes grant {node.name} --allow ports"
         raise usage_error(f"{node.name} may not open the ports 80 and 443", way)
     request = _request_for(options, before, node)
-    if present and present.node not in {"", node.name}:
-        _move(api, present, node.name, request, reporter, leave_volumes=options.leave_volumes)
+    home = (present and present.node) or _node_with_certificates(api) or node.name
+    if home != node.name and options.leave_volumes:
+        change, *_ = api.deployments.apply(request(node.name)).items
+        api.workloads.migrate(change.workload_id, MigrateRequest(node=node.name, leave_volumes=True))
+    elif home != node.name:
+        if before is not None and before.kind is not request("").workloads[0].kind:
+            detail = "the certificates cannot move between an image and a program"
+            raise usage_error(detail, _without_certificates(node.name))
+        _move(api, home, node.name, request, reporter)
     _deploy(api, request(node.name), reporter)
     return _served(api, reporter)
 
@@ -92,6 +99,16 @@ def _usual_node(api: Api) -> str:
     return names[0]
 
 
+def _node_with_certificates(api: Api) -> str:
+    """Return the node with the volume that a proxy used last, if there is one."""
+    volumes = (volume for volume in api.volumes.list().items if volume.app == APP and not volume.lost)
+    return max(((volume.used_ms, volume.node) for volume in volumes), default=(0, ""))[1]
+
+
+def _without_certificates(node: str) -> str:
+    return f"stratoswarm domains on {node} --leave-volumes  orders new ones"
+
+
 def _request_for(
     options: ProxyOptions, before: WorkloadSpec | None, node: NodeView
 ) -> Callable[[str], DeployRequest]:
@@ -112,35 +129,26 @@ def _request_for(
     return partial(proxy_deployment, proxy, image=image, program=program)
 
 
-def _deploy(api: Api, request: DeployRequest, reporter: Reporter) -> None:
-    for result in rollout.follow(api, api.deployments.apply(request).items, reporter):
+def _deploy(api: Api, request: DeployRequest, reporter: Reporter) -> str:
+    """Deploy the proxy, and return its id once it runs."""
+    changes = api.deployments.apply(request).items
+    for result in rollout.follow(api, changes, reporter):
         if result.failure is not None:
             raise result.failure
+    return changes[0].workload_id
 
 
-def _move(  # noqa: PLR0913 - the two nodes, and how
-    api: Api,
-    present: ProxyView,
-    node: str,
-    request: Callable[[str], DeployRequest],
-    reporter: Reporter,
-    *,
-    leave_volumes: bool,
+def _move(
+    api: Api, home: str, node: str, request: Callable[[str], DeployRequest], reporter: Reporter
 ) -> None:
-    """Bring the proxy to another node, with its certificates; it stays bound to its node if that fails."""
-    if leave_volumes:
-        api.deployments.apply(request(""))
-        api.workloads.migrate(present.workload_id, MigrateRequest(node=node, leave_volumes=True))
-        return
-    if api.nodes.get(present.node).state is not NodeState.READY:
-        detail = f"{present.node} has the certificates, and does not answer"
-        raise usage_error(detail, f"stratoswarm domains on {node} --leave-volumes  orders new ones")
-    _deploy(api, request(""), reporter)
+    """Bring the proxy to another node, with its certificates; it stays bound to ``home`` if that fails."""
+    if api.nodes.get(home).state is not NodeState.READY:
+        raise usage_error(f"{home} has the certificates, and does not answer", _without_certificates(node))
     try:
-        if job := transfers.begin_move(api, node, present.workload_id):
+        if job := transfers.begin_move(api, node, _deploy(api, request(""), reporter)):
             transfers.follow(api, reporter, job)
     except BaseException:
-        api.deployments.apply(request(present.node))
+        api.deployments.apply(request(home))
         raise
 
 

@@ -222,3 +222,20 @@ def test_the_proxy_moves_with_its_certificates_and_keeps_them_while_it_is_off(cl
     cluster.stratoswarm_ok("domains", "on", "far", "--program", caddy(), *cluster.authority.options)
     until_served(cluster, SHOP)
     assert cluster.authority.issued == issued
+
+
+def test_a_proxy_that_is_off_takes_its_certificates_to_another_node(cluster: Home) -> None:
+    issued = cluster.authority.issued
+    cluster.stratoswarm_ok("domains", "off")
+    cluster.stratoswarm_ok("domains", "on", "gate", "--program", caddy(), *cluster.authority.options)
+    until_served(cluster, SHOP)
+    assert (cluster.visitor.ask(SHOP).status, cluster.authority.issued) == (200, issued)
+
+
+def test_the_proxy_leaves_a_node_that_is_gone_only_without_its_certificates(cluster: Home) -> None:
+    root = cluster.stratoswarm_ok("domains", "root")
+    cluster.gate.kill()
+    cluster.wait_state("gate", "down")
+    assert "far --leave-volumes" in cluster.stratoswarm("domains", "on", "far").stderr
+    assert "far serves them" in cluster.stratoswarm("domains", "on", "far", "--leave-volumes").stderr
+    assert cluster.stratoswarm_ok("domains", "root") != root
