@@ -529,6 +529,7 @@ class Coordinator:
 
     def _on_change(self, command: AnyCommand, _result: Result) -> None:
         self._clock.recorded(command.at_ms)
+        self._announcing.wake()
         self._planning.wake()
 
     def _on_jump(self) -> None:

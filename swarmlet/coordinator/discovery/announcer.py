@@ -8,6 +8,7 @@ never stops the coordinator.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import ipaddress
 import logging
 from collections.abc import Callable, Mapping
@@ -23,6 +24,7 @@ logger = logging.getLogger("swarmlet.coordinator.announcing")
 
 #: Seconds between two checks of this machine's interfaces: cables and networks come and go.
 LOOK_AGAIN_S = 15.0
+#: Seconds after a change of the cluster until the names are compared: a port has to open first.
 _NAMES_S = 1.0
 
 
@@ -45,6 +47,7 @@ class Announcing:
     ) -> None:
         self._announcement = what
         self._names = names
+        self._changed = asyncio.Event()
         self._bind = bind
         self._clock = clock
         self._responder: Responder | None = None
@@ -63,21 +66,30 @@ class Announcing:
         )
         try:
             while True:
+                names = None
                 try:
+                    names = self._names()
                     self._tell(await self._announce_once(port))
                 except Exception:
                     logger.exception("could not announce the cluster; trying again")
-                await self._pause()
+                await self._pause(names)
         finally:
             self._responder.close()
             await self._withdraw()
 
-    async def _pause(self) -> None:
-        """Wait until the next check of the interfaces, or until the names have changed."""
-        loop = asyncio.get_running_loop()
-        names, until = self._names(), loop.time() + LOOK_AGAIN_S
-        while (left_s := until - loop.time()) > 0 and names == self._names():  # noqa: ASYNC110 - many things change them
-            await asyncio.sleep(min(left_s, _NAMES_S))
+    def wake(self) -> None:
+        """Announce the names soon if they have changed."""
+        self._changed.set()
+
+    async def _pause(self, names: object) -> None:
+        """Wait until the next check of the interfaces, or until the names differ from ``names``."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(LOOK_AGAIN_S):
+                while await self._changed.wait():
+                    self._changed.clear()
+                    await asyncio.sleep(_NAMES_S)
+                    if self._names() != names:
+                        return
 
     def counts(self) -> dict[str, int]:
         """Return the number of answered broadcast questions, and of the others by reason."""
