@@ -30,6 +30,7 @@ _OF_AGENT = frozenset(
         "output",
         "packages",
         "programs",
+        "proxy",
         "results",
         "secrets",
         "sockets",

@@ -66,8 +66,8 @@ class ProxySockets:
     async def take_back(self, assignment_id: str) -> None:
         """Remove the folder of a proxy."""
         if folder := self._folder_of(assignment_id):
-            del self._folders[assignment_id]
             await asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True)
+            self._folders.pop(assignment_id, None)
 
     def follow(self, assignment_ids: Collection[str]) -> None:
         """Listen for these proxies, at a socket for each route with a ready replica.
@@ -116,6 +116,8 @@ class ProxySockets:
         """Create the folder of a proxy. Processes of this node may have the agent's user, and cannot list."""
         name = job.assignment.assignment_id
         folder = self._folder_of(name) or self._home / f"{name}.{os.urandom(8).hex()}"
+        for left in {*self._home.glob("*")} - {*self._folders.values()}:  # by an agent that was killed
+            shutil.rmtree(left, ignore_errors=True)
         for path, mode in (
             (self._home, 0o711),
             (folder, 0o700),
