@@ -76,6 +76,7 @@ _PLACES = """\
 | 7947 | TCP | the coordinator: people and programs on other machines, over HTTPS | with `STRATOSWARM_API=0.0.0.0` |
 | 7947 | TCP | the coordinator on loopback: logins of this machine's users | after `sudo stratoswarm up --at-boot` |
 | 443 | TCP | the coordinator: the same service as on 7946 | with `STRATOSWARM_SECOND_PORT=443` |
+| 80, 443 | TCP | the agent on the node of the proxy: visitors of [domains](domains.md#the-proxy) | after `stratoswarm domains on` |
 | one that you choose | TCP | the agent: [other nodes](names.md#direct-connections), by TLS | with `SWARM_DIRECT_PORT`, once a workload there has names |
 | published ones | TCP, UDP | the agent: [clients of its replicas](ports.md#on-the-node-too) | with the permission `ports` |
 | free ones | TCP | the agent on loopback: [the names of processes](names.md#processes) | while such a process runs |
@@ -131,6 +132,7 @@ an older agent restores it as a file of the volume |
 | the paths that a node may mount in place: `in-place/` | 1 | 0.3.0; an older agent does not read it |
 | the outputs of ended tasks: `results/` | 1 | 0.3.0; an older agent neither reads nor removes it |
 | a workload with a standalone Python or a lease; builds on a client: `~/.local/share/stratoswarm/python` | 1 | 0.3.0; an older agent gets no workload with a build |
+| a workload with Services, with domains, or that is their proxy: the optional `pod`, `domains` and `proxy` | 1 | 0.3.0; an older coordinator ignores them, and an older agent gets no proxy |
 | a node's names and ports: the optional `network` in its journal | 1 | 0.3.0; an older agent ignores it |
 | backup of an application's volumes | 1 | `32b09f17`; a newer format is refused (`SWL-574`) |
 | backup of an application's volumes, with holes and extended attributes | 2 | 0.3.0 |

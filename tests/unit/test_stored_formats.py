@@ -333,3 +333,13 @@ def test_a_workload_keeps_its_standalone_python_and_its_lease() -> None:
     (bundle,) = spec.packages
     assert (bundle.build.path, bundle.interpreter.abi) == ("cpython-3.12-x86_64.tar.gz", "cp312")
     assert (spec.lease_s, spec.one_per_core) == (30, True)
+
+
+def test_workloads_keep_their_services_their_domains_and_being_the_proxy() -> None:
+    stored = (RELEASED / "network-workloads-1.json").read_bytes()
+    web, proxy = msgspec.json.decode(stored, type=list[WorkloadSpec])
+    (service,), (domain,) = web.pod.services, web.domains
+    assert (service.name, service.ports[0].target, web.pod.external_names) == ("web", 8080, {"db": "db.lan"})
+    assert (domain.name, domain.path, domain.exact, domain.port) == ("shop.example.com", "/admin", True, 9000)
+    assert (domain.visitors, domain.certificate, domain.upstream) == (("192.168.0.0/16",), "tls", "h2c")
+    assert (proxy.proxy.authority, proxy.proxy.email) == ("https://ca.lan/dir", "ana@example.com")
