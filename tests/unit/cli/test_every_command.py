@@ -35,6 +35,7 @@ from swarmlet.errors import error
 from swarmlet.link.messages import MeshMeasured, PairRequest
 from swarmlet.model.membership import NodeState
 from swarmlet.model.mesh import MeshView
+from swarmlet.model.network_spec import Domain
 from swarmlet.model.pairing import commitment
 from swarmlet.model.profile import Profile
 from swarmlet.model.requests import MintRequest
@@ -84,6 +85,10 @@ ASKED: dict[str, Sequence[Sequence[str]]] = {
     "kubeconfig": [["--file", "-"]],
     "port-forward": [[WORKLOAD, "80"]],
     "ui": [["--port", "99999"]],
+    "domains ls": [[]],
+    "domains on": [[], [PI], [SAID]],
+    "domains root": [[]],
+    "domains off": [[]],
     "image ls": [[]],
     "image push": [["--engine", "/dev/null/none", f"web{SAID}"], ["--engine", "/dev/null/none", "web"]],
     "image rm": [["spare"]],
@@ -219,6 +224,7 @@ async def world(directory: Path) -> AsyncIterator[World]:
         wanted = spec(f"w{SAID}", command=(SAID,), env={"A": SAID})
         await parts.apply(SubmitWorkload, workload_id=WORKLOAD, spec=wanted)
         goes_on = spec(f"s{SAID}", command=(SAID,), mode=Mode.SERVICE, restart=RestartPolicy.ALWAYS)
+        goes_on = msgspec.structs.replace(goes_on, domains=(Domain(f"d{SAID}", f"/{SAID}"),))
         await parts.apply(SubmitWorkload, workload_id=SERVICE, spec=goes_on)
         await parts.until(lambda: len(parts.cluster.assignments) > 1)
         await parts.observe(f"{WORKLOAD}.0.1", AssignmentState.FAILED, reason=SAID, exit_code=1)
@@ -266,6 +272,8 @@ async def test_nothing_that_is_known_of_nodes_drives_a_terminal(tmp_path, capsys
                 assert driven(shown.out + shown.err) == "", (name, form, shown)
     idle = {
         "ui",
+        "domains on",
+        "domains root",
         "kubeconfig",
         "nodes allow",
         "trigger",

@@ -226,6 +226,7 @@ NEEDED = {
     ("GET", "/v1/nodes"): Role.VIEWER,
     ("GET", "/v1/nodes/{ref}"): Role.VIEWER,
     ("GET", "/v1/nodes/{ref}/rtt/{other}"): Role.VIEWER,
+    ("GET", "/v1/domains"): Role.VIEWER,
     ("GET", "/v1/events"): Role.VIEWER,
     ("POST", "/v1/events"): Role.OPERATOR,
     ("DELETE", "/v1/nodes/{ref}"): Role.ADMIN,
