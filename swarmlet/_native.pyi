@@ -512,6 +512,8 @@ class Engine:
         Raises:
             NativeError: ``lease-intervals`` unless 10 <= ``heartbeat_ms`` < ``lease_ms`` <= a day.
         """
+    def owe(self, node: bytes, lease_ms: int) -> None:
+        """Keep a known node from being lost in the next ``lease_ms``, whichever lease it gets meanwhile."""
     def expect(self, node: bytes, lease_ms: int) -> None:
         """Server: start a lease for a node not yet connected (after a restart), as if suspect."""
     def forget(self, node: bytes) -> None:

@@ -284,6 +284,12 @@ impl Engine {
             .map_err(engine_error)
     }
 
+    fn owe(&self, py: Python<'_>, node: &[u8], lease_ms: u32) -> PyResult<()> {
+        let node = uid(node)?;
+        py.detach(|| self.inner.owe(&node, lease_ms));
+        Ok(())
+    }
+
     fn forget(&self, py: Python<'_>, node: &[u8]) -> PyResult<()> {
         let node = uid(node)?;
         py.detach(|| self.inner.forget(&node));

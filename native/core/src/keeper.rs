@@ -3,7 +3,7 @@
 //! The lease counts from the moment at which the last *acknowledged* heartbeat was *sent* (N4). The coordinator
 //! received it no earlier, so it counts the node as down no earlier than `lease_ms` after that moment. The node itself
 //! ends its lease after two thirds of that (10 s of 15 s), and has the last third to end workloads that must not run
-//! twice.
+//! twice. A shorter lease takes back nothing that an acknowledgement has given: the coordinator waits for that too.
 
 use crate::heartbeat_frames::Lease;
 use crate::lease::Millis;
@@ -43,6 +43,8 @@ pub struct LeaseKeeper {
     sent: [Option<(u32, Millis)>; IN_FLIGHT],
     /// When the last acknowledged heartbeat was sent, while the lease is held.
     held_since: Option<Millis>,
+    /// The latest end of the lease that any acknowledgement has given.
+    held_until: Millis,
 }
 
 impl LeaseKeeper {
@@ -94,13 +96,14 @@ impl LeaseKeeper {
             return None;
         }
         self.held_since = Some(sent_at);
+        self.held_until = self.held_until.max(sent_at + self.patience()?);
         before.is_none().then_some(Standing::Held)
     }
 
     /// Reports once that the lease has lapsed by `now`, with the age of the last acknowledged heartbeat.
     pub fn lapse(&mut self, now: Millis) -> Option<(Standing, Millis)> {
         let since = self.held_since?;
-        if now < since + self.patience()? {
+        if now < self.held_until {
             return None;
         }
         self.held_since = None;
@@ -122,7 +125,7 @@ impl LeaseKeeper {
 
     /// Returns when the lease lapses unless something is acknowledged before; `None` while it is not held.
     pub fn lapse_at(&self) -> Option<Millis> {
-        Some(self.held_since? + self.patience()?)
+        self.held_since.map(|_| self.held_until)
     }
 
     /// Returns whether the lease is held, as of the last call.

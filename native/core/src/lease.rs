@@ -83,6 +83,8 @@ struct Entry {
     lease: Lease,
     /// The time from which silence counts.
     since: Millis,
+    /// The end of an earlier, longer lease, before which the node is not lost.
+    owed_until: Millis,
     /// The last reading and when it came.
     reading: Option<(Millis, Reading)>,
     held: bool,
@@ -95,12 +97,16 @@ impl Entry {
         suspect_after(self.lease)
     }
 
+    fn lost_at(&self) -> Millis {
+        (self.since + Millis::from(self.lease.lease_ms)).max(self.owed_until)
+    }
+
     /// Returns when silence changes this node's state, unless a heartbeat comes before.
     fn deadline(&self) -> Option<Millis> {
         if self.held {
             return None;
         }
-        let lost = self.since + Millis::from(self.lease.lease_ms);
+        let lost = self.lost_at();
         match self.state {
             State::Alive => Some(lost.min(self.since + self.suspect_after())),
             State::Suspect => Some(lost),
@@ -113,7 +119,7 @@ impl Entry {
         if self.deadline()? > now {
             return None;
         }
-        let is_lost = now >= self.since + Millis::from(self.lease.lease_ms);
+        let is_lost = now >= self.lost_at();
         self.state = if is_lost { State::Lost } else { State::Suspect };
         Some(if is_lost {
             Change::Lost
@@ -172,6 +178,15 @@ impl LeaseTable {
     pub fn expect(&mut self, uid: Uid, lease: Lease, now: Millis) {
         if !self.nodes.contains_key(&uid) {
             self.insert(uid, State::Suspect, None, lease, now);
+        }
+    }
+
+    /// Keeps a node from being lost before `until`, as it may still hold an earlier, longer lease.
+    ///
+    /// Does nothing for an unknown node, which holds no lease.
+    pub fn owe(&mut self, uid: &Uid, until: Millis) {
+        if let Some(entry) = self.nodes.get_mut(uid) {
+            entry.owed_until = entry.owed_until.max(until);
         }
     }
 
@@ -306,6 +321,7 @@ impl LeaseTable {
             conn,
             lease,
             since: now,
+            owed_until: 0,
             reading: None,
             held: false,
             timer: None,

@@ -199,3 +199,38 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn n4_both_sides_keep_a_long_lease_after_a_shorter_one_is_granted() {
+    let long = Lease::new(60_000, 300_000).unwrap();
+    let (uid, mut keeper, mut table) = ([7; 16], LeaseKeeper::default(), LeaseTable::default());
+    table.admit(uid, 1, long, 0);
+    keeper.granted(long, 0);
+    keeper.beat(0);
+    keeper.acked(1, 1);
+    table.owe(&uid, 50_000 + 300_000);
+    table.admit(uid, 1, USUAL, 50_000);
+    keeper.granted(USUAL, 50_000);
+    assert_eq!(keeper.lapse(50_000), None, "the switch stops nothing");
+    keeper.beat(50_000);
+    keeper.acked(2, 50_001);
+    assert_eq!(keeper.lapse_at(), Some(200_000));
+    let mut changes = Vec::new();
+    table.due(349_999, &mut |one| changes.push(one.change));
+    assert_eq!(changes, [Change::Suspect]);
+    table.due(350_000, &mut |one| changes.push(one.change));
+    assert_eq!(changes, [Change::Suspect, Change::Lost]);
+}
+
+#[test]
+fn a_longer_lease_counts_from_its_first_acknowledgement() {
+    let mut keeper = LeaseKeeper::default();
+    keeper.granted(USUAL, 0);
+    keeper.beat(0);
+    keeper.acked(1, 1);
+    keeper.granted(Lease::new(60_000, 300_000).unwrap(), 4000);
+    assert_eq!(keeper.lapse_at(), Some(10_000), "as the guard has it");
+    keeper.beat(4000);
+    keeper.acked(2, 4001);
+    assert_eq!(keeper.lapse_at(), Some(204_000));
+}

@@ -286,6 +286,12 @@ impl Engine {
         self.post_unless_stopped(Command::Leases)
     }
 
+    /// Keeps a node from being lost in the next `lease_ms`, whichever lease it gets meanwhile.
+    pub fn owe(&self, node: &Uid, lease_ms: u32) {
+        let until = crate::clock::boot_ms() + u64::from(lease_ms);
+        self.shared.leases().owe(node, until);
+    }
+
     /// Drops a node's lease without an event.
     pub fn forget(&self, node: &Uid) {
         self.shared.leases().forget(node);

@@ -37,6 +37,8 @@ pub const PLAIN_BUFFER: usize = 16 * 1024;
 pub const WRITE_BATCH: usize = 16 * 1024;
 /// Unsent bytes that the kernel may buffer for a connection (`TCP_NOTSENT_LOWAT`).
 pub const UNSENT_BYTES: u32 = 32 * 1024;
+/// Silence after which TCP probes a connection, unless its heartbeats are rarer.
+pub const KEEPALIVE_MS: Millis = 30_000;
 /// Bytes of heartbeats or acknowledgements that may wait for a peer that does not read.
 pub const URGENT_BYTES: usize = 4 * 1024;
 /// Commands that may wait for the engine; callers with more wait for room.
@@ -48,6 +50,12 @@ pub const COMMAND_WAIT_MS: u64 = 2_000;
 /// [`CLIENT_HANDSHAKE_MS`] or half the limit for TCP, whichever is longer.
 pub fn handshake_ms(asked: Option<Millis>, tcp_ms: Millis) -> Millis {
     asked.unwrap_or_else(|| tcp_ms.min(CLIENT_HANDSHAKE_MS.max(tcp_ms / 2)))
+}
+
+/// Returns the silence after which TCP probes a connection with this heartbeat interval: not between two heartbeats.
+pub fn keepalive_ms(heartbeat_ms: u32) -> Millis {
+    // Linux takes at most 32,767 seconds.
+    (Millis::from(heartbeat_ms) * 2).clamp(KEEPALIVE_MS, 32_767_000)
 }
 
 /// Returns the silence after which a connection with this lease is closed: the lease has ended long before.

@@ -14,7 +14,7 @@ use crate::conn::{Conn, Phase};
 use crate::ending::Ending;
 use crate::event::{Event, EventQueue};
 use crate::keepers::Due;
-use crate::limits::idle_ms;
+use crate::limits::{idle_ms, keepalive_ms, KEEPALIVE_MS};
 use crate::tenancy;
 
 /// The newest lease state and health of nodes, while the event queue has no room. A newer event replaces the outdated
@@ -42,7 +42,7 @@ impl Driver {
                 conn.life_ends = None;
             }
             conn.last_frame = driver.now;
-            conn.idle_ms = Some(idle_ms(lease.lease_ms));
+            pace(conn, lease);
             conn.push_urgent(Kind::Lease, &lease.encode());
             is_taken = true;
             is_stalled = conn.stalled;
@@ -102,7 +102,7 @@ impl Driver {
             .node
             .ok_or_else(|| Ending::protocol("a lease for a peer without identity"))?;
         conn.admitted = true;
-        conn.idle_ms = Some(idle_ms(lease.lease_ms));
+        pace(conn, lease);
         self.keepers.granted(uid, conn.id, lease, self.now);
         Ok(())
     }
@@ -244,6 +244,16 @@ impl Driver {
     pub(super) fn deliver_late(&mut self) -> bool {
         let Late { standing, health } = &mut self.late;
         deliver_from(standing, &self.shared.events) && deliver_from(health, &self.shared.events)
+    }
+}
+
+/// Fits the limits for silence on a connection to its lease.
+fn pace(conn: &mut Conn, lease: Lease) {
+    conn.idle_ms = Some(idle_ms(lease.lease_ms));
+    // Usual leases cost no system call. After a long one the probes stay rare, and heartbeats do their work.
+    let silence_ms = keepalive_ms(lease.heartbeat_ms);
+    if silence_ms > KEEPALIVE_MS {
+        super::outbound::probe_after(&conn.socket, silence_ms);
     }
 }
 

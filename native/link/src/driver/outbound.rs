@@ -321,11 +321,16 @@ fn is_in_progress(cause: &io::Error) -> bool {
 /// Sets the socket options of every connection, which also works without them.
 pub(super) fn tune(socket: &TcpStream) {
     let _: io::Result<()> = socket.set_nodelay(true);
+    probe_after(socket, crate::limits::KEEPALIVE_MS);
+    // Frames in the kernel's buffer cannot be overtaken: on a slow line heartbeats would wait behind them.
+    let _: io::Result<()> = SockRef::from(socket).set_tcp_notsent_lowat(UNSENT_BYTES);
+}
+
+/// Lets TCP probe a connection after so many milliseconds of silence.
+pub(super) fn probe_after(socket: &TcpStream, silence_ms: u64) {
     let keepalive = TcpKeepalive::new()
-        .with_time(Duration::from_secs(30))
+        .with_time(Duration::from_millis(silence_ms))
         .with_interval(Duration::from_secs(10))
         .with_retries(3);
     let _: io::Result<()> = SockRef::from(socket).set_tcp_keepalive(&keepalive);
-    // Frames in the kernel's buffer cannot be overtaken: on a slow line heartbeats would wait behind them.
-    let _: io::Result<()> = SockRef::from(socket).set_tcp_notsent_lowat(UNSENT_BYTES);
 }
