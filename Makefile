@@ -5,7 +5,7 @@ VENV := .venv/bin
 export PYTHON
 
 .DEFAULT_GOAL := all
-.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-python proof-life proof-month proof-network proof-ports proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs python-profile wheels help clean
+.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-python proof-life proof-month proof-network proof-ports proof-low-data proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs python-profile wheels help clean
 
 all: lint test ## Everything CI runs: lint, then all tests
 
@@ -93,6 +93,9 @@ proof-network: ## Ask three nodes behind two routers 200 times a second, through
 
 proof-ports: setup ## Ask a published port while a node is silent, and after the leader died
 	PROOF_PORTS=1 $(VENV)/python -m pytest -q tests/integration/test_coordinators_ports.py
+
+proof-low-data: setup ## Count an idle node's bytes of a day at its interface, with and without low-data mode
+	PROOF_LOW_DATA=1 $(VENV)/python -m pytest -q -s tests/integration/test_low_data_proof.py
 
 proof-kubectl: setup ## Do what people do with kubectl, in version 1.20 and the newest, and print what works
 	eval "$$(scripts/kubectl.sh)" && PROOF_KUBECTL=1 $(VENV)/python -m pytest -q -s tests/integration/test_kubectl_verbs.py

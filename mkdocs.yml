@@ -27,6 +27,7 @@ nav:
       - Workloads and applications: docs/workloads.md
       - Placement: docs/placement.md
       - Volumes: docs/data.md
+      - Low-data mode: docs/low-data.md
       - Ports: docs/ports.md
       - Names: docs/names.md
       - Domains and HTTPS: docs/domains.md

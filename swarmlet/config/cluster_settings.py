@@ -28,7 +28,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
     max_unproven: int = 256
     max_per_address: int = 32
     announce: bool = True
-    gossip_ms: int | None = 1000
+    gossip_ms: int | None = 5000
     log_level: str = "info"
     log_format: str = "auto"
     max_logs_mb: int = 1000
@@ -148,11 +148,11 @@ SETTINGS: tuple[Setting, ...] = (
         flag="--announce",
     ),
     Setting(
-        "gossip_ms", parse.optional(parse.whole(200, 60_000, "milliseconds"), "off"), "1000",
+        "gossip_ms", parse.optional(parse.whole(200, 60_000, "milliseconds"), "off"), "5000",
         "how often each member probes another by gossip (UDP)",
-        "all members know of a crash after about three of these intervals. At 1000 each member sends some "
-        "18 MB a day and receives as much, at 10000 a tenth of that: choose 10000 where traffic costs "
-        "money, off for no gossip. Work does not depend on gossip",
+        "members know of a crash after two or three of these intervals. At 5000 each member sends some "
+        "4 MB a day and receives as much, at 1000 five times that; off is no gossip. Work does not depend "
+        "on gossip: the lease decides when a node is down",
         related="it uses UDP at STRATOSWARM_PORT here and at SWARM_DISCOVERY_PORT on nodes",
         flag="--gossip-ms",
     ),

@@ -63,6 +63,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     auth_token_file: str | None = None
     allow_exec: bool | None = None
     metered: str = "auto"
+    low_data: str = "auto"
     updates: bool = True
     update_keys: tuple[str, ...] = ()
 
@@ -275,6 +276,13 @@ SETTINGS: tuple[Setting, ...] = (
         "whether the connection of this device is paid by what it carries, or has a monthly limit",
         "with auto the agent asks NetworkManager, and knows mobile modems and phones. With yes, other nodes "
         "get new work first, and nothing moves here by itself",
+    ),
+    Setting(
+        "low_data", parse.choice(("auto", "true", "false"), {"yes": "true", "no": "false"}), "auto",
+        "whether this node spares data: it uses under 1 MB a day while it is idle",
+        "the node then sends one heartbeat a minute and does not gossip, and its loss is noticed after 5 "
+        "minutes. With auto the label swarmlet/low-data decides, and without that label a metered connection",
+        related="SWARM_METERED says whether the connection is metered",
     ),
     Setting(
         "updates", parse.truth(), "true",

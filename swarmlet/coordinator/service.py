@@ -54,8 +54,10 @@ from swarmlet.coordinator.nodes.heard_nodes import Attendance
 from swarmlet.coordinator.nodes.history_recorder import Recording
 from swarmlet.coordinator.nodes.image_requests import fetch_image
 from swarmlet.coordinator.nodes.lease_events import Leases, longest_return_ms
+from swarmlet.coordinator.nodes.lease_grants import FORM as LONG_LEASES_FORM
+from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.nodes.lost_volumes import LostVolumes
-from swarmlet.coordinator.nodes.members import Members, MembersParts, Terms
+from swarmlet.coordinator.nodes.members import Members, MembersParts
 from swarmlet.coordinator.nodes.node_states import NodeStates
 from swarmlet.coordinator.nodes.port_connections import PortConnections
 from swarmlet.coordinator.nodes.restore_fencing import RestoreFencing
@@ -168,7 +170,9 @@ class Coordinator:
         cluster.is_disk_full = (lambda: store.short_of_room) if group is None else group.watchdog.is_disk_full
         cluster.load_rest(snapshot.generations, snapshot.people)
         self._state_writer = state_writer = StateWriter(store, cluster, tasks, RepeatCounter(snapshot.tried))
-        self._registry = registry = NodeStates(config.terms.lease_ms, self._return_ms)
+        self._registry = registry = NodeStates(
+            config.terms.lease_ms, self._return_ms, config.terms.long_lease_ms
+        )
         self._leaf = Leaf(keys.authority, keys.files, clock)
         self._link = Link(self._on_event)
         engine = self._link.engine
@@ -191,6 +195,8 @@ class Coordinator:
                 engine, cluster, state_writer, registry, self._enrollment, clock, self._content, config.terms
             )
         )
+        if group is not None:
+            self._members.grants.older_coordinator = partial(group.older_than, LONG_LEASES_FORM)
         mesh = MeshTerms(config.directory, snapshot.cluster.cluster_id, config.gossip_ms)
         peers = Peers(self._members.connections_by_node, self._connection)
         self._hub = hub = Hub(engine, mesh, clock, tasks, peers, state_writer.apply)
@@ -231,7 +237,7 @@ class Coordinator:
         }
         rank = config.rank or RestoreFencing(config.directory, self._ended)
         rank.on_outranked, self._restore = self._ended.set, rank.own
-        self._hold = rank.begin(snapshot, clock, config.terms.lease_ms)
+        self._hold = rank.begin(snapshot, clock, config.terms)
         handlers[Outranked] = partial(rank.reported, cluster.nodes)
         self._connections = Connections(engine, cluster, clock, tasks, handlers, state_writer.apply, rank.own)
         self._leases = Leases(registry, cluster, state_writer, clock, tasks)
@@ -315,6 +321,7 @@ class Coordinator:
         finally:
             self._stopping = True
             self._leases.stop()
+            self._members.grants.stop()
             self._publishing.stop()
             for loop in loops:
                 loop.cancel()
@@ -378,7 +385,8 @@ class Coordinator:
         engine.deny([bytes.fromhex(serial) for serial in self._denied])
         self._enrollment.remember(tokens)
         for node_uid in await self._leases.restart():
-            engine.expect(node_bytes(node_uid), self._config.terms.lease_ms + self._return_ms)
+            lease_ms = self._config.terms.longest_ms(self._cluster.nodes[node_uid])
+            engine.expect(node_bytes(node_uid), lease_ms + self._return_ms)
         return tls
 
     def _listen(self, tls: ServerTls) -> None:
@@ -399,7 +407,7 @@ class Coordinator:
 
     def _settings(self, node_uid: str) -> Settings:
         cluster, terms = self._cluster.cluster, self._config.terms
-        node = self._cluster.nodes.get(node_uid)
+        node, peer = self._cluster.nodes.get(node_uid), self._members.connections_by_node().get(node_uid)
         return Settings(
             cluster_id=cluster.cluster_id,
             cluster_name=cluster.name,
@@ -410,6 +418,7 @@ class Coordinator:
             vote=None if self._group is None else self._group.vote_of(node_uid),
             root=True if node is not None and "root" in node.capabilities else UNSET,
             restore=self._restore or UNSET,
+            low_data=peer.low_data if peer is not None and peer.low_data else UNSET,
         )
 
     def _announcement(self) -> Announcement:

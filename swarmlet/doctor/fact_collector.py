@@ -29,7 +29,7 @@ from swarmlet.hardware.kind import judge
 from swarmlet.hardware.reader import Reader
 from swarmlet.hardware.readings import Sensors
 from swarmlet.identity.store import look_at
-from swarmlet.mesh.gossip import NOT_GRANTED
+from swarmlet.mesh.gossip import LOW_DATA, NOT_GRANTED
 from swarmlet.model.address import parse_address
 from swarmlet.model.devices import names
 from swarmlet.model.folders import FoundFolder, ListedFolder
@@ -121,7 +121,7 @@ def _are_nameless(reader: Reader, pid: int) -> bool:
 def _gossip(agent: StatusView | None) -> str | None:
     """Return why UDP does not reach the agent; ``None`` if it has no access to the mesh."""
     gossip = None if agent is None else agent.gossip
-    return None if gossip is None or gossip.trouble == NOT_GRANTED else gossip.trouble
+    return None if gossip is None or gossip.trouble in {NOT_GRANTED, LOW_DATA} else gossip.trouble
 
 
 def _disk(path: str) -> facts.Disk:

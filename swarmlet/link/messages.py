@@ -65,7 +65,8 @@ class Settings(msgspec.Struct, frozen=True):
 
     ``vote`` is only set for a node that votes and has this feature. ``root`` says whether containers may
     begin as root; coordinators of earlier releases do not send it, which means no. ``restore`` is that
-    of the :class:`Challenge`: a node refuses the coordinators that it outranks.
+    of the :class:`Challenge`: a node refuses the coordinators that it outranks. ``low_data`` is the reason
+    why the node is in that mode (``model/low_data.py``); the lease frame then has longer times than these.
     """
 
     cluster_id: str
@@ -77,6 +78,7 @@ class Settings(msgspec.Struct, frozen=True):
     vote: Vote | None = None
     root: bool | msgspec.UnsetType = msgspec.UNSET
     restore: Restore | msgspec.UnsetType = msgspec.UNSET
+    low_data: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class Admitted(Message, frozen=True, tag="admitted"):
@@ -200,7 +202,7 @@ class Hello(Message, frozen=True, tag="hello"):
     lists the last observation of every assignment in the node's journal. ``features`` names the agent's
     features beyond ``c0fc4cf`` (``model/features.py``), ``volumes`` lists the node's volumes.
     ``updates`` says whether the agent takes updates from the cluster; older agents do not send it.
-    ``connections`` is the most streams to ports that it takes; likewise.
+    ``connections`` is the most streams to ports that it takes, ``low_data`` its wish for that mode; likewise.
     """
 
     protocol: int
@@ -215,14 +217,15 @@ class Hello(Message, frozen=True, tag="hello"):
     volumes: tuple[Kept, ...] = ()
     updates: UpdateStatus | None = None
     connections: int = 0
+    low_data: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class Observed(Message, frozen=True, tag="observed"):
     """All observations that are not acknowledged; sent again until :class:`ObservedAck`.
 
     ``ailments`` lists the device's ailments (``model/node_conditions.py``) whenever they change, ``devices``
-    the devices that it lends to workloads, ``volumes`` its volumes, ``engine`` its container engine; one that
-    is missing has not changed.
+    the devices that it lends to workloads, ``volumes`` its volumes, ``engine`` its container engine,
+    ``low_data`` its wish for that mode; one that is missing has not changed.
     """
 
     observations: tuple[Observation, ...]
@@ -230,6 +233,7 @@ class Observed(Message, frozen=True, tag="observed"):
     devices: tuple[Lent, ...] | None = None
     volumes: tuple[Kept, ...] | None = None
     engine: EngineReport | msgspec.UnsetType = msgspec.UNSET
+    low_data: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class RenewRequest(Message, frozen=True, tag="renew"):

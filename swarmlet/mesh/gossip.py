@@ -6,6 +6,7 @@ coordinator's connection. Failures in this module are logged, and cost the node 
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Callable
 from typing import NamedTuple
@@ -32,6 +33,11 @@ _log = logging.getLogger("swarmlet.mesh.gossiping")
 
 #: The reason before the coordinator grants access: right after connecting, or where gossip is turned off.
 NOT_GRANTED = "off: this cluster does not gossip, or has not let this node yet"
+LOW_DATA = "off: this node is in low-data mode"
+
+#: Seconds until a node in low-data mode announces that it leaves the mesh, and from then until it stops:
+#: a new member first has to learn the others, and one without UDP is heard at its next anti-entropy.
+_LEAVE_S, _STOP_S = 3.0, 15.0
 
 #: Events that are logged at the level info; the others are logged at debug.
 _TOLD = frozenset({"unreachable", "back", "no-udp", "udp", "twin", "expelled", "missed"})
@@ -77,6 +83,8 @@ class Gossiping:
         self.removals = removals
         self._assembly = Assembly()
         self._granted: MeshGrant | None = None
+        self._is_low_data = False
+        self._leaving: asyncio.TimerHandle | None = None
         #: The address that it listens at, ``ip:port``; ``None`` while it does not.
         self.address: str | None = None
         #: The reason why UDP does not reach this node; empty when it does, or when that is unknown.
@@ -89,6 +97,35 @@ class Gossiping:
         self._assembly = Assembly()
         return MeshHello(self._keys.signing_key, self._keys.exchange_key)
 
+    def follow(self, *, is_low_data: bool) -> None:
+        """Leave the mesh when low-data mode begins, and ask for a grant when it ends."""
+        if is_low_data == self._is_low_data:
+            return
+        self._is_low_data = is_low_data
+        if is_low_data and self._granted is not None:
+            self._leave_soon()
+            return
+        self._stop()
+        if not is_low_data:
+            self._say((self.hello(),))
+
+    def _leave_soon(self) -> None:
+        loop = asyncio.get_running_loop()
+
+        def leave() -> None:
+            self._leaving = loop.call_later(_STOP_S, self._stop)
+            self.leave()
+
+        self._leaving = loop.call_later(_LEAVE_S, leave)
+
+    def _stop(self) -> None:
+        if self._leaving is not None:
+            self._leaving.cancel()
+        if self._granted is not None:
+            self._mesh.stop()
+        self._granted = self._leaving = self.address = None
+        self.trouble = LOW_DATA if self._is_low_data else NOT_GRANTED
+
     def handle(self, message: MeshAnswer) -> None:
         """Handle a message of the coordinator."""
         if isinstance(message, MeshBody):
@@ -99,8 +136,12 @@ class Gossiping:
         if isinstance(message, MeshMeasure):
             self._say((self._measured(message),))
             return
+        if self._leaving is not None:
+            return
         try:
             self._apply_grant(message)
+            if self._is_low_data:
+                self._leave_soon()
         except (_native.NativeError, ValueError) as fault:
             self._granted, self.trouble = None, str(fault.args[-1])
             _log.warning("this node does not gossip: %s", self.trouble)

@@ -15,7 +15,7 @@ import uvloop
 
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.host.listeners import ListenOptions
-from swarmlet.coordinator.nodes.members import Terms
+from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.service import CoordinatorConfig
 from swarmlet.coordinator.startup import serve
 

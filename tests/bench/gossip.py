@@ -81,7 +81,7 @@ def _ours(plan: Plan, count: int) -> _Times:
     world = plan.world("gossip")
     world.of_devices = world.of_devices._replace(swarmlet=(sys.executable, "-m", "tests.bench.talkative"))
     try:
-        world.start_coordinator()
+        world.start_coordinator("--gossip-ms", "1000")  # as often as the peer probes
         token = cluster.token(world, uses=2 * count)
         names = [f"node-{number}" for number in range(count)]
         began = time.perf_counter()

@@ -49,7 +49,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
         hosts = _hosts(stack)
         stack.callback(world.end)
         here = {"host": hosts[0], "bind": hosts[0].address} if hosts else {}
-        world.start_coordinator(**here)  # type: ignore[arg-type]
+        world.start_coordinator("--gossip-ms", "1000", **here)  # type: ignore[arg-type]
         token = cluster.token(world, allow=("docker",))
         agent = world.device("idler", token=token, host=hosts[1] if hosts else None)
         eventually(lambda: "[6/6]" in agent.output, "the agent accepting work")

@@ -99,6 +99,32 @@ fn every_size_and_loss_sees_all_hears_all_and_notices_a_crash() {
 }
 
 #[test]
+fn with_a_probe_in_five_seconds_members_know_of_a_crash_before_the_lease_lapses() {
+    let first = seed(5);
+    for (nodes, probe_interval_ms) in [(10, 1000), (10, 5000), (100, 1000), (100, 5000)] {
+        let config = Config {
+            probe_interval_ms,
+            ..Config::default()
+        };
+        let mut times = Vec::new();
+        for seed in first..first + 11 {
+            let mut sim = Sim::new(seed, config.clone(), Net::default());
+            for _ in 0..nodes {
+                sim.add(0);
+            }
+            sim.run(20 * SECOND);
+            sim.crash(1);
+            let known = sim.until(50 * MS, 60 * SECOND, |sim| sim.unaware(1) == 0);
+            times.push(known.unwrap() / MS);
+            assert_eq!(false_alarms(&sim, |node| node != 1), 0, "seed {seed}");
+        }
+        times.sort_unstable();
+        println!("{nodes} nodes, a probe in {probe_interval_ms} ms: known after {times:?} ms");
+        assert!(times[5] < 15_000, "the median, from seed {first}");
+    }
+}
+
+#[test]
 fn a_storm_of_joins_settles() {
     let nodes = std::env::var("SWARMLET_SIM_NODES").ok();
     let nodes = nodes.and_then(|text| text.parse().ok()).unwrap_or(1000);

@@ -93,6 +93,12 @@ class Ails(msgspec.Struct, frozen=True):
     devices: tuple[Lent, ...] = ()
 
 
+class LowDataWish(msgspec.Struct, frozen=True):
+    """This node's wish for low-data mode; sent again and again."""
+
+    wish: str
+
+
 class EngineSeen(msgspec.Struct, frozen=True):
     """The container engine of this node; sent again and again."""
 
@@ -128,6 +134,7 @@ Event = (
     | StopAsked
     | MeshSays
     | Ails
+    | LowDataWish
     | EngineSeen
     | Keeps
 )

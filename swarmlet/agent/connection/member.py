@@ -117,8 +117,11 @@ class Member:
             self.post(ev.LeaseLapsed())
 
     def unanswered(self) -> None:
-        """Try the other coordinators, if there are any: a heartbeat was not acknowledged in time."""
-        if len(self._node.names()) > 1:
+        """Try the other coordinators, if there are any: a heartbeat was not acknowledged in time.
+
+        In low-data mode a new connection is worth trying anyway: a router may have forgotten the old one.
+        """
+        if len(self._node.names()) > 1 or self._node.is_low_data:
             self.post(ev.Unanswered())
 
     def remind(self) -> None:

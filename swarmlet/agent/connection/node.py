@@ -43,7 +43,7 @@ from swarmlet.link.metadata_block import can_bar
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import UpdateTarget
 from swarmlet.mesh.gossip import Gossiping
-from swarmlet.model import features
+from swarmlet.model import features, low_data
 from swarmlet.model.devices import Lent
 from swarmlet.model.profile import Profile, with_engine
 from swarmlet.model.restores import Copied, Restore, copied_by
@@ -97,6 +97,8 @@ class Node:
         self.on_named: Callable[[str], None] = lambda _name: None
         #: The machine that has this node's identity since a restore, once that is known.
         self.displaced_to = ""
+        #: Whether the connection is metered; until the first measurement as it was before.
+        self.is_metered = credentials.memory.settings.low_data == low_data.METERED
         self._jitter = random.random()  # noqa: S311 - spreads renewals
         self._next_key: KeyPair | None = None
         self._unsaved = False
@@ -132,6 +134,17 @@ class Node:
     def restore(self) -> Restore | None:
         """The latest restore of the cluster that this node knows."""
         return self.credentials.memory.settings.restore or None
+
+    @property
+    def is_low_data(self) -> bool:
+        """Whether the cluster has put this node in low-data mode."""
+        return bool(self.credentials.memory.settings.low_data)
+
+    @property
+    def low_data_wish(self) -> str:
+        """This node's wish for low-data mode."""
+        config = self._dialer.config
+        return low_data.wish_of(config.low_data, is_metered=self.is_metered or bool(config.is_metered))
 
     async def copied(self) -> Copied | None:
         """Return this node's note of a restore; the coordinator of this machine may write it at any time."""
@@ -224,6 +237,7 @@ class Node:
             volumes=latest(self._workloads.volumes.kept()),
             updates=None if updater is None else updater.status(),
             connections=min(MOST_CONNECTIONS, most_connections(self.profile.hardware.memory_gb)),
+            low_data=self.low_data_wish,
         )
 
     def welcomed(self, name: str, settings: Settings) -> None:
@@ -245,6 +259,8 @@ class Node:
         if updated is not self.credentials:
             self.credentials = updated
             self.news.set()
+        if self.gossiping is not None:
+            self.gossiping.follow(is_low_data=self.is_low_data)
 
     def mesh_hello(self) -> MeshHello | None:
         """Return the request to join the mesh."""

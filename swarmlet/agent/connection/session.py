@@ -99,6 +99,7 @@ _ANY_TIME: dict[type[ev.Event], frozenset[State]] = {
     ev.LeaveAsked: _LIVE,
     ev.MeshSays: _LIVE,
     ev.Ails: _LIVE,
+    ev.LowDataWish: _LIVE,
     ev.EngineSeen: _LIVE,
     ev.Keeps: _LIVE,
     ev.RenewalDue: _LIVE,
@@ -164,6 +165,7 @@ class Session:
         self._devices: tuple[Lent, ...] = ()  # likewise
         self.volumes: tuple[Kept, ...] = ()  # likewise, from the hello on
         self.engine = EngineReport()  # likewise
+        self.low_data_wish = ""  # likewise
         self._handlers: dict[type[ev.Event], Callable[[Any], list[ev.Action]]] = {
             ev.Opened: self._on_opened,
             ev.Received: self._on_received,
@@ -181,6 +183,7 @@ class Session:
             ev.StopAsked: self._on_stop_asked,
             ev.MeshSays: self._on_mesh_says,
             ev.Ails: self._on_ails,
+            ev.LowDataWish: self._on_low_data_wish,
             ev.EngineSeen: self._on_engine_seen,
             ev.Keeps: self._on_keeps,
         }
@@ -340,6 +343,12 @@ class Session:
             return []
         self._ailments, self._devices = event.ailments, event.devices
         return [ev.Send(Observed((), ailments, devices))]
+
+    def _on_low_data_wish(self, event: ev.LowDataWish) -> list[ev.Action]:
+        if self.state is not State.READY or event.wish == self.low_data_wish:
+            return []
+        self.low_data_wish = event.wish
+        return [ev.Send(Observed((), low_data=event.wish))]
 
     def _on_engine_seen(self, event: ev.EngineSeen) -> list[ev.Action]:
         if self.state is not State.READY or event.engine == self.engine:

@@ -176,6 +176,7 @@ class Conversation:
             case ev.SayHello(protocol):
                 hello = msgspec.structs.replace(self._node.hello(), protocol=protocol)
                 self._session.volumes, self._session.engine = hello.volumes, self._node.engine.report
+                self._session.low_data_wish = hello.low_data or ""
                 await self._send_frame(KIND_CONTROL, 0, encode(hello))
             case ev.Apply(desired):
                 await self._apply(desired)

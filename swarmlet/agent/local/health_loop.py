@@ -9,9 +9,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 from typing import NamedTuple
 
-from swarmlet.agent.connection.events import Ails, RenewalDue
+from swarmlet.agent.connection.events import Ails, LowDataWish, RenewalDue
 from swarmlet.agent.connection.member import Member
 from swarmlet.agent.connection.node import Node
 from swarmlet.agent.connection.status import ConnectionStatus
@@ -21,6 +22,7 @@ from swarmlet.hardware.readings import Sensors
 from swarmlet.link.engine import Link
 from swarmlet.model.devices import Lent
 from swarmlet.model.health import Health, Sample
+from swarmlet.model.low_data import HEARTBEAT_MS
 from swarmlet.model.node_conditions import Ailment
 from swarmlet.report.health import HealthBoard
 from swarmlet.report.readings import Verdict, judge, to_reading
@@ -57,6 +59,7 @@ class HealthLoop:
         self.sample: Sample | None = None
         self._verdict = Verdict()
         self._lent: tuple[Lent, ...] = parts.node.profile.devices
+        self._reported_s = -math.inf
 
     @property
     def ailments(self) -> tuple[str, ...]:
@@ -70,6 +73,7 @@ class HealthLoop:
         # The first heartbeat may leave before the first full measurement, and must not ask for work on a full
         # disk.
         self._tell(parts.sensors.read_disk())
+        parts.member.post(Ails(self.ailments, self._lent))
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_CONNECTING_S):
                 await parts.node.was_welcomed.wait()
@@ -84,9 +88,15 @@ class HealthLoop:
         self.sample = await asyncio.to_thread(parts.sensors.read)
         self._lent = await asyncio.to_thread(parts.node.lent) if self._lent else ()
         self._tell(self.sample)
+        parts.node.is_metered = bool(self.sample.metered)
+        parts.member.post(LowDataWish(parts.node.low_data_wish))
         if parts.node.renewal_is_due:
             parts.member.post(RenewalDue())
-        parts.member.remind()
+        now_s = parts.clock.boot()
+        if not parts.node.is_low_data or is_batch_due(now_s, self._reported_s, parts.connection_status.since):
+            self._reported_s = now_s
+            parts.member.post(Ails(self.ailments, self._lent))
+            parts.member.remind()
         await parts.node.save_settings()
 
     def _tell(self, sample: Sample) -> None:
@@ -99,7 +109,6 @@ class HealthLoop:
             workloads=parts.workloads.active,
         )
         parts.link.engine.set_reading(reading)
-        parts.member.post(Ails(self.ailments, self._lent))
 
     def _judge(self, sample: Sample) -> None:
         previous, self._verdict = self._verdict, judge(sample, self._verdict.ailments)
@@ -122,6 +131,11 @@ class HealthLoop:
             level = logging.DEBUG if name == "cluster" else logging.WARNING
             _log.log(level, "%s: %s", name, why, extra={"next": next_step})
         return changed
+
+
+def is_batch_due(now_s: float, reported_s: float, connected_s: float) -> bool:
+    """Return whether a node in low-data mode reports its changes: once a minute, and on a new connection."""
+    return reported_s <= connected_s or now_s - reported_s >= HEARTBEAT_MS / 1000
 
 
 def ailments_of(verdict: Verdict, *, records: bool, starts: bool = True) -> tuple[str, ...]:

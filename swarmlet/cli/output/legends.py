@@ -11,6 +11,7 @@ from swarmlet.cli.render import Renderer
 _MEANINGS: Final = {
     "suspect": "suspect: the node's heartbeats are late; its work stays there until it is down",
     "lease": "a lease lapses when a node has sent no heartbeat for that long; the node then counts as down",
+    "low-data": "low-data: the node spares data, so its loss is noticed later: after 5 minutes",
     "FROM": "FROM lease: the coordinator saw it by the node's heartbeats; FROM gossip: other nodes saw it",
     "EPOCH": "EPOCH counts how often the replica was given to a node",
     "VERSION": "a VERSION counts the deployments of the workload; it is not the tag of its image",

@@ -60,6 +60,7 @@ def nodes(items: Sequence[NodeRow | NodeView], *, wide: bool) -> Table:
 def status_of(node: NodeRow | NodeView) -> str:
     """Return a node's state, with its availability, its health problems, and its state among its peers."""
     from swarmlet.model.health import Health  # noqa: PLC0415 - ``ps`` does without
+    from swarmlet.model.low_data import LONG_LEASE  # noqa: PLC0415
     from swarmlet.model.node_conditions import current  # noqa: PLC0415
 
     words: list[str] = [node.state, *([] if node.availability == "active" else [node.availability])]
@@ -67,12 +68,14 @@ def status_of(node: NodeRow | NodeView) -> str:
     words += current(node.ailments, health, node.disk_free)  # coordinators of ``c0fc4cf`` name none
     if node.mesh is not None and node.mesh.note:
         words.append("alive" if node.mesh.state == "alive" else "no-udp")
+    if LONG_LEASE in node.labels and node.state not in {"left", "revoked"}:
+        words.append("low-data")
     return ",".join(words)
 
 
 def words_in(*texts: str) -> list[str]:
     """Return the words about nodes in states and reasons that ``legends.py`` explains."""
-    return re.findall(r"\b(?:suspect|lease)\b", " ".join(texts))
+    return re.findall(r"\b(?:suspect|(?<!long-)lease|(?<!/)low-data)\b", " ".join(texts))
 
 
 def events(items: Sequence[EventView]) -> Table:

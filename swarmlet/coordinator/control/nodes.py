@@ -33,6 +33,8 @@ from swarmlet.coordinator.views.nodes import (
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.brief_views import NodeRow
 from swarmlet.model.constraints import Constraint, explain
+from swarmlet.model.low_data import LABEL as LOW_DATA
+from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.names import is_node_name, to_node_name
 from swarmlet.model.records import NodeRecord
@@ -208,6 +210,9 @@ async def label(context: Context, ref: str, labels: dict[str, str | None]) -> No
     if context.role < Role.ADMIN and (reserved := sorted(scope_labels & labels.keys())):
         raise error(Code.LABEL_OF_A_SCOPE, label=reserved[0])
     row = await lookup.member(context, ref)
+    if LONG_LEASE in labels:
+        hint = f"to switch low-data mode: stratoswarm nodes label {row.name} {LOW_DATA}=true  or  =false"
+        raise invalid_request(f"the coordinator sets the label {LONG_LEASE} by itself", hint)
     await context.writer.apply(
         LabelNode(
             at_ms=context.now_ms(), actor=context.actor, key=context.key, node_uid=row.node_uid, labels=labels

@@ -7,6 +7,7 @@ from typing import Final
 
 from swarmlet.model.address import is_loopback
 from swarmlet.model.features import VOTES
+from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.node_conditions import Ailment
 from swarmlet.model.records import NodeRecord
@@ -36,6 +37,7 @@ def steadiest(
             node.state is NodeState.READY
             and node.availability is Availability.ACTIVE
             and VOTES in features.get(node.node_uid, ())
+            and LONG_LEASE not in node.labels
             and not node.profile.capabilities.battery_powered
             and _AGAINST.isdisjoint(ailments.get(node.node_uid, ()))
             and bool(host)

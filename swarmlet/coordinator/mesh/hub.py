@@ -203,6 +203,12 @@ class Hub:
     def _grant(self, peer: Peer, hello: m.MeshHello) -> None:
         if self._authority is None or self._terms.probe_ms is None:
             return
+        if peer.low_data:
+            # Members would probe its last process for ever. With one more grant the node says that it left.
+            view = self.members([peer.node_uid]).get(peer.node_uid)
+            if view is None or view.state in {"left", "gone"}:
+                return
+            peer.mesh = None
         now_ms = self._clock.wall_ms()
         try:
             grant = self._authority.grant(
@@ -245,6 +251,11 @@ class Hub:
         logger.debug("the mesh tells: %s", event.what, extra={"about": event.about, "why": event.why})
         if event.what == "removed" and event.about not in self._removed_nodes:
             self._note_removal(event.about)
+        peer = self._peers.speaking().get(event.about)
+        if peer is not None and peer.low_data:
+            if peer.mesh is not None and event.what in {"joined", "suspect", "unreachable"}:
+                self._grant(peer, peer.mesh)
+            return
         detail = (
             event.detail.decode(errors="replace") if event.what == "event" else _SAID_BY.get(event.why, "")
         )

@@ -75,7 +75,8 @@ class Peer:
 
     __slots__ = (
         "asked", "assembly", "busy", "certificate", "conn", "dispatch", "engine", "exporter", "greeting",
-        "inbox", "inbox_bytes", "mesh", "most_connections", "phase", "relay", "seen", "welcomed",
+        "inbox", "inbox_bytes", "low_data", "low_data_wish", "mesh", "most_connections", "phase", "relay",
+        "seen", "welcomed",
     )  # fmt: skip
 
     def __init__(
@@ -92,6 +93,8 @@ class Peer:
         self.inbox_bytes = 0
         #: The most streams to ports that the node takes; 0 where its hello named none.
         self.most_connections = 0
+        #: The node's wish for low-data mode, and the reason why it is in that mode; empty for none.
+        self.low_data_wish = self.low_data = ""
         self.busy = False
         self.welcomed = False
         self.greeting: Greeting | None = None

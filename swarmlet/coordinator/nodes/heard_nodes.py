@@ -12,6 +12,7 @@ from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.nodes.node_states import NodeStates
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.address import is_loopback
+from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import NodeRecord
 
@@ -68,6 +69,9 @@ class Attendance:
             self._listed_s = self._clock.boot()
         present = self._devices & self._states.present
         sample = list(islice(present, _SAMPLE))
-        ages_ms = (age_ms for age_ms, _ in self._members.heartbeats(sample).values())
-        heard = sum(age_ms < self.window_s * 1000 for age_ms in ages_ms)
+        # A node in low-data mode is silent for longer than the window, and counts until it is suspect.
+        heard = sum(
+            age_ms < self.window_s * 1000 or LONG_LEASE in self._cluster.nodes[node_uid].labels
+            for node_uid, (age_ms, _) in self._members.heartbeats(sample).items()
+        )
         return NodeCounts(heard * len(present) // max(len(sample), 1), len(present), len(self._devices))

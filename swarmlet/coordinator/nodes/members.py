@@ -23,6 +23,7 @@ from swarmlet.coordinator.nodes.clones import Clones
 from swarmlet.coordinator.nodes.connections import Greeting, Handler, Peer, node_bytes, resettle
 from swarmlet.coordinator.nodes.dispatcher import wanted
 from swarmlet.coordinator.nodes.grouped_log import GroupedLog
+from swarmlet.coordinator.nodes.lease_grants import LeaseGrants, Terms
 from swarmlet.coordinator.nodes.network_tables import NetworkTables
 from swarmlet.coordinator.nodes.node_states import NodeStates
 from swarmlet.coordinator.nodes.relay import Stream
@@ -36,6 +37,7 @@ from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import (
     AnyCommand,
     ConfirmCertificate,
+    LabelNode,
     RemoveNode,
     SuspectClone,
     UpdateNode,
@@ -67,13 +69,6 @@ MOST_WAIT_S = 60.0
 _DISK = frozenset({Code.DATA_DIR_UNWRITABLE, Code.DISK_FULL, Code.TIMED_OUT})
 
 _encoder = msgspec.msgpack.Encoder()
-
-
-class Terms(NamedTuple):
-    """The heartbeat interval and lease length of nodes, in milliseconds."""
-
-    heartbeat_ms: int = 5000
-    lease_ms: int = 15_000
 
 
 class Enrollment(Protocol):
@@ -125,6 +120,8 @@ class Members:
             self._peers, parts.cluster, parts.clock, parts.content, parts.state_writer.spawn
         )
         self.network = NetworkTables(self._peers, parts.cluster)
+        self.grants = LeaseGrants(self._peers, parts.cluster, parts.state_writer, parts.clock, parts.terms)
+        self.grants.on_switched = self.resettle
         self._pace = Pace(RECORDED)
         self._reports = Reports(self._record_observations, parts.state_writer.spawn)
         self._clones = Clones()
@@ -188,7 +185,9 @@ class Members:
         self._cluster.put_devices(peer.node_uid, hello.profile.devices)
         peer.most_connections = max(0, min(hello.connections, MOST_CONNECTIONS))
         peer.dispatch.greeted(hello.generation, hello.features)
+        peer.low_data_wish = hello.low_data or ""
         acknowledged = await self._record_hello(peer, node, hello)
+        await self.grants.prepare(peer)
         if peer.phase is not Phase.MEMBER:
             return
         # The new connection takes over before the old certificate is refused: a renewal is no absence.
@@ -201,6 +200,7 @@ class Members:
         peer.send(m.Welcome(node.name, settings, self._clock.wall_ms(), network=True))
         peer.welcomed, peer.greeting = True, Greeting(hello.version, hello.updates, self._clock.boot())
         self.on_welcomed()
+        self.grants.follow(node.node_uid)
         if acknowledged:
             peer.send(m.ObservedAck(acknowledged))
         self._send_assignments(peer)
@@ -266,6 +266,9 @@ class Members:
     async def _observed(self, peer: Peer, message: m.Observed) -> None:
         if message.ailments is not None:
             self._cluster.put_ailments(peer.node_uid, plain(message.ailments))
+        if message.low_data:
+            peer.low_data_wish = message.low_data
+            self.grants.follow(peer.node_uid)
         if message.devices is not None:
             self._cluster.put_devices(peer.node_uid, message.devices)
             self.on_lent()
@@ -363,9 +366,7 @@ class Members:
                 older.relay.close()
             # Send this first: the engine closes the older connection when it admits the new one.
             older.send(m.Goodbye("superseded"))
-        self._engine.admit(
-            peer.conn, node_bytes(peer.node_uid), self._terms.heartbeat_ms, self._terms.lease_ms
-        )
+        self.grants.grant(peer)
         if older is None or older is peer:
             return False
         older.hang_up("superseded")
@@ -427,7 +428,9 @@ class Members:
         nodes = ((node_uid, self._cluster.nodes.get(node_uid)) for node_uid in result.nodes)
         return [uid for uid, node in nodes if node is not None and plain_serial(node.serial) in denied]
 
-    def _changed(self, _command: AnyCommand, result: Result) -> None:
+    def _changed(self, command: AnyCommand, result: Result) -> None:
+        if isinstance(command, LabelNode):
+            self.grants.follow(command.node_uid)
         if result.forgiven:
             self._engine.forgive([bytes.fromhex(serial) for serial in result.forgiven])
         if self.network.state.follow(result):

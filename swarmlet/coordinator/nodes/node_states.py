@@ -19,6 +19,7 @@ from typing import NamedTuple
 from swarmlet.coordinator.nodes.reassignment_hold import Brake, Suspension
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import NodeTransition, SuspectNodes
+from swarmlet.model.low_data import LEASE_MS, LONG_LEASE
 from swarmlet.model.membership import NodeState, may_follow
 from swarmlet.model.records import NodeRecord
 
@@ -67,10 +68,12 @@ class NodeStates:
     Args:
         lease_ms: The length of a lease.
         return_ms: Time that members have beyond their lease to return after this coordinator was away.
+        long_lease_ms: The length of a lease in low-data mode.
     """
 
-    def __init__(self, lease_ms: int, return_ms: int = 0) -> None:
+    def __init__(self, lease_ms: int, return_ms: int = 0, long_lease_ms: int = LEASE_MS) -> None:
         self.lease_s = lease_ms / 1000
+        self.long_lease_s = long_lease_ms / 1000
         self._return_s = return_ms / 1000
         self._startup_grace = StartupGrace()
         self._present: set[str] = set()
@@ -99,7 +102,7 @@ class NodeStates:
             if node.state not in _LEASED:
                 continue
             expected.append(node.node_uid)
-            self._mark_away(node.node_uid, now)
+            self._mark_away(node.node_uid, self._away_since(node, now, 0))
             if node.state is NodeState.READY:
                 ready.append(node.node_uid)
         self._startup_grace = StartupGrace(expected, self.lease_s + self._return_s, just_lapsed)
@@ -126,7 +129,7 @@ class NodeStates:
         # A removed node is not missing, though its record may not have the removal yet.
         if state is None or node.state is NodeState.REVOKED or node.node_uid in self._removed:
             return None
-        self._record_state(node.node_uid, state, now)
+        self._record_state(node.node_uid, state, now, self._away_since(node, now, age_ms))
         if node.state is state or not may_follow(node.state, state):
             return None
         return _transition(node, state, self._reason(node, change, age_ms), at_ms)
@@ -158,7 +161,7 @@ class NodeStates:
             return LeaseChange("back", 0)
         if node_uid not in self._away:
             return None
-        age_ms = int((now - self._away[node_uid]) * 1000)
+        age_ms = max(0, int((now - self._away[node_uid]) * 1000))
         return LeaseChange("lost" if node_uid in self._down else "suspect", age_ms)
 
     def gone_s(self, now: float) -> Mapping[str, float]:
@@ -172,6 +175,16 @@ class NodeStates:
         braked = self._brake.update(now, len(self._present), self._away.values(), lapsed)
         return braked or self._startup_grace.suspended(now, self._down)
 
+    def _lease_of(self, node: NodeRecord) -> float:
+        return self.long_lease_s if LONG_LEASE in node.labels else self.lease_s
+
+    def _away_since(self, node: NodeRecord, now: float, age_ms: int) -> float:
+        """Return the time from which a silent node counts as away (N6): a usual lease before its lapse.
+
+        The brake looks back a minute from a lapse, and would miss nodes that became suspect long before it.
+        """
+        return now + max(0.0, self._lease_of(node) - self.lease_s - age_ms / 1000)
+
     def _mark_back(self, node_uid: str) -> None:
         since = self._away.pop(node_uid, None)
         if since is not None:
@@ -184,14 +197,14 @@ class NodeStates:
             self._away[node_uid] = now
             self._brake.went(now)
 
-    def _record_state(self, node_uid: str, state: NodeState, now: float) -> None:
+    def _record_state(self, node_uid: str, state: NodeState, now: float, away_since: float) -> None:
         if state is NodeState.READY:
             self._mark_back(node_uid)
             self._present.add(node_uid)
             self._startup_grace.record_return(node_uid, now)
             return
         self._present.discard(node_uid)
-        self._mark_away(node_uid, now)
+        self._mark_away(node_uid, away_since)
         if state is NodeState.DOWN:
             self._down.setdefault(node_uid, now)
 
@@ -202,7 +215,8 @@ class NodeStates:
             return f"its connection ended ({ending})" if ending else f"no heartbeat for {age}"
         if change == "lost":
             cause = f"its connection ended ({ending}) and " if ending else ""
-            return f"{cause}no heartbeat came for {age}: after {self.lease_s:g} s a node counts as down"
+            lease_s = self._lease_of(node)
+            return f"{cause}no heartbeat came for {age}: after {lease_s:g} s a node counts as down"
         if node.state is NodeState.JOINED:
             return "it connected with its certificate"
         return (

@@ -14,6 +14,7 @@ from swarmlet.clock import Clock
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.restores import Restores, is_signed, read_restores, write_restores
 from swarmlet.coordinator.nodes.connections import Peer
+from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.nodes.singleton_hold import CALL_S, SingletonHold, hold_after
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.errors import Code, SwarmletError, error
@@ -60,12 +61,12 @@ class RestoreFencing:
         """Return whether the data of this coordinator comes from ``cluster restore --trial``."""
         return self._restores.trial is not None
 
-    def begin(self, snapshot: Snapshot, clock: Clock, lease_ms: int) -> SingletonHold:
+    def begin(self, snapshot: Snapshot, clock: Clock, terms: Terms) -> SingletonHold:
         """Note the cluster's absence when this coordinator begins to lead; return the hold of singletons."""
         now_ms = clock.wall_ms()
         is_takeover = clock.boot() - self._started_s > CALL_S  # from another leader: the cluster was not away
         self._absence = range(now_ms if is_takeover else snapshot.recorded_ms, now_ms)
-        return hold_after(self._absence, snapshot.nodes, self.own, lease_ms)
+        return hold_after(self._absence, snapshot.nodes, self.own, terms.lease_ms, terms.long_lease_ms)
 
     def check(self) -> None:
         """Raise ``SWL-624`` if this coordinator is outranked."""

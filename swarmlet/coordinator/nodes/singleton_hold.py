@@ -7,12 +7,13 @@ coordinator sends no snapshot to a node with a singleton while the hold lasts (`
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from swarmlet.clock import Clock
 from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.model.low_data import LEASE_MS, LONG_LEASE
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.restores import Restore
@@ -51,7 +52,11 @@ class SingletonHold(NamedTuple):
 
 
 def hold_after(
-    absence: range, nodes: Iterable[NodeRecord], restore: Restore | None, lease_ms: int
+    absence: range,
+    nodes: Collection[NodeRecord],
+    restore: Restore | None,
+    lease_ms: int,
+    long_lease_ms: int = LEASE_MS,
 ) -> SingletonHold:
     """Return the hold of a coordinator that starts. Pure.
 
@@ -60,12 +65,14 @@ def hold_after(
         nodes: The nodes as they were recorded.
         restore: The restore from which the coordinator's data comes.
         lease_ms: The length of a lease; no singleton moves in less time.
+        long_lease_ms: The length of a lease in low-data mode.
     """
     leased = (node.node_uid for node in nodes if node.state in {NodeState.READY, NodeState.SUSPECT})
     is_first_start = restore is not None and absence.start < restore.at_ms
+    has_long_leases = is_first_start and any(LONG_LEASE in node.labels for node in nodes)
     return SingletonHold(
         frozenset(leased if absence.stop - absence.start > lease_ms else ()),
-        lease_ms / 1000 + _MARGIN_S if is_first_start else 0.0,
+        (long_lease_ms if has_long_leases else lease_ms) / 1000 + _MARGIN_S if is_first_start else 0.0,
     )
 
 

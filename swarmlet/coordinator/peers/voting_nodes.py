@@ -27,6 +27,7 @@ from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.coordinators import CoordinatorRecord, CoordinatorView, Part, VoterRecord
 from swarmlet.model.digest import sha256
 from swarmlet.model.features import VOTES
+from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.membership import PAST, NodeState
 
 #: The first format of the database with the commands of this file.
@@ -151,6 +152,7 @@ class VotingNodes:
                 return
             # The device that got a vote from its predecessor may turn out to have an older agent.
             is_gone |= number not in votes and VOTES not in cluster.features.get(voter.node_uid, (VOTES,))
+            is_gone |= not voter.asked and node is not None and LONG_LEASE in node.labels
             is_spare = not voter.asked and number not in votes and (is_one_chosen or not needed)
             if is_gone or is_spare:
                 await self.take_vote(number)

@@ -9,6 +9,7 @@ from collections.abc import Set as AbstractSet
 from typing import NamedTuple
 
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
+from swarmlet.model.low_data import LEASE_MS, LONG_LEASE
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord
 from swarmlet.model.states import AssignmentState
@@ -42,6 +43,7 @@ class PlanContext(NamedTuple):
         present: Nodes that hold their lease, also where this is not on disk yet.
         up_s: Seconds since this coordinator started: nodes not in ``gone_s`` are gone at least as long.
         lease_s: Length of a lease, in seconds.
+        long_lease_s: Length of a lease in low-data mode, in seconds.
         suspended: Why reassignment is suspended (N6), or ``None``.
         began_ms: When this coordinator started, as ``now_ms``.
         founded_ms: When the cluster was founded.
@@ -57,6 +59,7 @@ class PlanContext(NamedTuple):
     began_ms: int = 0
     founded_ms: int = 0
     images: Mapping[ImageKey, ImageNews] = {}
+    long_lease_s: float = LEASE_MS / 1000
 
 
 class Step(enum.Enum):
@@ -118,7 +121,9 @@ def patience(
     """Return the seconds in which a replica may not start elsewhere, as it may still run on its old node."""
     gone_s = context.gone_s.get(current.node_uid, context.up_s)
     if node is None or node.state in PAST:
-        return context.lease_s + GRACE_S - gone_s if singleton else 0.0
+        is_long = node is not None and LONG_LEASE in node.labels
+        lease_s = context.long_lease_s if is_long else context.lease_s
+        return lease_s + GRACE_S - gone_s if singleton else 0.0
     if is_live(current) and node.state is NodeState.DOWN:
         return GRACE_S if current.node_uid in context.present else GRACE_S - gone_s
     return 0.0

@@ -208,6 +208,7 @@ class SchedulerLoop:
             present=self._registry.present,
             up_s=now_s - self._began,
             lease_s=self._registry.lease_s,
+            long_lease_s=self._registry.long_lease_s,
             suspended=self.suspended,
             began_ms=self._began_ms,
             founded_ms=self._cluster.cluster.created_ms,

@@ -19,6 +19,7 @@ from swarmlet.coordinator.store.commands import RepeatCount
 from swarmlet.coordinator.store.compaction import unpacked
 from swarmlet.coordinator.store.results import Admission, AdmissionFacts, ChangedRecords, Result, Snapshot
 from swarmlet.model.coordinators import CoordinatorRecord, VoterRecord
+from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.membership import RETURNED
 from swarmlet.model.people import CredentialRecord, Granted, PrincipalKind, PrincipalRecord, Proof
 from swarmlet.model.records import (
@@ -89,7 +90,12 @@ def snapshot(db: sqlite3.Connection) -> Snapshot:
         versions=versions(db),
         people=people(db),
         api_authority=api_authority(db),
-        past_keepers=_nodes(db, "WHERE removed_ms IS NOT NULL AND profile ->> 'volumes' IS NOT NULL", ()),
+        past_keepers=_nodes(
+            db,
+            "WHERE removed_ms IS NOT NULL"
+            " AND (profile ->> 'volumes' IS NOT NULL OR labels ->> ? IS NOT NULL)",
+            (f'$."{LONG_LEASE}"',),
+        ),
     )
 
 

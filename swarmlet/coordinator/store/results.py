@@ -95,7 +95,7 @@ class Snapshot(msgspec.Struct, frozen=True):
     versions: tuple[VersionRecord, ...] = ()
     people: tuple[PrincipalRecord, ...] = ()
     api_authority: tuple[bytes, bytes] | None = None
-    past_keepers: tuple[NodeRecord, ...] = ()  # removed nodes whose records have volumes
+    past_keepers: tuple[NodeRecord, ...] = ()  # removed nodes whose records have volumes, or a long lease
 
 
 class ChangedRecords(msgspec.Struct, frozen=True):

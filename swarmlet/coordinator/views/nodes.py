@@ -11,6 +11,7 @@ from swarmlet.coordinator.joining.admission_rules import GRACE_MS, counts_from_m
 from swarmlet.coordinator.joining.pairings import Pairing
 from swarmlet.model.brief_views import MeshNodeView, NodeRow, TokenRow
 from swarmlet.model.health import Reading
+from swarmlet.model.low_data import LEASE_MS, LONG_LEASE
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.mesh import MeshView, peers_remark
 from swarmlet.model.node_conditions import advice, current, explain, is_ill
@@ -25,6 +26,7 @@ _SIGNATURE = 64
 #: The value in heartbeats for an unknown temperature.
 _NO_TEMPERATURE = -32768
 _HEALTH = {0: "ok", 1: "degraded", 2: "failing"}
+_LOW_DATA = f"in low-data mode its loss is noticed later, after {LEASE_MS // 60_000} minutes"
 
 #: The next step for a node that is not ready.
 _NEXT_STEP = {
@@ -55,11 +57,12 @@ def _report_of(
 ) -> _Report:
     age_ms, reading = (None, None) if heartbeat is None else heartbeat
     ailments = () if reading is None else current(reported, reading.health, reading.disk_free)
-    mesh = None if peers is None else _mesh_view(node, peers)
+    low_data = _LOW_DATA if LONG_LEASE in node.labels and node.state is NodeState.READY else ""
+    mesh = None if peers is None or LONG_LEASE in node.labels else _mesh_view(node, peers)
     if twice is not None:
         reason = two_speak(twice)
-    elif ailments or (mesh is not None and mesh.note):
-        notes = (node.state_reason, "" if mesh is None else mesh.note, explain(ailments))
+    elif ailments or low_data or (mesh is not None and mesh.note):
+        notes = (node.state_reason, "" if mesh is None else mesh.note, explain(ailments), low_data)
         reason = "; ".join(note for note in notes if note)
     else:
         reason = node.state_reason

@@ -62,6 +62,7 @@ ACCEPTED = [
     ("updates", "false", False),
     ("update_keys", "A" * 64 + ", " + "b" * 64, ("a" * 64, "b" * 64)),
     ("metered", "yes", "yes"),
+    ("low_data", "Yes", "true"),
     ("docker_host", "unix:///run/podman/podman.sock", "/run/podman/podman.sock"),
     ("docker_host", "Auto", "auto"),
     ("run_as", "10001:10001", "10001:10001"),

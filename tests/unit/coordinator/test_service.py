@@ -19,7 +19,7 @@ from swarmlet import _native
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.authority.bootstrap import authority_files, init_cluster
 from swarmlet.coordinator.host.listeners import ListenOptions
-from swarmlet.coordinator.nodes.members import Terms
+from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.scheduling import replica_steps
 from swarmlet.coordinator.service import CoordinatorConfig
 from swarmlet.coordinator.startup import serve
@@ -117,6 +117,19 @@ async def test_a_device_joins_greets_and_is_ready(tmp_path: Path) -> None:
         assert (shown["cpu_permille"], shown["temperature_c"], shown["memory_used"]) == (250, 41.5, 1000)
         (token,) = (await one.admin.get("/v1/tokens"))["items"]
         assert (token["state"], [node["name"] for node in token["nodes"]]) == ("used-up", ["pi"])
+
+
+async def test_a_node_whose_line_becomes_metered_gets_low_data_mode_and_loses_it_again(
+    tmp_path: Path,
+) -> None:
+    async with cluster(tmp_path) as one:
+        device = await one.member()
+        connection = await device.greet(features=(SETTLES,), low_data="auto")
+        await connection.send(m.Observed((), low_data="metered"))
+        assert (await expect(connection, m.Welcome)).settings.low_data == "metered"
+        await connection.send(m.Observed((), low_data="auto"))
+        assert (await expect(connection, m.Welcome)).settings.low_data is msgspec.UNSET
+        assert "swarmlet/long-lease" in (await one.admin.get("/v1/nodes/pi"))["labels"]
 
 
 async def test_a_connected_node_hears_at_once_that_containers_may_begin_as_root(tmp_path: Path) -> None:

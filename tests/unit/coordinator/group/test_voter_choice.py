@@ -36,6 +36,7 @@ def test_the_one_that_has_been_there_for_longest_votes() -> None:
         {"features": ()},
         {"ailments": (Ailment.METERED,)},
         {"ailments": (Ailment.READ_ONLY,)},
+        {"labels": {"swarmlet/long-lease": "true"}},
         {"state": NodeState.SUSPECT},
         {"availability": Availability.DRAINING},
         {"seen": "192.0.2.1"},

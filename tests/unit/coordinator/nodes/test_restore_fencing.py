@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.authority.bootstrap import init_cluster
 from swarmlet.coordinator.authority.restores import FILE, raise_number, read_restores
+from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.nodes.restore_fencing import RestoreFencing
 from swarmlet.coordinator.nodes.singleton_hold import CALL_S, hold_after
 from swarmlet.errors import SwarmletError
@@ -47,7 +48,7 @@ def is_ended_by(directory: Path, restore: Restore, sender: str = "member", away:
         peer = SimpleNamespace(node_uid=sender, hang_up=lambda _reason: None)
         rank = RestoreFencing(directory, stop)
         clock = SimpleNamespace(wall_ms=lambda: away.stop, boot=lambda: 0.0)
-        rank.begin(SimpleNamespace(recorded_ms=away.start, nodes=()), clock, LEASE_MS)
+        rank.begin(SimpleNamespace(recorded_ms=away.start, nodes=()), clock, Terms(lease_ms=LEASE_MS))
         await rank.reported({"member", "copied"}, peer, Outranked(restore))
         return stop.is_set()
 
@@ -117,8 +118,16 @@ def test_singletons_wait_for_a_lease_only_at_the_first_start_after_a_restore() -
 def test_a_coordinator_that_takes_over_from_another_leader_holds_no_singleton(tmp_path: Path) -> None:
     snapshot = SimpleNamespace(recorded_ms=HOUR.start, nodes=[node("a")])
     clock = SimpleNamespace(wall_ms=lambda: NOW_MS, boot=lambda: 1000.0)
-    assert RestoreFencing(tmp_path, asyncio.Event(), 999).begin(snapshot, clock, LEASE_MS).reason(0, ())
-    assert not RestoreFencing(tmp_path, asyncio.Event(), 0).begin(snapshot, clock, LEASE_MS).reason(0, ())
+    assert (
+        RestoreFencing(tmp_path, asyncio.Event(), 999)
+        .begin(snapshot, clock, Terms(lease_ms=LEASE_MS))
+        .reason(0, ())
+    )
+    assert (
+        not RestoreFencing(tmp_path, asyncio.Event(), 0)
+        .begin(snapshot, clock, Terms(lease_ms=LEASE_MS))
+        .reason(0, ())
+    )
 
 
 def test_a_new_cluster_ignores_the_restores_that_an_earlier_one_left(tmp_path: Path) -> None:
