@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import signal
 import time
+from pathlib import Path
 
 import pytest
 
@@ -13,11 +14,13 @@ from swarmlet.model.low_data import LABEL, LONG_LEASE
 from tests.integration.fast_clock import start_fast
 from tests.integration.harness import World, eventually
 from tests.integration.test_deaths import Observer, where
+from tests.integration.three import three
 
 pytestmark = pytest.mark.timeout(180)
 
 #: A node holds the long lease for 16 s: longer than a coordinator would wait for the usual one.
 TERMS = Terms(heartbeat_ms=1000, lease_ms=4500, long_heartbeat_ms=4000, long_lease_ms=24_000)
+MODES = {"sim": "true", "usual": "false"}
 
 
 def has_long_lease(world: World, name: str) -> bool:
@@ -109,3 +112,18 @@ def test_n4_a_singleton_waits_for_the_long_lease_of_a_node_that_hangs(world: Wor
         finally:
             agent.process.send_signal(signal.SIGCONT)
     assert observer.twice == []
+
+
+def test_n4_a_new_leader_waits_for_the_long_lease(tmp_path: Path) -> None:
+    with three(tmp_path) as group:
+        agents = [
+            group.device(name, token=group.token(), SWARM_LOW_DATA=mode) for name, mode in MODES.items()
+        ]
+        for name in MODES:
+            group.wait_state(name, "ready")
+        for agent in agents:
+            agent.kill()
+        leader = group.leader()
+        group.hand_over(next(name for name in group.places if name != leader))
+        group.wait_state("usual", "down", 90)
+        assert group.node("sim")["state"] == "suspect"

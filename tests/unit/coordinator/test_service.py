@@ -125,10 +125,12 @@ async def test_a_node_whose_line_becomes_metered_gets_low_data_mode_and_loses_it
     async with cluster(tmp_path) as one:
         device = await one.member()
         connection = await device.greet(features=(SETTLES,), low_data="auto")
-        await connection.send(m.Observed((), low_data="metered"))
-        assert (await expect(connection, m.Welcome)).settings.low_data == "metered"
-        await connection.send(m.Observed((), low_data="auto"))
-        assert (await expect(connection, m.Welcome)).settings.low_data is msgspec.UNSET
+        for wish, reason in (("metered", "metered"), ("auto", msgspec.UNSET)):
+            await connection.send(m.Observed((), low_data=wish))
+            answers = [await expect(connection, m.Welcome | m.ObservedAck) for _ in range(2)]
+            assert [answer.settings.low_data for answer in answers if isinstance(answer, m.Welcome)] == [
+                reason
+            ]
         assert "swarmlet/long-lease" in (await one.admin.get("/v1/nodes/pi"))["labels"]
 
 

@@ -24,6 +24,7 @@ from swarmlet.agent.connection.events import (
     Learn,
     LeaseLapsed,
     LeaveAsked,
+    LowDataWish,
     MeshSays,
     MeshTold,
     Note,
@@ -394,6 +395,7 @@ EVENTS = st.sampled_from(
         MeshSays((MeshHello(b"s", b"x"),)),
         Ails(("hot",)),
         EngineSeen(EngineReport("docker 29")),
+        LowDataWish("metered"),
         *(
             Received(message)
             for message in (
@@ -482,3 +484,8 @@ def test_while_a_snapshot_is_awaited_changes_of_what_is_there_are_taken():
     drive = ready().feed(Desired(9, 8, False, ()), Applied(False, 3))
     drive.feed(Desired(3, 3, False, (assignment(1),)), Desired(10, 9, False, ()))
     assert [action.desired.base for action in drive.all(Apply)] == [8, 3]
+
+
+def test_a_wish_for_low_data_mode_is_sent_when_it_changes() -> None:
+    drive = ready().feed(*map(LowDataWish, ("metered", "metered", "auto")))
+    assert drive.sent == [Observed((), low_data="metered"), Observed((), low_data="auto")]
