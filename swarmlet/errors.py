@@ -792,7 +792,7 @@ class Code:
         "SWL-551", WorkError, Exit.FAILED,
         "the proxy serves no domain: {detail}",
         "it stays, and goes on trying",
-        "mend that, and look again:  stratoswarm domains;  its output:  stratoswarm logs domains",
+        "mend that, and look again:  stratoswarm domains ls;  its output:  stratoswarm logs domains",
     )
     PORT_ITSELF: Final = _entry(
         "SWL-534", LocalError, Exit.FAILED,

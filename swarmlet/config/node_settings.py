@@ -66,6 +66,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     metered: str = "auto"
     cloud: str = "auto"
     cloud_metadata: str = "169.254.169.254"
+    low_data: str = "auto"
     updates: bool = True
     update_keys: tuple[str, ...] = ()
 
@@ -290,6 +291,13 @@ SETTINGS: tuple[Setting, ...] = (
         "the address of the provider's metadata service",
         "you rarely need it: set it on a machine that has only IPv6, as [fd00:ec2::254] on AWS",
         related="without a port the agent uses 80",
+    ),
+    Setting(
+        "low_data", parse.choice(("auto", "true", "false"), {"yes": "true", "no": "false"}), "auto",
+        "whether this node spares data: it uses under 1 MB a day while it is idle",
+        "the node then sends one heartbeat a minute and does not gossip, and its loss is noticed after 5 "
+        "minutes. With auto the label swarmlet/low-data decides, and without that label a metered connection",
+        related="SWARM_METERED says whether the connection is metered",
     ),
     Setting(
         "updates", parse.truth(), "true",

@@ -106,6 +106,8 @@ def labels_of(node: NodeRecord) -> dict[str, str]:
 
 def is_interruptible(node: NodeRecord) -> bool | None:
     """Return whether a node may be taken away; ``None`` while its provider has yet to tell."""
+    if node.ephemeral and cloud.INTERRUPTIBLE not in node.labels:
+        return True
     value = value_of(node, cloud.INTERRUPTIBLE)
     if value is None:
         return None if node.profile.cloud and node.profile.cloud.is_pending else False

@@ -177,6 +177,7 @@ class Conversation:
                 hello = msgspec.structs.replace(self._node.hello(), protocol=protocol)
                 self._session.volumes, self._session.engine = hello.volumes, self._node.engine.report
                 self._session.cloud = hello.profile.cloud
+                self._session.low_data_wish = hello.low_data or ""
                 await self._send_frame(KIND_CONTROL, 0, encode(hello))
             case ev.Apply(desired):
                 await self._apply(desired)

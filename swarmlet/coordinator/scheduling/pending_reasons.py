@@ -152,7 +152,7 @@ _CURES = (
     _Cure(lambda facts: facts._replace(features=every_feature()), "update swarmlet on {name}"),
     _Cure(
         lambda facts: facts._replace(interruptible=False),
-        f"add a node that stays, or accept the risk on {{name}} with the constraint  {INTERRUPTIBLE}==true",
+        f"add a node that stays, or take the risk: stratoswarm nodes label {{name}} {INTERRUPTIBLE}=false",
     ),
 )
 

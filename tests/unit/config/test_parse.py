@@ -64,6 +64,7 @@ ACCEPTED = [
     ("cloud", "AWS", "aws"),
     ("cloud_metadata", "[fd00:ec2::254]", "[fd00:ec2::254]"),
     ("metered", "yes", "yes"),
+    ("low_data", "Yes", "true"),
     ("docker_host", "unix:///run/podman/podman.sock", "/run/podman/podman.sock"),
     ("docker_host", "Auto", "auto"),
     ("run_as", "10001:10001", "10001:10001"),

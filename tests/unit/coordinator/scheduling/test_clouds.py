@@ -91,7 +91,7 @@ def test_volumes_stay_off_a_machine_that_may_be_taken_away() -> None:
     assert "it may be taken away" in decide(made).pending["w"]
     prospect = prospect_of(made, row)
     assert prospect.waits_for is WaitsFor.CHANGE
-    assert "cloud.interruptible==true" in prospect.remedy
+    assert "nodes label a cloud.interruptible=false" in prospect.remedy
 
 
 @pytest.mark.parametrize("constraint", ["cloud.interruptible==true", "name==a"])
