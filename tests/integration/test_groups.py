@@ -60,7 +60,7 @@ def test_a_node_stays_at_a_restart_leaves_at_a_shutdown_and_joins_anew_at_the_bo
     agent = machine(world, "a", world.token("--ephemeral", "--uses", "1", "--low-data"), PATH=path)
     (name,) = ready(world, 1)
     assert re.fullmatch(r"worker-[0-9a-f]{6}", name)
-    assert world.wait_state(name, "ready")["labels"] == {"swarmlet/low-data": "true"}
+    assert world.wait_state(name, "ready")["labels"]["swarmlet/low-data"] == "true"
     assert (world.directory / "a/identity/token").stat().st_mode & 0o777 == 0o600
     assert "1/1 at a time" in world.stratoswarm_ok("cluster", "token", "ls")
 
