@@ -59,12 +59,13 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
     """
     present = api.domains.list().proxy
     before = api.workloads.get(present.workload_id).spec if present else None
-    node = api.nodes.get(options.node or (present and present.node) or _usual_node(api))
+    home = (present and present.node) or _node_with_certificates(api)
+    node = api.nodes.get(options.node or home or _usual_node(api))
     if "ports" not in node.capabilities:
         way = f"stratoswarm nodes grant {node.name} --allow ports"
         raise usage_error(f"{node.name} may not open the ports 80 and 443", way)
     request = _request_for(options, before, node)
-    home = (present and present.node) or _node_with_certificates(api) or node.name
+    home = home or node.name
     if home != node.name and options.leave_volumes:
         change, *_ = api.deployments.apply(request(node.name)).items
         api.workloads.migrate(change.workload_id, MigrateRequest(node=node.name, leave_volumes=True))
@@ -79,10 +80,12 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
 
 def turn_off(api: Api) -> bool:
     """Stop the proxy, whose volume keeps the certificates; return whether there was one."""
-    present = api.domains.list().proxy
-    if present is not None:
+    stopped: set[str] = set()
+    # A proxy that failed earlier shows again once its successor is stopped.
+    while (present := api.domains.list().proxy) is not None and present.workload_id not in stopped:
         api.workloads.stop(present.workload_id)
-    return present is not None
+        stopped.add(present.workload_id)
+    return bool(stopped)
 
 
 def _usual_node(api: Api) -> str:

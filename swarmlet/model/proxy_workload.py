@@ -28,13 +28,15 @@ ADMIN_SOCKET: Final = proxy_socket(2019)
 
 def proxy_deployment(proxy: Proxy, node: str, *, image: str = "", program: str = "") -> DeployRequest:
     """Return the request for a container of ``image``, else for a process; with no ``node`` it may move."""
+    # Caddy does not start if its saved configuration names the file of a root that is no longer there.
+    saved = "data/config-with-root" if proxy.authority_root else "data/config"
     workload = SubmitRequest(
         name=NAME,
         kind=Kind.CONTAINER if image else Kind.PROCESS,
         image=image or None,
         command=(program or "caddy", "run", "--resume"),
         # Both kinds begin in the folder that has these.
-        env={"CADDY_ADMIN": ADMIN_SOCKET, "XDG_DATA_HOME": "data", "XDG_CONFIG_HOME": "data/config"},
+        env={"CADDY_ADMIN": ADMIN_SOCKET, "XDG_DATA_HOME": "data", "XDG_CONFIG_HOME": saved},
         container=ContainerOptions(directory="/", never_root=True, no_entrypoint=True) if image else UNSET,
         volumes=(Volume("data", "/data" if image else "data"),),
         constraints=(f"name=={node}",) if node else (),

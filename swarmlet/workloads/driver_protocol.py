@@ -83,7 +83,7 @@ class Settings(NamedTuple):
     allows_root: Callable[[], bool] = lambda: False
     #: Frees those of a replica's ports that the agent holds and can do without.
     give_up_ports: Callable[[frozenset[int]], object] = lambda _ports: None
-    #: Whether the node opens published ports when it is told to; beside a coordinator that one has them.
+    #: Whether the node opens published ports too, not only the proxy's; a coordinator beside it has them.
     opens_ports: bool = True
     #: The port at which other nodes may connect.
     direct_port: int | None = None

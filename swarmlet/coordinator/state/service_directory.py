@@ -108,8 +108,9 @@ class ServiceDirectory:
                 self._shared += [(row, *name) for name in self._shared_by(row) if serves(row)]
         #: The domains, each with its workloads.
         self.sites: Sequence[Site] = sites_of(rows, ended)
-        #: The workloads that serve them; there is one, unless a request has made more.
+        #: The workloads that serve them; one that has failed counts only while no later one exists.
         self.proxies = [row for row in self._members.get(PROXY_APP, ()) if not row.stopping]
+        self.proxies = [row for row in self.proxies if row.workload_id not in ended] or self.proxies[-1:]
         #: The targets of each namespace for itself, and for the others by their scopes and by name.
         self._namespaces: dict[str, list[Target]] = {}
         self._across = defaultdict[frozenset[frozenset[str]], list[Target]](list)

@@ -19,7 +19,7 @@ def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:
     """Return whether the services spread over nodes; ``lost`` gets what becomes of their networks."""
     choice = top.get("x-together")
     if choice is not None and text_of(choice).lower() == "false":
-        text = "spreads the services over nodes, where their names lead to TCP ports alone"
+        text = "is false, so the services spread over nodes, where their names lead to TCP ports alone"
         lost.append(choice.fault(text))
         return True
     networks = [value for name, value in parts_of(top.get("networks")).items() if name != "default"]

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Final
 
+from swarmlet.config.parse import near_miss
 from swarmlet.manifests.budget import MOST_FAULTS
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import parts_of, text_of
@@ -85,6 +86,18 @@ def _judged(value: Value | None, known: str) -> Iterator[tuple[str, str, Value]]
     for name, value_of_key in parts_of(value).items():
         if name not in names and not name.startswith("x-"):
             yield name, known, value_of_key
+
+
+#: The extensions of a service that mean something here.
+_EXTENSIONS: Final = (
+    "x-backup", "x-domain", "x-domains", "x-health", "x-proxy_protocol", "x-proxy-protocol", "x-secret_env",
+)  # fmt: skip
+
+
+def misspelt_extension(name: str) -> Iterator[str]:
+    """Yield the warning for a key of a service that is nearly one of our extensions."""
+    if name.startswith("x-") and name not in _EXTENSIONS and (hint := near_miss(name, _EXTENSIONS, 0.85)):
+        yield f"is ignored, as every unknown extension: {hint}"
 
 
 def is_external(value: Value | None) -> bool:

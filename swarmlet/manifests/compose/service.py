@@ -19,6 +19,7 @@ from swarmlet.manifests.compose.devices import device_of, is_read_only
 from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.fields import ProjectContext
 from swarmlet.manifests.compose.hints import hints
+from swarmlet.manifests.compose.keys import misspelt_extension
 from swarmlet.manifests.compose.placement import Placement
 from swarmlet.manifests.compose.ports import at_address, distinct, in_short
 from swarmlet.manifests.compose.secrets import secrets_of
@@ -122,6 +123,7 @@ class Service(Placement):
             self._environment(keys_filled.pop("env_file", None), keys_filled.pop("environment", None))
         for name, value in keys_filled.items():
             if name in _SILENT or (name.startswith("x-") and name not in _AS_IT_IS):
+                self._lost += map(value.fault, misspelt_extension(name))
                 continue
             if name == "build" and is_pulled:
                 self._lose(value, Difference.PULLED)

@@ -231,7 +231,7 @@ class NodeNetwork:
         ]
         self._follow_neighbours()
         self._follow_replicas(running)
-        self._node_ports.follow(table.node_ports if self._parts.settings.opens_ports else ())
+        self._node_ports.follow(table.node_ports if self._parts.settings.opens_ports else table.proxy_ports)
         self._processes.follow()
         proxies = [one.assignment.assignment_id for one, _ in running if one.assignment.spec.proxy]
         if proxies or self._proxies is not None:

@@ -7,7 +7,16 @@ from collections.abc import Callable, Iterable, Mapping
 import msgspec
 from msgspec.structs import replace
 
-from swarmlet.link.network_messages import Endpoint, Member, Neighbour, NetworkRows, NodePort, Route, Row
+from swarmlet.link.network_messages import (
+    PROXY_APP,
+    Endpoint,
+    Member,
+    Neighbour,
+    NetworkRows,
+    NodePort,
+    Route,
+    Row,
+)
 
 
 class _Stored(msgspec.Struct):
@@ -47,6 +56,9 @@ class Table:
         self.members = {row.workload_id: row for row in rows.values() if isinstance(row, Member)}
         self._with_barred = {member.app for member in self.members.values() if member.barred}
         self.node_ports = [row for row in rows.values() if isinstance(row, NodePort)]
+        proxies = {key for key, member in self.members.items() if member.app == PROXY_APP}
+        #: Those of them that no coordinator opens.
+        self.proxy_ports = [row for row in self.node_ports if row.workload_id in proxies]
         self.neighbours = {row.node_uid: row for row in rows.values() if isinstance(row, Neighbour)}
         #: The routes of each application that has members here, by their services.
         self.routes: dict[str, dict[str, Route]] = {member.app: {} for member in self.members.values()}

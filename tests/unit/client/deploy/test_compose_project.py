@@ -241,6 +241,16 @@ services:
     ]
 
 
+def test_only_an_extension_that_is_nearly_ours_gets_a_warning(
+    folder: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    service = "{image: nginx, x-domian: a.local, x-healthcheck: a, x-casaos: b}"
+    (folder / "compose.yaml").write_text(f"services: {{web: {service}}}")
+    asked("compose.yaml")
+    (warning,) = capsys.readouterr().err.splitlines()
+    assert warning.endswith("x-domian is ignored, as every unknown extension: did you mean x-domain?")
+
+
 def test_a_password_that_loses_its_end_to_a_variable_is_told(
     folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
