@@ -106,6 +106,8 @@ class Candidates:
         self._is_sifted = scope is not None
         self._nodes = pool if scope is None else scope.nodes
         self._heap: list[Row] = []
+        #: The valid row of each node: :meth:`place_on` outdates one that is still in a heap.
+        self._rows: dict[str, Row] = {}
         self._spread: Spread | None = None
         if demand.spread_by and len((topology := pool.topology(demand.spread_by)).domains) > 1:
             self._spread = Spread(topology, self._replica_counts, nodes_first=not demand.spreads_strictly)
@@ -157,7 +159,8 @@ class Candidates:
             row = self._pop() if self._spread is None else self._spread.take(self._pop)
             if row is None:
                 break
-            rows.append(row)
+            if self._rows.get(row.node_uid) is row:
+                rows.append(row)
         return rows
 
     def place_on(self, node_uid: str, *, past_cordon: bool = False) -> Pick | None:
@@ -270,7 +273,8 @@ class Candidates:
         name, uid = node_ref
         same, load = self._replica_counts.get(uid, 0), self._pool.loads.of(uid)
         parts = worth(group.facts, usage, self._demand.resources, same, load)
-        heapq.heappush(self._heap, Row(-sum(parts), name, uid, parts))
+        row = self._rows[uid] = Row(-sum(parts), name, uid, parts)
+        heapq.heappush(self._heap, row)
 
     def _pop(self) -> Row | None:
         """Remove and return the node with the best score, if one is left."""
@@ -310,6 +314,7 @@ class Candidates:
         usage, refusal = self._filled(group.facts, self._usage.get(node_uid, group.usage))
         self._usage[node_uid] = usage
         self._replica_counts[node_uid] += 1
+        self._rows.pop(node_uid, None)
         if self._spread is not None:
             self._spread.add(node_uid)
         if refusal is None and self._is_served(group.facts, self._replica_counts[node_uid], self._ahead):

@@ -217,7 +217,8 @@ CONTAINER: Final[Mapping[str, Row]] = {
     "tty": _kept("`container.stdin`, without a terminal"),
     "stdinOnce": _kept("the input is closed from the start"),
     "env": _kept(
-        "`env`: values, keys of ConfigMaps and Secrets, limits, the pod's names and labels, its node's name"
+        "`env`: values, keys of ConfigMaps and Secrets, limits, the pod's names and labels, its node's name."
+        " The name of one of several replicas is only in `$HOSTNAME`"
     ),
     "envFrom": _kept("`env` or `secret_env`: a variable for each key of a ConfigMap or a Secret"),
     "ports": _kept("the first is `port`; a `hostPort` is `ports: [{host}]`"),

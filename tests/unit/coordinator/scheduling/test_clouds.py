@@ -9,9 +9,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.group.voter_choice import steadiest
 from swarmlet.coordinator.mesh.node_events import Happenings
 from swarmlet.coordinator.nodes.node_states import NodeStates
+from swarmlet.coordinator.scheduling.candidates import Candidates
+from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.pending_reasons import prospect_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.cloud import ZONE, Cloud
@@ -20,7 +23,7 @@ from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import WaitsFor
-from tests.fakes.records import assignment, node, profile, workload
+from tests.fakes.records import assignment, node, profile, spec, workload
 from tests.unit.coordinator.scheduling.test_volume_affinity import DATA, cluster, decide
 
 
@@ -151,3 +154,13 @@ def test_each_notice_is_one_event_and_a_new_start_withdraws_none() -> None:
     events.add(2, "lease", "down", "uid-a")
     events.add_notice(3, "uid-a", "")
     assert [one.what for one in events.after(0, 9)] == ["interruption", "withdrawn", "interruption", "down"]
+
+
+@pytest.mark.parametrize("other_zone", ["a", "b"])
+def test_a_node_that_a_tied_replica_has_filled_is_no_candidate_any_more(other_zone: str) -> None:
+    made = cluster([machine("a"), machine("b", other_zone)])
+    pool = NodePool(made.groups, made.nodes, made.loads)
+    candidates = Candidates(demand_of(spec(port=8000)), pool, {})
+    assert candidates.place_best(table=2).name == "a"
+    assert candidates.place_on("uid-b").name == "b"
+    assert candidates.place_best(table=2) is None
