@@ -150,7 +150,11 @@ def test_c4_and_t6_half_a_day_later_every_device_renews_and_old_tokens_are_over(
     assert not (tmp_path / "late" / "identity").exists()
 
 
-def test_the_machine_of_an_expired_launch_template_says_why_it_is_no_node(world: Clocks) -> None:
+def test_the_machine_of_an_expired_launch_template_says_why_it_is_no_node(
+    tmp_path, request: pytest.FixtureRequest
+) -> None:
+    world = Clocks(tmp_path)  # the other tests share theirs, and its clock
+    request.addfinalizer(world.end)
     world.start_coordinator()
     token = world.token("--ephemeral", "--expires", "1h")
     world.restart_coordinator("+3h")

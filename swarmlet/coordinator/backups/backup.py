@@ -299,9 +299,8 @@ def _catalogue_errors(name: str) -> Iterator[None]:
         if failure.code in {Code.USAGE, Code.CLUSTER_MISSING}:
             raise
         hint = _NEWER if failure.code == Code.STORE_NEWER else failure.next
-        raise error(
-            Code.BACKUP_UNWRITTEN, path=path_text, kept=kept, detail=failure.what, hint=hint
-        ) from failure
+        detail = "its disk is full" if failure.code == Code.DISK_FULL and not piped else failure.what
+        raise error(Code.BACKUP_UNWRITTEN, path=path_text, kept=kept, detail=detail, hint=hint) from failure
     except OSError as failure:
         detail, hint = (failure.strerror or str(failure)).lower(), "choose a path that can be written"
         if failure.errno in _DISK_FULL_ERRORS:
