@@ -17,8 +17,8 @@ MOST_ENDPOINTS: Final = 16
 MOST_BACKENDS: Final = 32
 #: The application of the proxy, which no user can name.
 PROXY_APP: Final = "~"
-#: The ports of the proxy: those that its node opens, and that of its configuration, which stays shut.
-HTTP_PORT, HTTPS_PORT, ADMIN_PORT = 80, 443, 2019
+#: The ports that the node of the proxy opens.
+HTTP_PORT, HTTPS_PORT = 80, 443
 #: The most nodes to which one node connects directly, and the most addresses of each.
 MOST_NEIGHBOURS: Final = 256
 MOST_ADDRESSES: Final = 4

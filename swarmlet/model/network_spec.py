@@ -22,6 +22,8 @@ CHOSEN_CLUSTER_IPS: Final = ("10.96.0.0/12", "10.43.0.0/16")
 #: The folder of the proxy's sockets, from the one in which it begins, and the file with ``authority_root``.
 PROXY_FOLDER: Final = "swarmlet-proxy"
 PROXY_ROOT: Final = "authority.pem"
+#: The port of the proxy's configuration, which no node opens.
+ADMIN_PORT: Final = 2019
 #: The endings of names for which no public authority issues certificates.
 _PRIVATE: Final = (".local", ".home.arpa", ".internal", ".localhost", ".lan")
 

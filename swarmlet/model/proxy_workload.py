@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec import UNSET
 
-from swarmlet.model.network_spec import PROXY_FOLDER, Proxy
+from swarmlet.model.network_spec import ADMIN_PORT, PROXY_FOLDER, Proxy
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import ContainerOptions, Mode, Volume
 from swarmlet.model.workload import Kind
@@ -23,7 +23,7 @@ def proxy_socket(port: int) -> str:
     return f"unix/{PROXY_FOLDER}/own/{port}.sock|0666"
 
 
-ADMIN_SOCKET: Final = proxy_socket(2019)
+ADMIN_SOCKET: Final = proxy_socket(ADMIN_PORT)
 
 
 def proxy_deployment(proxy: Proxy, node: str, *, image: str = "", program: str = "") -> DeployRequest:

@@ -15,6 +15,7 @@ from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.errors import Code, Exit, error, usage_error
+from swarmlet.model import low_data
 from swarmlet.model.brief_views import Page, TokenRow
 from swarmlet.model.requests import MintRequest, RevokeRequest
 from swarmlet.model.views import MintedView, TokenView
@@ -26,7 +27,7 @@ _NO_AGENTS = (
     "for one line that also installs the agent, the coordinator needs the files swarmlet-PROCESSOR and their"
     " .sig (of a release, or of  make programs) in STRATOSWARM_AGENTS_DIR"
 )
-_LOW_DATA = "swarmlet/low-data=true"
+_LOW_DATA = f"{low_data.LABEL}=true"
 _TOKENS = listing.ItemKind(
     lambda api: api.tokens.page,
     "TokenList",

@@ -14,9 +14,10 @@ import h11
 from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.nodes.relay import BrokenStreamError
 from swarmlet.errors import SwarmletError
-from swarmlet.link.network_messages import ADMIN_PORT, HTTPS_PORT
+from swarmlet.link.network_messages import HTTPS_PORT
 from swarmlet.link.stream_targets import PortTarget
 from swarmlet.model.log_lines import Range, Reader, UnreadableError
+from swarmlet.model.network_spec import ADMIN_PORT
 from swarmlet.model.records import AssignmentRecord
 
 #: What asking may raise; a timeout is an OSError.

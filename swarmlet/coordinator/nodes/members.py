@@ -11,7 +11,7 @@ import contextlib
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, TypeVar
 
 import msgspec
 
@@ -69,6 +69,7 @@ MOST_WAIT_S = 60.0
 _DISK = frozenset({Code.DATA_DIR_UNWRITABLE, Code.DISK_FULL, Code.TIMED_OUT})
 
 _encoder = msgspec.msgpack.Encoder()
+_Part = TypeVar("_Part")
 
 
 class Enrollment(Protocol):
@@ -273,17 +274,11 @@ class Members:
             self._cluster.put_devices(peer.node_uid, message.devices)
             self.on_lent()
         if message.volumes is not None:
-            with contextlib.suppress(SwarmletError):  # the node's next hello repeats them
-                update = volumes_command(
-                    self._cluster.nodes[peer.node_uid], message.volumes, self._clock.wall_ms()
-                )
-                await self._record(peer, update)
+            await self._record_profile(peer, volumes_command, message.volumes)
         if message.engine is not msgspec.UNSET:
             await self._record_engine(peer, message.engine)
         if message.cloud is not msgspec.UNSET:
-            with contextlib.suppress(SwarmletError):  # the node's next hello repeats it
-                node = self._cluster.nodes[peer.node_uid]
-                await self._record(peer, cloud_command(node, message.cloud, self._clock.wall_ms()))
+            await self._record_profile(peer, cloud_command, message.cloud)
         self._reports.add(peer, message)
 
     async def _record_engine(self, peer: Peer, engine: EngineReport) -> None:
@@ -293,9 +288,14 @@ class Members:
             peer.node_uid, supported({*features, MAPS_ROOT} if engine.maps_root else features)
         )
         self.on_lent()
-        with contextlib.suppress(SwarmletError):  # the node's next hello repeats it
-            node = self._cluster.nodes[peer.node_uid]
-            await self._record(peer, engine_command(node, engine, self._clock.wall_ms()))
+        await self._record_profile(peer, engine_command, engine)
+
+    async def _record_profile(
+        self, peer: Peer, command: Callable[[NodeRecord, _Part, int], UpdateNode], part: _Part
+    ) -> None:
+        """Record a changed part of a node's profile; after a failure the node's next hello repeats it."""
+        with contextlib.suppress(SwarmletError):
+            await self._record(peer, command(self._cluster.nodes[peer.node_uid], part, self._clock.wall_ms()))
 
     async def _record_observations(
         self, peer: Peer, observations: tuple[Observation, ...]

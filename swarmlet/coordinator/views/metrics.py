@@ -241,25 +241,30 @@ class Tally:
         self.silence_ms[node.state.value] = max(self.silence_ms[node.state.value], age_ms)
 
     def add_workload(
-        self, row: WorkloadRecord, latest: Mapping[int, AssignmentRecord], nodes: Mapping[str, NodeRecord]
+        self,
+        row: WorkloadRecord,
+        latest: Mapping[int, AssignmentRecord],
+        nodes: Mapping[str, NodeRecord],
+        waits_for: WaitsFor | None = None,
     ) -> None:
-        """Count the replicas of a workload."""
+        """Count the replicas of a workload; ``waits_for`` is set while some have no node."""
         if row.stopping:
             return
         current = [latest[number] for number in row.numbers if number in latest]
         self.wanted += max(0, row.wanted - sum(_is_idle(row, record) for record in current))
         self.running += sum(is_well(record, row.spec, nodes.get(record.node_uid)) for record in current)
+        if waits_for is not None:
+            self._add_waiting(row, current, waits_for)
 
-    def add_waiting(
-        self, row: WorkloadRecord, latest: Mapping[int, AssignmentRecord], waits_for: WaitsFor | None
+    def _add_waiting(
+        self, row: WorkloadRecord, current: Sequence[AssignmentRecord], waits_for: WaitsFor
     ) -> None:
         """Count the replicas of a waiting workload that have no node, as far as they may run at a time."""
-        current = [latest[number] for number in row.numbers if number in latest]
         live = sum(map(is_live, current))
         count = row.wanted - live - sum(record.state in ENDED_ITSELF for record in current)
         if row.spec.parallel is not None:
             count = min(count, row.spec.parallel - live)
-        if count > 0 and waits_for is not None:
+        if count > 0:
             self.unplaced[waits_for] += count
             self.unplaced_cores[waits_for] += count * (row.spec.resources.cpu or 0)
             self.unplaced_bytes[waits_for] += count * (row.spec.resources.memory_mb or 0) * 1_000_000

@@ -57,9 +57,8 @@ async def _count_nodes(services: Services, tally: Tally) -> None:
 async def _count_replicas(services: Services, tally: Tally) -> None:
     cluster, counted = services.cluster, 0
     for row in list(cluster.workloads.values()):
-        tally.add_workload(row, cluster.latest(row.workload_id), cluster.nodes)
-        if row.pending_reason and not row.stopping:
-            tally.add_waiting(row, cluster.latest(row.workload_id), prospect_of(cluster, row).waits_for)
+        waits_for = prospect_of(cluster, row).waits_for if row.pending_reason and not row.stopping else None
+        tally.add_workload(row, cluster.latest(row.workload_id), cluster.nodes, waits_for)
         counted += 1 + len(row.numbers)
         if counted >= _SLICE:
             counted = 0
