@@ -485,7 +485,7 @@ class Engine:
         ends_with_source: bool = False,
         ends_with_error: bool = False,
     ) -> bool:
-        """Carry bytes between a stream and descriptors on a thread of its own; CARRIED follows at the end.
+        """Carry bytes between a stream and descriptors without Python; CARRIED follows at the end.
 
         The descriptors are copied, may be two of one socket, and stay the caller's. They no longer block. False
         when the connection is gone.

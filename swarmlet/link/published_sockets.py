@@ -24,6 +24,10 @@ _PROBE_INTERVAL_S: Final = 20
 _PROBES: Final = 3
 #: Seconds between two warnings of one kind about a port.
 _WARN_S: Final = 60.0
+#: Most connections that a port accepts before other work has its turn.
+_ACCEPTS: Final = 256
+
+_Serve = Callable[[socket.socket], "asyncio.Task[None]"]
 
 
 def prepare(connection: socket.socket) -> None:
@@ -75,21 +79,37 @@ class Acceptor:
         self._holder = holder
         self._warnings = LimitWarnings(logger)
 
-    async def run(
-        self, server: socket.socket, port: ShareKey, serve: Callable[[socket.socket], asyncio.Task[None]]
-    ) -> NoReturn:
+    async def run(self, server: socket.socket, port: ShareKey, serve: _Serve) -> NoReturn:
         """Let ``serve`` start a task for each connection within the port's share, until cancelled."""
-        while True:
-            client, _ = await asyncio.get_running_loop().sock_accept(server)
-            if self.shares.is_nearly_full(self.limit):
-                text = "a published port has nearly as many connections as it can"
-                self._warnings.warn(text, port, open=self.shares.total, most=self.limit)
-            if self.shares.has_room(port, self.limit):
-                self.shares.add(port)
-                serve(client).add_done_callback(lambda _: self.shares.remove(port))
-            else:
-                self._warnings.refuse(client, port, self._holder)
-                await asyncio.sleep(0)
+        loop = asyncio.get_running_loop()
+        failed: asyncio.Future[NoReturn] = loop.create_future()
+
+        def accept() -> None:
+            try:
+                for _ in range(0 if failed.done() else _ACCEPTS):
+                    self._admit(server.accept()[0], port, serve)
+            except (BlockingIOError, ConnectionAbortedError):
+                pass
+            except Exception as failure:  # noqa: BLE001 - the waiting task receives it
+                failed.set_exception(failure)
+
+        loop.add_reader(server, accept)
+        try:
+            await failed
+        finally:
+            if server.fileno() >= 0:
+                loop.remove_reader(server)
+
+    def _admit(self, client: socket.socket, port: ShareKey, serve: _Serve) -> None:
+        if self.shares.is_nearly_full(self.limit):
+            text = "a published port has nearly as many connections as it can"
+            self._warnings.warn(text, port, open=self.shares.total, most=self.limit)
+        if self.shares.has_room(port, self.limit):
+            client.setblocking(False)  # noqa: FBT003 - the parameter has no name
+            serve(client).add_done_callback(lambda _: self.shares.remove(port))
+            self.shares.add(port)
+        else:
+            self._warnings.refuse(client, port, self._holder)
 
 
 def open_port(bind: str, port: int, address: str = "", *, is_udp: bool = False) -> socket.socket:

@@ -199,8 +199,7 @@ impl EventQueue {
 
     /// Adds an event of a kind whose number is bounded by other means (one per connection or node).
     pub fn push(&self, event: Event) {
-        let mut inner = self.lock();
-        self.add(&mut inner, event);
+        self.add(self.lock(), event);
     }
 
     /// Adds an event if there is room, else returns it.
@@ -210,7 +209,7 @@ impl EventQueue {
             inner.starved = true;
             return Err(event);
         }
-        self.add(&mut inner, event);
+        self.add(inner, event);
         Ok(())
     }
 
@@ -219,7 +218,7 @@ impl EventQueue {
         let mut inner = self.lock();
         if inner.sockets < WAITING_SOCKETS {
             inner.sockets += 1;
-            self.add(&mut inner, Event::Https(Socket(socket)));
+            self.add(inner, Event::Https(Socket(socket)));
         }
     }
 
@@ -232,7 +231,7 @@ impl EventQueue {
         let is_socket = |event: &&Event| matches!(event, Event::Https(_));
         inner.sockets -= events.iter().filter(is_socket).count();
         if inner.events.is_empty() {
-            if inner.signalled && !inner.failed {
+            if !inner.failed {
                 let mut counter = [0u8; 8];
                 // The read can only fail when there is nothing to clear.
                 let _ = rustix::io::read(&self.signal, &mut counter);
@@ -257,20 +256,21 @@ impl EventQueue {
     pub fn fail(&self) {
         let mut inner = self.lock();
         inner.failed = true;
-        self.signal(&mut inner);
+        self.signal(inner);
     }
 
-    fn add(&self, inner: &mut Inner, event: Event) {
+    fn add(&self, mut inner: MutexGuard<'_, Inner>, event: Event) {
         inner.bytes += event.bytes();
         inner.events.push_back(event);
         self.signal(inner);
     }
 
-    fn signal(&self, inner: &mut Inner) {
-        if !inner.signalled {
+    /// Unlocks before it wakes the reader, which may run at once. A signal may thus come after its events were taken.
+    fn signal(&self, mut inner: MutexGuard<'_, Inner>) {
+        if !std::mem::replace(&mut inner.signalled, true) {
+            drop(inner);
             // The counter was cleared, so it cannot overflow.
             let _ = rustix::io::write(&self.signal, &1u64.to_ne_bytes());
-            inner.signalled = true;
         }
     }
 

@@ -147,6 +147,11 @@ impl Mailbox {
         taken
     }
 
+    /// Lets no caller wake the engine until it takes the commands, which it is about to do.
+    pub fn mute(&self) {
+        self.woken.store(true, Ordering::SeqCst);
+    }
+
     /// Wakes the engine once, however often it is called before the engine looks.
     pub fn wake(&self) {
         if !self.woken.swap(true, Ordering::SeqCst) {

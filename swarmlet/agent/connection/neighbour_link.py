@@ -129,6 +129,8 @@ class NeighbourLink:
         return self.connection.try_send(kind, stream, payload)
 
     async def _send(self, kind: int, stream: int, payload: bytes) -> None:
+        if not self._send_lock.locked() and self.send_frame(kind, stream, payload):
+            return
         async with self._send_lock:
             try:
                 await self.connection.send_frame(kind, stream, payload)

@@ -61,6 +61,7 @@ from swarmlet.link.stream_messages import (
     StreamClose,
     StreamOpen,
 )
+from swarmlet.link.stream_targets import ConnectionTarget
 from swarmlet.model.cloud import Cloud
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
@@ -222,6 +223,13 @@ class Session:
         actions = self._handlers[type(event)](event)
         assert self.state in allowed, (type(event).__name__, self.state)  # noqa: S101 - rule 2, checked by the tests
         return actions
+
+    def port_request(self, event: ev.Event) -> StreamOpen | None:
+        """Return the request in an event if it is for a connection to a port, which may pass other events."""
+        message = event.message if isinstance(event, ev.Received) and self.state is State.READY else None
+        return (
+            message if isinstance(message, StreamOpen) and isinstance(message.end, ConnectionTarget) else None
+        )
 
     # ---- the greeting
 

@@ -2,7 +2,7 @@
 
 Messages are handled one after the other, so that desired states are applied in order. Local events (a new
 observation, a lapsed lease, a request to leave) arrive through :meth:`Conversation.post` and wait for one
-message at most.
+message at most. Only connections to ports open at once: they wait for no disk.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _log = logging.getLogger("swarmlet.agent.conversation")
 MOST_WAITING = 64
 #: Most messages of the mesh that wait; the oldest is dropped, as each of them is requested again.
 MOST_MESH = 16
-#: Timeout for reads of the connection, which end earlier with the connection or the session's timer.
+#: Timeout for the opening of the connection, which the engine ends earlier.
 _LONG_S = 86_400.0
 #: Outcomes after which the connection stays open until another connection replaces it.
 REPLACED = frozenset({ev.Outcome.RENEWED, ev.Outcome.SILENT})
@@ -95,7 +95,7 @@ class Conversation:
             streams = self._streams = Streams(
                 self._workloads, self._node, self._send_frame, self._connection.carry, group
             )
-            reader = group.create_task(self._read())
+            reader = group.create_task(self._read(streams))
             try:
                 while self._end is None:
                     await self._handle(await self._next(streams))
@@ -134,21 +134,24 @@ class Conversation:
         async with asyncio.timeout_at(self._deadline):
             return await self._inbox.get()
 
-    async def _read(self) -> None:
+    async def _read(self, streams: Streams) -> None:
         """Turn received frames into events until the connection ends."""
         try:
             await self._connection.opened(_LONG_S)
             await self._inbox.put(ev.Opened())
             while True:
-                frame = await self._connection.receive_frame(_LONG_S)
+                frame = await self._connection.next_frame()
                 if frame.kind == KIND_CREDIT:
                     await self._inbox.put(frame)  # in order: its stream may not be open yet
                 elif frame.kind == KIND_CONTROL:
-                    await self._inbox.put(self._understand(frame.payload))
+                    event = self._understand(frame.payload)
+                    request = self._session.port_request(event)
+                    if request is None or not streams.open(request):
+                        await self._inbox.put(event)
         except ConnectionClosedError as end:
             await self._inbox.put(ev.Closed(end.closed.reason, end.closed.detail))
         except TimeoutError:
-            await self._inbox.put(ev.Closed("timed-out", "nothing came for a day"))
+            await self._inbox.put(ev.Closed("timed-out", "it did not open within a day"))
 
     def _understand(self, payload: bytes) -> ev.Event:
         """Decode a message; one unreadable assignment must not discard the others."""
@@ -258,6 +261,8 @@ class Conversation:
 
     async def _send_frame(self, kind: int, stream: int, payload: bytes) -> None:
         """Send one frame at a time. Close a connection that accepts no data; its reader reports a break."""
+        if not self._send_lock.locked() and self._connection.try_send(kind, stream, payload):
+            return
         async with self._send_lock:
             try:
                 await self._connection.send_frame(kind, stream, payload)

@@ -15,6 +15,7 @@ use rustix::io::Errno;
 use socket2::SockRef;
 use swarmlet_core::frame::Kind;
 
+use super::inbox::Inbox;
 use super::window::Window;
 use super::{Carriage, Key};
 use crate::outbox::Outbox;
@@ -197,10 +198,12 @@ impl Load {
     pub fn step(
         &mut self,
         shared: &Shared,
+        inbox: &Inbox,
         buffer: &mut [u8],
         spare: &mut usize,
     ) -> io::Result<bool> {
-        let more_to_write = self.write(shared, spare)?;
+        let more_to_write = self.write(spare)?;
+        self.settle(shared, inbox)?;
         let more_to_read = self.read(shared, buffer)?;
         Ok(more_to_write || more_to_read)
     }
@@ -243,7 +246,7 @@ impl Load {
         Ok(true)
     }
 
-    fn write(&mut self, shared: &Shared, spare: &mut usize) -> io::Result<bool> {
+    fn write(&mut self, spare: &mut usize) -> io::Result<bool> {
         let mut turns = TURNS;
         while let Some(sink) = &mut self.sink {
             let Some(front) = sink.queue.front() else {
@@ -276,18 +279,17 @@ impl Load {
                 Err(cause) => return Err(cause),
             }
         }
-        self.settle(shared)?;
         Ok(turns == 0)
     }
 
     /// Grants the peer new credit for written bytes, once they are a quarter of the window.
-    fn settle(&mut self, shared: &Shared) -> io::Result<()> {
+    fn settle(&mut self, shared: &Shared, inbox: &Inbox) -> io::Result<()> {
         let is_last = self.sink.as_ref().is_none_or(|sink| sink.is_last);
         if is_last || self.owed < self.window.size.div_ceil(4) {
             return Ok(());
         }
         // The limit rises first: the peer may use the credit before this thread goes on.
-        shared.carriers.granted(self.key, self.owed - self.promised);
+        inbox.granted(self.key, self.owed - self.promised);
         self.promised = self.owed;
         let count = u32::try_from(self.owed).unwrap_or(u32::MAX);
         let payload = count.to_be_bytes();

@@ -1,27 +1,32 @@
 //! Carries bytes between streams of a connection and descriptors, both ways, without Python.
 //!
-//! A separate thread does this, because a slow disk must not delay a heartbeat; it starts with the first stream. The
-//! engine's thread passes received frames to it. Each side sends no more than the other has granted.
+//! The engine's thread carries connections of sockets, which never block: passing each frame to another thread would cost
+//! more than its bytes. A separate thread carries all other streams, because a slow disk must not delay a heartbeat; it
+//! starts with the first of them. Each side sends no more than the other has granted.
 
+mod inbox;
 mod load;
 mod porter;
 mod window;
 
-use std::collections::{HashMap, VecDeque};
 use std::fs::File;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use mio::{Poll, Token, Waker};
+use mio::{Events, Poll, Token, Waker};
 use rustix::io::Errno;
-use swarmlet_core::frame::{Frame, Kind};
+use socket2::SockRef;
+use swarmlet_core::frame::Frame;
 
 use crate::ending::describe;
 use crate::engine::{Engine, EngineError};
-use crate::outbox::Outbox;
 use crate::shared::Shared;
+pub(crate) use inbox::Inbox;
 use load::Load;
-use porter::Porter;
+pub(crate) use porter::{Porter, FIRST_TOKEN};
+
+/// The largest number of ready descriptors that one round of the separate thread handles.
+const READINESS: usize = 256;
 
 /// A connection and the number of a stream on it.
 pub(crate) type Key = (u64, u16);
@@ -47,160 +52,72 @@ pub struct Carriage {
     pub ends_with_error: bool,
 }
 
-/// A message for the carrying thread.
-#[derive(Debug)]
-enum Word {
-    Begin(Box<Load>),
-    Data(Key, Box<[u8]>),
-    Credit(Key, u32),
-    /// End a stream for this reason.
-    End(Key, Errno),
-    /// The peer has ended the stream: read nothing more, and end once all received bytes are written.
-    Finish(Key),
-    /// A connection has room again.
-    Drained(u64),
+impl Carriage {
+    /// Returns whether source and sink are one socket.
+    fn is_connection(&self) -> bool {
+        matches!((&self.source, &self.sink), (Some(source), Some(sink))
+            if Arc::ptr_eq(source, sink) && SockRef::from(source).r#type().is_ok())
+    }
 }
 
 /// The streams that are carried.
 #[derive(Debug, Default)]
-pub(crate) struct Carriers(Mutex<Inner>);
-
-#[derive(Debug, Default)]
-struct Inner {
-    /// Bytes that the peer may still send on each stream; more break the protocol.
-    open: HashMap<Key, usize>,
-    words: VecDeque<Word>,
-    waker: Option<Waker>,
-    is_stopping: bool,
-}
-
-impl Inner {
-    fn say(&mut self, word: Word) {
-        self.words.push_back(word);
-        if self.words.len() == 1 {
-            self.wake();
-        }
-    }
-
-    fn wake(&self) {
-        if let Some(waker) = &self.waker {
-            // The call fails only when the thread has ended.
-            let _: io::Result<()> = waker.wake();
-        }
-    }
+pub(crate) struct Carriers {
+    /// Those of the engine's thread.
+    pub connections: Arc<Inbox>,
+    /// Those of the separate thread.
+    others: Arc<Inbox>,
 }
 
 impl Carriers {
-    /// Accepts a frame of a carried stream; returns false when the stream is not carried.
-    pub fn take_frame(&self, conn: u64, frame: &Frame<'_>) -> bool {
-        let mut inner = self.lock();
-        let key = (conn, frame.stream);
-        let Some(room) = inner.open.get_mut(&key) else {
-            return false;
-        };
-        let word = match (frame.kind, frame.payload.first_chunk::<4>()) {
-            (Kind::Credit, Some(count)) => Word::Credit(key, u32::from_be_bytes(*count)),
-            _ if frame.payload.len() > *room => Word::End(key, Errno::PROTO),
-            _ => {
-                *room -= frame.payload.len();
-                Word::Data(key, frame.payload.into())
-            }
-        };
-        inner.say(word);
-        true
+    fn both(&self) -> [&Inbox; 2] {
+        [&self.connections, &self.others]
     }
 
-    /// Ends a stream; when `gently`, received bytes are written first.
-    pub fn drop_stream(&self, key: Key, gently: bool) {
-        let mut inner = self.lock();
-        if inner.open.contains_key(&key) {
-            inner.say(if gently {
-                Word::Finish(key)
-            } else {
-                Word::End(key, Errno::CANCELED)
-            });
-        }
+    /// Accepts a frame of a carried stream; returns false when the stream is not carried.
+    pub fn take_frame(&self, conn: u64, frame: &Frame<'_>) -> bool {
+        self.both()
+            .iter()
+            .any(|inbox| inbox.take_frame(conn, frame))
     }
 
     /// Resumes the streams of a connection that has room again.
     pub fn drained(&self, conn: u64) {
-        let mut inner = self.lock();
-        if inner.waker.is_some() {
-            inner.say(Word::Drained(conn));
-        }
+        self.both().iter().for_each(|inbox| inbox.drained(conn));
     }
 
     /// Ends the streams of a connection that is gone.
     pub fn gone(&self, conn: u64) {
-        let mut inner = self.lock();
-        let keys: Vec<Key> = inner
-            .open
-            .keys()
-            .filter(|key| key.0 == conn)
-            .copied()
-            .collect();
-        for key in keys {
-            inner.say(Word::End(key, Errno::CONNRESET));
-        }
-        drop(inner);
-        self.drained(conn); // the thread forgets which of them waited
+        self.both().iter().for_each(|inbox| inbox.gone(conn));
     }
 
-    /// Ends the thread, without events for the remaining streams.
+    /// Ends all streams, without events for them.
     pub fn stop(&self) {
-        let mut inner = self.lock();
-        inner.is_stopping = true;
-        inner.wake();
-    }
-
-    /// Removes and returns all messages; `None` when the thread must end.
-    fn take(&self) -> Option<VecDeque<Word>> {
-        let mut inner = self.lock();
-        (!inner.is_stopping).then(|| std::mem::take(&mut inner.words))
-    }
-
-    /// Lets the peer of a stream send `count` more bytes.
-    fn granted(&self, key: Key, count: usize) {
-        if let Some(room) = self.lock().open.get_mut(&key) {
-            *room += count;
-        }
-    }
-
-    fn ended(&self, key: Key) {
-        self.lock().open.remove(&key);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.both().iter().for_each(|inbox| inbox.stop());
     }
 }
 
-/// Starts to carry a stream. The first stream starts the thread.
-pub(crate) fn begin(
-    shared: &Arc<Shared>,
-    key: Key,
-    outbox: Arc<Outbox>,
-    carriage: Carriage,
-) -> io::Result<()> {
-    let mut inner = shared.carriers.lock();
-    if inner.open.contains_key(&key) {
-        return Err(Errno::ALREADY.into());
+/// Starts the separate thread; returns what wakes it.
+fn start_thread(shared: &Arc<Shared>) -> io::Result<Waker> {
+    let poll = Poll::new()?;
+    let waker = Waker::new(poll.registry(), Token(0))?;
+    let porter = Porter::new(Arc::clone(shared), Arc::clone(&shared.carriers.others));
+    std::thread::Builder::new()
+        .name("swarmlet-bytes".into())
+        .stack_size(128 * 1024)
+        .spawn(move || run_thread(poll, porter))?;
+    Ok(waker)
+}
+
+/// Carries streams until the engine stops.
+fn run_thread(mut poll: Poll, mut porter: Porter) {
+    let mut events = Events::with_capacity(READINESS);
+    while porter.round(poll.registry()) {
+        match poll.poll(&mut events, porter.timeout()) {
+            Err(cause) if cause.kind() != io::ErrorKind::Interrupted => return,
+            _ => events.iter().for_each(|event| porter.note(event)),
+        }
     }
-    let window = carriage.window as usize;
-    let load = Load::new(key, outbox, carriage)?;
-    if inner.waker.is_none() {
-        let poll = Poll::new()?;
-        let waker = Waker::new(poll.registry(), Token(0))?;
-        let shared = Arc::clone(shared);
-        std::thread::Builder::new()
-            .name("swarmlet-bytes".into())
-            .stack_size(128 * 1024)
-            .spawn(move || Porter::new(shared, poll).run())?;
-        inner.waker = Some(waker);
-    }
-    inner.open.insert(key, window);
-    inner.say(Word::Begin(Box::new(load)));
-    Ok(())
 }
 
 impl Engine {
@@ -212,14 +129,35 @@ impl Engine {
         let Some(outbox) = self.shared.outboxes().get(&conn).cloned() else {
             return Ok(false);
         };
-        let begun = begin(&self.shared, (conn, stream), outbox, carriage);
-        begun
+        let is_connection = carriage.is_connection();
+        Load::new((conn, stream), outbox, carriage)
+            .and_then(|load| self.begin(load, is_connection))
             .map(|()| true)
             .map_err(|cause| EngineError::new("carry-failed", describe(&cause)))
     }
 
+    fn begin(&self, load: Load, is_connection: bool) -> io::Result<()> {
+        let carriers = &self.shared.carriers;
+        if carriers.both().iter().any(|inbox| inbox.has(load.key)) {
+            return Err(Errno::ALREADY.into());
+        }
+        if is_connection {
+            carriers.connections.begin(load);
+            self.shared.mailbox.wake();
+        } else {
+            carriers.others.wake_by(|| start_thread(&self.shared))?;
+            carriers.others.begin(load);
+        }
+        Ok(())
+    }
+
     /// Stops carrying a stream; when `gently`, received bytes are written first.
     pub fn drop_stream(&self, conn: u64, stream: u16, gently: bool) {
-        self.shared.carriers.drop_stream((conn, stream), gently);
+        let carriers = &self.shared.carriers;
+        if carriers.connections.drop_stream((conn, stream), gently) {
+            self.shared.mailbox.wake();
+        } else {
+            carriers.others.drop_stream((conn, stream), gently);
+        }
     }
 }

@@ -1,21 +1,24 @@
-//! Runs the carrying thread: waits for descriptors and messages, and handles one stream at a time.
+//! Moves the bytes of one thread's streams, one stream at a time, as its messages and descriptors allow.
 
 use std::collections::{HashMap, VecDeque};
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use mio::{Events, Poll, Token};
+use mio::event::Event as Readiness;
+use mio::{Registry, Token};
 use rustix::io::Errno;
 
+use super::inbox::{Inbox, Word};
 use super::load::{Load, CHUNK};
 use super::window::SPARE;
-use super::{Key, Word};
+use super::Key;
 use crate::event::Event;
 use crate::shared::Shared;
 
-/// The largest number of ready descriptors that one round handles.
-const READINESS: usize = 256;
+/// The descriptors of streams have the tokens from this one on.
+pub(crate) const FIRST_TOKEN: usize = 1 << (usize::BITS - 1);
+/// The most streams that have a turn in one round: heartbeats pass between two rounds.
+const MOST_TURNS: usize = 32;
 /// Time in which the peer may still take what a failed socket had received.
 const GRACE: Duration = Duration::from_secs(5);
 
@@ -26,9 +29,9 @@ struct Blocked {
     served: Vec<Key>,
 }
 
-pub(super) struct Porter {
+pub(crate) struct Porter {
     shared: Arc<Shared>,
-    poll: Poll,
+    inbox: Arc<Inbox>,
     loads: HashMap<Key, Load>,
     tokens: HashMap<Token, Key>,
     blocked: HashMap<u64, Blocked>,
@@ -42,10 +45,10 @@ pub(super) struct Porter {
 }
 
 impl Porter {
-    pub fn new(shared: Arc<Shared>, poll: Poll) -> Self {
+    pub fn new(shared: Arc<Shared>, inbox: Arc<Inbox>) -> Self {
         Self {
             shared,
-            poll,
+            inbox,
             loads: HashMap::new(),
             tokens: HashMap::new(),
             blocked: HashMap::new(),
@@ -57,50 +60,51 @@ impl Porter {
         }
     }
 
-    /// Runs until the engine stops.
-    pub fn run(mut self) {
-        let mut events = Events::with_capacity(READINESS);
-        loop {
-            let grace = self.end_failed();
-            let timeout = (!self.ready.is_empty()).then_some(Duration::ZERO).or(grace);
-            match self.poll.poll(&mut events, timeout) {
-                Err(cause) if cause.kind() != io::ErrorKind::Interrupted => return,
-                _ => {}
-            }
-            let Some(words) = self.shared.carriers.take() else {
-                return;
-            };
-            for word in words {
-                self.hear(word);
-            }
-            for event in &events {
-                if let Some(key) = self.tokens.get(&event.token()).copied() {
-                    let mut has_failed = false;
-                    self.with(key, |load| {
-                        load.ready(event);
-                        has_failed = event.is_error() && std::mem::take(&mut load.ends_with_error);
-                    });
-                    if has_failed {
-                        self.failed
-                            .push_back((Instant::now() + GRACE, event.token()));
-                    }
-                }
-            }
-            for _ in 0..self.ready.len() {
-                if let Some(key) = self.ready.pop_front() {
-                    self.turn(key);
-                }
-            }
+    /// Returns how long its thread may wait for descriptors and messages.
+    pub fn timeout(&self) -> Option<Duration> {
+        if !self.ready.is_empty() {
+            return Some(Duration::ZERO);
+        }
+        let (at, _) = self.failed.front()?;
+        Some(at.saturating_duration_since(Instant::now()))
+    }
+
+    /// Notes what the poll reports of a descriptor.
+    pub fn note(&mut self, event: &Readiness) {
+        let Some(key) = self.tokens.get(&event.token()).copied() else {
+            return;
+        };
+        let mut has_failed = false;
+        self.with(key, |load| {
+            load.ready(event);
+            has_failed = event.is_error() && std::mem::take(&mut load.ends_with_error);
+        });
+        if has_failed {
+            self.failed
+                .push_back((Instant::now() + GRACE, event.token()));
         }
     }
 
-    /// Ends the streams whose grace is over; returns the time until the next one's is.
-    fn end_failed(&mut self) -> Option<Duration> {
-        loop {
-            let (at, token) = *self.failed.front()?;
-            if let Some(left) = at.checked_duration_since(Instant::now()) {
-                return Some(left);
+    /// Takes its messages, and gives ready streams their turns; returns false when the engine stops.
+    pub fn round(&mut self, registry: &Registry) -> bool {
+        let Some(words) = self.inbox.take() else {
+            return false;
+        };
+        for word in words {
+            self.hear(word, registry);
+        }
+        for _ in 0..self.ready.len().min(MOST_TURNS) {
+            if let Some(key) = self.ready.pop_front() {
+                self.turn(key);
             }
+        }
+        self.end_failed();
+        true
+    }
+
+    /// Ends the streams whose grace is over.
+    fn end_failed(&mut self) {
+        while let Some(&(_, token)) = self.failed.front().filter(|(at, _)| *at <= Instant::now()) {
             self.failed.pop_front();
             if let Some(key) = self.tokens.get(&token).copied() {
                 self.end(key, Errno::CONNRESET.raw_os_error());
@@ -108,9 +112,9 @@ impl Porter {
         }
     }
 
-    fn hear(&mut self, word: Word) {
+    fn hear(&mut self, word: Word, registry: &Registry) {
         match word {
-            Word::Begin(load) => self.begin(*load),
+            Word::Begin(load) => self.begin(*load, registry),
             Word::Data(key, data) => self.with(key, |load| load.take(data)),
             Word::Credit(key, count) => self.with(key, |load| load.grant(count)),
             Word::Finish(key) => self.with(key, Load::finish),
@@ -124,9 +128,14 @@ impl Porter {
         }
     }
 
-    fn begin(&mut self, mut load: Load) {
-        self.last_token = self.last_token.wrapping_add(1).max(1);
-        load.register(self.poll.registry(), Token(self.last_token));
+    fn begin(&mut self, mut load: Load, registry: &Registry) {
+        loop {
+            self.last_token = self.last_token.wrapping_add(1).max(FIRST_TOKEN);
+            if !self.tokens.contains_key(&Token(self.last_token)) {
+                break;
+            }
+        }
+        load.register(registry, Token(self.last_token));
         let key = load.key;
         self.tokens.insert(load.token, key);
         self.loads.insert(key, load);
@@ -149,7 +158,7 @@ impl Porter {
         };
         load.is_queued = false;
         let sent = load.sent;
-        match load.step(&self.shared, &mut self.buffer, &mut self.spare) {
+        match load.step(&self.shared, &self.inbox, &mut self.buffer, &mut self.spare) {
             Err(cause) => {
                 let why = cause.raw_os_error().unwrap_or(Errno::IO.raw_os_error());
                 self.end(key, why);
@@ -180,7 +189,7 @@ impl Porter {
         let (sent, received) = (load.sent, load.received);
         // The descriptors must be closed before the event reports the end.
         drop(load);
-        self.shared.carriers.ended(key);
+        self.inbox.ended(key);
         self.shared.events.push(Event::Carried {
             conn,
             stream,

@@ -1,7 +1,7 @@
 //! The engine's thread: waits for sockets, commands and timers, and handles one connection at a time.
 //!
 //! `accept` accepts connections, `inbound` reads from them, `outbound` opens, writes and closes them, `leases` keeps
-//! leases. A connection leaves its slot while it is handled, so that its code may borrow the whole driver.
+//! leases, a porter carries streams of sockets. A connection leaves its slot while it is handled, so that its code may borrow the whole driver.
 
 mod accept;
 mod gossip;
@@ -21,6 +21,7 @@ use std::os::fd::AsRawFd;
 use swarmlet_core::lease::Millis;
 use swarmlet_core::Uid;
 
+use crate::carry::{Porter, FIRST_TOKEN};
 use crate::clock::{boot_ms, Alarm};
 use crate::conn::Conn;
 use crate::ending::Ending;
@@ -33,7 +34,7 @@ use crate::mailbox::Command;
 use crate::shared::Shared;
 use crate::timers::Timers;
 
-/// Tokens of the poll: the wake-up, the alarm, gossip, listeners, and from `CONNS` on the slots of connections.
+/// Tokens of the poll: the wake-up, the alarm, gossip, listeners, from `CONNS` on the slots of connections, then streams.
 pub(crate) const WAKE: Token = Token(0);
 const ALARM: Token = Token(1);
 const GOSSIP: Token = Token(2);
@@ -78,6 +79,8 @@ pub(crate) struct Driver {
     timers: Timers,
     keepers: Keepers,
     gossip: Option<Box<Gossip>>,
+    /// Made for the first stream.
+    porter: Option<Box<Porter>>,
     /// Connections with more to read than one turn allows.
     ready: VecDeque<u64>,
     /// Connections whose events wait for room in the event queue.
@@ -114,6 +117,7 @@ impl Driver {
             timers: Timers::default(),
             keepers: Keepers::default(),
             gossip: None,
+            porter: None,
             ready: VecDeque::new(),
             waiting: VecDeque::new(),
             orphans: VecDeque::new(),
@@ -130,8 +134,10 @@ impl Driver {
     pub fn run(&mut self) -> io::Result<()> {
         let mut readiness = Events::with_capacity(READINESS);
         loop {
-            let busy = !self.ready.is_empty() || self.gossip_waits();
-            let timeout = busy.then_some(std::time::Duration::ZERO);
+            let has_words = self.shared.carriers.connections.has_words();
+            let timeout = (has_words || !self.ready.is_empty() || self.gossip_waits())
+                .then_some(std::time::Duration::ZERO)
+                .or_else(|| self.porter.as_ref()?.timeout());
             self.polled_at = boot_ms();
             match self.poll.poll(&mut readiness, timeout) {
                 Err(cause) if cause.kind() == io::ErrorKind::Interrupted => continue,
@@ -145,6 +151,7 @@ impl Driver {
                 self.on_ready(event);
             }
             self.go_on();
+            self.carry();
             self.gossip_turn();
             self.deliver();
             self.time_passed();
@@ -169,6 +176,11 @@ impl Driver {
             GOSSIP => self.gossip_came(),
             Token(token) if token < CONNS => {
                 self.accept(token - LISTENERS);
+            }
+            Token(FIRST_TOKEN..) => {
+                if let Some(porter) = &mut self.porter {
+                    porter.note(event);
+                }
             }
             Token(token) => {
                 let slot = token - CONNS;
@@ -228,6 +240,22 @@ impl Driver {
                 conn.queued = false;
                 driver.advance(conn)
             });
+        }
+    }
+
+    /// Gives the streams of sockets a round, and sends what they have read.
+    fn carry(&mut self) {
+        let inbox = &self.shared.carriers.connections;
+        if self.porter.is_none() && inbox.has_words() {
+            let porter = Porter::new(Arc::clone(&self.shared), Arc::clone(inbox));
+            self.porter = Some(Box::new(porter));
+        }
+        if let Some(porter) = &mut self.porter {
+            self.shared.mailbox.mute();
+            if !porter.round(self.poll.registry()) {
+                self.porter = None;
+            }
+            self.commands();
         }
     }
 
