@@ -633,6 +633,7 @@ class Mesh:
         movable: bool,
         cluster_ms: int,
         probe_ms: int,
+        watched: bool = False,
     ) -> str | None:
         """Gossip as a member, in place of what was.
 
@@ -646,6 +647,7 @@ class Mesh:
             movable: Whether a free port will do when this one is taken.
             cluster_ms: Cluster time now.
             probe_ms: Milliseconds between probes, 200 to 60000.
+            watched: Whether the coordinator probes members whose connection fails, so that this one may probe rarely.
 
         Returns:
             Where it listens; ``None`` when that is another machine's address, so that UDP does not get through.

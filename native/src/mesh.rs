@@ -37,11 +37,12 @@ fn damaged() -> PyErr {
     native("gossip-damaged", "the grant is not for this node")
 }
 
-fn config(probe_ms: u32, hub: bool) -> Config {
+fn config(probe_ms: u32, hub: bool, watcher: Option<Uid>) -> Config {
     Config {
         probe_interval_ms: probe_ms,
         probe_timeout_ms: (probe_ms / 3).clamp(10, 300),
         hub,
+        watcher,
         ..Config::default()
     }
 }
@@ -182,7 +183,7 @@ impl Mesh {
     }
 
     #[pyo3(signature = (
-        keys, *, node, cluster_id, grant, coordinator, address, movable, cluster_ms, probe_ms
+        keys, *, node, cluster_id, grant, coordinator, address, movable, cluster_ms, probe_ms, watched=false
     ))]
     #[allow(clippy::too_many_arguments)]
     fn join(
@@ -197,6 +198,7 @@ impl Mesh {
         movable: bool,
         cluster_ms: u64,
         probe_ms: u32,
+        watched: bool,
     ) -> PyResult<Option<String>> {
         let (node, cluster) = (uid(node)?, uid(cluster_id)?);
         let (signing, exchange) = (key(&coordinator.0)?, key(&coordinator.1)?);
@@ -211,7 +213,7 @@ impl Mesh {
             secret: keys.secret.clone(),
             keyring: Keyring::of(&keys.seed, signing, cluster),
             grant: grant.ok_or_else(damaged)?,
-            config: config(probe_ms, false),
+            config: config(probe_ms, false, watched.then_some(cluster)),
             cluster_ms,
         };
         self.start(py, who, Place { address, movable })
@@ -257,7 +259,7 @@ impl Mesh {
             secret: authority.inner.secret(),
             keyring: authority.inner.keyring(),
             grant: authority.own(hub, epoch, cluster_ms).ok_or_else(damaged)?,
-            config: config(probe_ms, true),
+            config: config(probe_ms, true, Some(hub)),
             cluster_ms,
         };
         self.start(py, who, Place { address, movable })

@@ -149,10 +149,10 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     Setting(
         "gossip_ms", parse.optional(parse.whole(200, 60_000, "milliseconds"), "off"), "1000",
-        "how often each member probes another by gossip (UDP)",
-        "all members know of a crash after about three of these intervals. At 1000 each member sends some "
-        "18 MB a day and receives as much, at 10000 a tenth of that: choose 10000 where traffic costs "
-        "money, off for no gossip. Work does not depend on gossip",
+        "how often each member probes another by gossip (UDP) while something is amiss",
+        "otherwise it waits six times as long, but at most 6 s unless this is more. At 1000 all members "
+        "know of a crash after 2 to 4 s, and gossip takes some 7 MB a day of each; off is no gossip. Work "
+        "does not depend on gossip",
         related="it uses UDP at STRATOSWARM_PORT here and at SWARM_DISCOVERY_PORT on nodes",
         flag="--gossip-ms",
     ),

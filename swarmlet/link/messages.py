@@ -332,6 +332,7 @@ class MeshGrant(Message, frozen=True, tag="mesh-grant"):
 
     ``grant`` holds the credential and the keys of epochs, sealed for the requesting process. ``signing`` and
     ``exchange`` are the coordinator's public keys, ``host`` is the IP address at which others reach the node.
+    With ``watched`` the coordinator probes members whose connection fails, so that the node may probe rarely.
     """
 
     grant: bytes
@@ -340,6 +341,7 @@ class MeshGrant(Message, frozen=True, tag="mesh-grant"):
     host: str
     probe_ms: int
     time_ms: int
+    watched: bool = False
 
 
 class MeshBody(Message, frozen=True, tag="mesh-body"):

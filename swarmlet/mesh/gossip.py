@@ -12,6 +12,8 @@ from collections.abc import Callable
 from typing import NamedTuple
 from uuid import UUID
 
+from msgspec.structs import replace
+
 from swarmlet import _native
 from swarmlet.link.events import Gossip, GossipBody
 from swarmlet.link.messages import (
@@ -173,6 +175,7 @@ class Gossiping:
             movable=True,
             cluster_ms=grant.time_ms,
             probe_ms=grant.probe_ms,
+            watched=grant.watched,
         )
         self._mesh.recall(self.removals.newest(grant.time_ms))
         if self.address is None:
@@ -220,9 +223,4 @@ class Gossiping:
 
 def _differs_in_epochs_only(before: MeshGrant, after: MeshGrant) -> bool:
     """Return whether a grant differs from the previous one only in its epochs."""
-    return (before.signing, before.exchange, before.host, before.probe_ms) == (
-        after.signing,
-        after.exchange,
-        after.host,
-        after.probe_ms,
-    )
+    return replace(before, grant=after.grant, time_ms=after.time_ms) == after

@@ -192,7 +192,7 @@ def _compared(count: int, ours: _Times, theirs: _Times | None, why: str) -> Iter
     note = f"{_both(ours.events, peer.events)}; from the first that heard it to the last"
     yield _barred(_figure(what, _middle(ours.events), _middle(peer.events), "s", note), _EVENT_BAR)
     what = f"a crash known to all of {count}"
-    note = f"{_both(ours.crashes, peer.crashes)}; from kill -9; both probe once a second"
+    note = f"{_both(ours.crashes, peer.crashes)}; from kill -9; both with their defaults"
     yield _barred(_figure(what, _middle(ours.crashes), _middle(peer.crashes), "s", note), _CRASH_BAR)
     scope = "median; ours is the whole agent, the peer's does membership alone"
     yield _figure("memory of a member", ours.memory, peer.memory or None, "MB RSS", scope)
@@ -234,9 +234,9 @@ def _idle(plan: Plan) -> Figure:
     with tempfile.TemporaryDirectory() as directory, meshes.circle(Path(directory), probe_ms=1000) as made:
         every = [made.hub, *(made.member() for _ in range(9))]
         made.until(lambda: all(len(one.mesh.members()) == 10 for one in every), "all seeing all")
-        _pumped(made, plan.pick(5, 2, 0))
+        _pumped(made, plan.pick(10, 10, 0))
         before, began = [one.engine.stats() for one in every], time.perf_counter()
-        _pumped(made, plan.pick(20, 4, 1))
+        _pumped(made, plan.pick(60, 12, 1))
         passed, after = time.perf_counter() - began, [one.engine.stats() for one in every]
 
     def total(name: str) -> int:
@@ -246,11 +246,11 @@ def _idle(plan: Plan) -> Figure:
     # What one sends another receives.
     size = 2 * total("gossip_bytes_out") + 28 * packets
     return Figure(
-        "gossip of a quiet member a day, one probe a second",
+        "gossip of a quiet member a day",
         size / 10 / passed * _DAY_S / MB,
         "MB",
         note=f"10 members over {passed:.0f} s, {packets / 10 / passed:.1f} packets a second both ways, "
-        "with IP and UDP headers; in inverse proportion to the interval, at any size of the cluster",
+        "with IP and UDP headers; the same at any size of the cluster",
     )
 
 
@@ -265,7 +265,7 @@ def _joint_start(plan: Plan) -> Figure:
         "s",
         bar=f"{_TOGETHER_BAR:g} s in each run",
         met=worst <= _TOGETHER_BAR,
-        note="their engines with sockets of their own in one process, one probe a second; from the first "
+        note="their engines with sockets of their own in one process; from the first "
         f"one's start; median {statistics.median(times):.2f} s, "
         f"{sum(one <= _TOGETHER_BAR for one in times)} of {runs} runs within the bar. "
         "The agents' own start is left out: their processes share the cores",

@@ -20,7 +20,7 @@ from tests.integration.harness import Running, World, eventually
 from tests.integration.namespaces import Host, Network
 
 _IDLE_BAR_MB, _CONTAINER_BAR_MB = 20.0, 32.0
-_NETWORK_BAR_MB = 5.0
+_NETWORK_BAR_MB, _GOSSIP_BAR_MB = 5.0, 14.0
 _DAY_S = 86_400
 #: Loads the agent's libraries as the agent does, and waits. A one-file program has them in zips.
 _LIBRARIES = """
@@ -59,7 +59,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
         note = f"after {settle_s} s; {fresh:.1f} MB when it joined"
         yield _memory("memory of an idle joined agent", agent, _IDLE_BAR_MB, note)
         yield _libraries(agent)
-        yield from _used(_use(world, agent, hosts, plan.pick(8, 2, 1)))
+        yield from _used(_use(world, agent, hosts, plan.pick(18, 2, 1)))
         if not plan.quick:
             yield from _container(plan, world, agent)
     yield from _without_gossip(plan)
@@ -79,7 +79,7 @@ def _without_gossip(plan: Plan) -> Iterator[Figure]:
         time.sleep(plan.pick(10, 2, 0))
         use = _use(world, agent, hosts, plan.pick(8, 2, 1))
         if use.packets is not None:
-            yield _packets_of("idle network use a day, whole packets", use.packets, use, barred=True)
+            yield _packets_of("idle network use a day, whole packets", use.packets, use, gossips=False)
 
 
 def _hosts(stack: contextlib.ExitStack) -> list[Host]:
@@ -154,7 +154,7 @@ def _used(use: _Use) -> Iterator[Figure]:
         note=f"bytes of the TLS connection, both ways; {how}",
     )
     if use.packets is not None:
-        yield _packets_of("idle network use a day, with gossip each second", use.packets, use, barred=False)
+        yield _packets_of("idle network use a day, with gossip", use.packets, use, gossips=True)
     yield Figure(
         "idle disk writes of the agent",
         float(use.disk),
@@ -165,18 +165,17 @@ def _used(use: _Use) -> Iterator[Figure]:
     )
 
 
-def _packets_of(what: str, packets: int, use: _Use, *, barred: bool) -> Figure:
+def _packets_of(what: str, packets: int, use: _Use, *, gossips: bool) -> Figure:
     day = packets / use.seconds * _DAY_S / MB
     beside = (
-        "without gossip" if barred else "the link and gossip, both ways; the coordinator is the only peer"
+        "the link and gossip, both ways; the coordinator is the only peer" if gossips else "without gossip"
     )
     note = (
         f"{beside}; with IP headers and TCP's bare acknowledgements, as a data plan counts them: every packet"
         f" of a network of the agent's own; counted over {use.seconds:.0f} s and extrapolated to a day"
     )
-    if not barred:
-        return Figure(what, day, "MB", note=note)
-    return Figure(what, day, "MB", bar=f"{_NETWORK_BAR_MB:g} MB", met=day <= _NETWORK_BAR_MB, note=note)
+    bar = _GOSSIP_BAR_MB if gossips else _NETWORK_BAR_MB
+    return Figure(what, day, "MB", bar=f"{bar:g} MB", met=day <= bar, note=note)
 
 
 def _container(plan: Plan, world: World, agent: Running) -> Iterator[Figure]:

@@ -111,6 +111,7 @@ class Member(Gossiper):
             movable=False,
             cluster_ms=self._circle.cluster_ms(),
             probe_ms=self._circle.probe_ms,
+            watched=True,
         )
         self.address = str(bound)
 

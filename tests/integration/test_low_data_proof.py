@@ -64,10 +64,10 @@ def measure(directory: Path, low_data: str, speed: int) -> Count:
                 terms = Terms(*(round(period / speed) for period in Terms()))
                 start_fast(world, terms, speed, host=centre, bind=centre.address)
             else:
-                world.start_coordinator("--gossip-ms", "5000", host=centre, bind=centre.address)
+                world.start_coordinator(host=centre, bind=centre.address)
             agent = world.device("idler", token=world.token(), host=edge, SWARM_LOW_DATA=low_data)
             eventually(lambda: "[6/6]" in agent.output, "the agent accepting work", 60)
-            time.sleep(10)
+            time.sleep(10)  # gossip is quiet after five probes
             before = count(world, agent, after_heartbeat=speed == 1)
             time.sleep(DAY_S / SPEED - (0 if speed > 1 else 90))
             after = count(world, agent, after_heartbeat=speed == 1)
@@ -77,7 +77,7 @@ def measure(directory: Path, low_data: str, speed: int) -> Count:
 
 
 @pytest.mark.timeout(900)
-def test_an_idle_node_uses_1_mb_a_day_in_low_data_mode_and_14_with_gossip_every_5_s(tmp_path: Path) -> None:
+def test_an_idle_node_uses_1_mb_a_day_in_low_data_mode_and_14_otherwise(tmp_path: Path) -> None:
     cases = {"fast": ("true", SPEED), "low": ("true", 1), "usual": ("false", 1)}
     with ThreadPoolExecutor() as pool:
         fast, low, usual = pool.map(lambda name: measure(tmp_path / name, *cases[name]), cases)
@@ -86,7 +86,7 @@ def test_an_idle_node_uses_1_mb_a_day_in_low_data_mode_and_14_with_gossip_every_
     print(f"\nlow-data, a day at {SPEED} times the pace: {fast.frame_bytes / MB:.2f} MB, {fast}")
     print(f"of that not heartbeats: {rare / MB:.3f} MB, which the next two lines include")
     print(f"low-data, real pace, for a day: {low_day / MB:.2f} MB, {low}")
-    print(f"gossip every 5 s, real pace, for a day: {usual_day / MB:.2f} MB, {usual}")
+    print(f"default settings, real pace, for a day: {usual_day / MB:.2f} MB, {usual}")
     assert fast.renewals >= 1
     assert max(fast.frame_bytes, low_day) <= 1 * MB
     assert usual_day <= 14 * MB

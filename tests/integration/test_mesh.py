@@ -8,6 +8,7 @@ import socket
 import time
 from collections.abc import Iterator
 from pathlib import Path
+from signal import SIGSTOP
 from typing import Any
 
 import pytest
@@ -77,6 +78,27 @@ def test_all_see_all_and_a_crash_is_known_before_the_lease_lapses(town: World) -
         eventually(lambda name=name: gossip(town, name)["alive"] == len(NAMES), f"the crash known to {name}")
     # Gossip is advice: the lease alone decides, and it follows.
     town.wait_state("eve", "down")
+
+
+def test_the_coordinator_has_a_node_probed_whose_connection_ends_or_falls_silent(tmp_path: Path) -> None:
+    world = World(tmp_path)
+    world.start_coordinator("--gossip-ms", "60000")  # so no other probe finds them
+    try:
+        *_, silent, killed = (world.device(name, token=world.token()) for name in NAMES)
+        for name in NAMES:
+            world.wait_state(name, "ready")
+        all_see_all(world)
+        time.sleep(5)  # new members accuse nobody
+        for name, fail in (
+            (NAMES[-1], killed.kill),
+            (NAMES[-2], lambda: silent.process.send_signal(SIGSTOP)),
+        ):
+            fail()
+            eventually(lambda name=name: peers(world, name)["state"] == "unreachable", f"{name} missed")
+            assert peers(world, name)["why"] == "members"
+        silent.kill()
+    finally:
+        world.end()
 
 
 def test_a_restarted_node_is_seen_again_and_one_that_stops_says_goodbye(town: World) -> None:

@@ -16,6 +16,7 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 use std::hash::{BuildHasherDefault, Hasher};
+use std::ops::Range;
 
 use crate::heartbeat_frames::{Lease, Reading};
 use crate::Uid;
@@ -282,6 +283,16 @@ impl LeaseTable {
             }
             self.arm(uid, now);
         }
+    }
+
+    /// Returns the connected nodes whose next heartbeat was due within a time and has not come.
+    pub fn overdue(&self, within: Range<Millis>) -> impl Iterator<Item = Uid> + '_ {
+        let is_overdue = move |entry: &Entry| {
+            let due = entry.since + Millis::from(entry.lease.heartbeat_ms);
+            within.contains(&due) && entry.conn.is_some() && !entry.held
+        };
+        let found = self.nodes.iter().filter(move |(_, one)| is_overdue(one));
+        found.map(|(uid, _)| *uid)
     }
 
     /// Returns when to call [`LeaseTable::due`] next: never too late, at times too early.

@@ -291,6 +291,20 @@ fn due(table: &mut LeaseTable, now: u64) -> Vec<(Change, u64)> {
 }
 
 #[test]
+fn a_node_is_overdue_when_its_heartbeat_is_missing_from_a_connection_that_is_read() {
+    let mut table = LeaseTable::default();
+    for node in 1..5 {
+        table.admit(uid(node), node.into(), USUAL, 0);
+    }
+    table.heartbeat(&uid(2), &Reading::default(), 5000);
+    table.hold(&uid(3));
+    table.disconnected(&uid(4), 4, 100);
+    let overdue = |within| table.overdue(within).collect::<Vec<_>>();
+    assert_eq!(overdue(5000..5200), [uid(1)]);
+    assert!(overdue(0..5000).is_empty() && overdue(5200..10_000).is_empty());
+}
+
+#[test]
 fn silence_makes_suspect_then_lost_and_a_heartbeat_brings_back() {
     let mut table = LeaseTable::default();
     table.admit(uid(1), 7, USUAL, 0);

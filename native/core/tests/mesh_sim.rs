@@ -98,30 +98,103 @@ fn every_size_and_loss_sees_all_hears_all_and_notices_a_crash() {
     }
 }
 
-#[test]
-fn with_a_probe_in_five_seconds_members_know_of_a_crash_before_the_lease_lapses() {
-    let first = seed(5);
-    for (nodes, probe_interval_ms) in [(10, 1000), (10, 5000), (100, 1000), (100, 5000)] {
-        let config = Config {
-            probe_interval_ms,
-            ..Config::default()
-        };
-        let mut times = Vec::new();
-        for seed in first..first + 11 {
-            let mut sim = Sim::new(seed, config.clone(), Net::default());
-            for _ in 0..nodes {
-                sim.add(0);
-            }
-            sim.run(20 * SECOND);
-            sim.crash(1);
-            let known = sim.until(50 * MS, 60 * SECOND, |sim| sim.unaware(1) == 0);
-            times.push(known.unwrap() / MS);
-            assert_eq!(false_alarms(&sim, |node| node != 1), 0, "seed {seed}");
-        }
-        times.sort_unstable();
-        println!("{nodes} nodes, a probe in {probe_interval_ms} ms: known after {times:?} ms");
-        assert!(times[5] < 15_000, "the median, from seed {first}");
+/// A cluster whose members probe rarely, once they are quiet.
+fn watched(seed: u64, nodes: usize, is_watched: bool) -> Sim {
+    let config = Config {
+        watcher: is_watched.then(|| uid_of(HUB)),
+        ..Config::default()
+    };
+    let mut sim = Sim::new(seed, config, Net::default());
+    for _ in 0..nodes {
+        sim.add(0);
     }
+    sim.run(40 * SECOND);
+    sim
+}
+
+fn check(sim: &mut Sim, node: usize) {
+    sim.call(HUB, |hub, now, world| hub.check(&uid_of(node), now, world));
+}
+
+/// Returns the probes that each running member begins in the next two minutes, on average.
+fn probes_each(sim: &mut Sim) -> u64 {
+    let probes = |sim: &Sim| -> Vec<u64> {
+        let running = sim.nodes.iter().filter_map(|node| node.membership.as_ref());
+        running.map(|member| member.stats().probes).collect()
+    };
+    let before = probes(sim);
+    sim.run(sim.now + 120 * SECOND);
+    (probes(sim).iter().sum::<u64>() - before.iter().sum::<u64>()) / before.len() as u64
+}
+
+#[test]
+fn members_probe_rarely_only_while_a_coordinator_watches() {
+    assert_eq!(probes_each(&mut watched(seed(5), 10, false)), 120);
+    let mut sim = watched(seed(5), 10, true);
+    assert!((19..=21).contains(&probes_each(&mut sim)));
+    check(&mut sim, 3);
+    sim.run(sim.now + 20 * SECOND);
+    assert!(sim.told.iter().all(|told| told.what != "suspect"));
+    sim.crash(HUB);
+    sim.run(sim.now + 60 * SECOND);
+    assert!(probes_each(&mut sim) >= 119);
+}
+
+/// Returns the milliseconds until all know of a crash, in ascending order. The coordinator checks the node after the
+/// time that `checked_after` returns for the number of a run.
+fn crashes(nodes: usize, checked_after: Option<fn(u64) -> u64>) -> Vec<u64> {
+    let mut times = Vec::new();
+    for run in 0..21 {
+        let mut sim = watched(seed(5) + run, nodes, checked_after.is_some());
+        let (crashed, is_known) = (sim.now, |sim: &Sim| sim.unaware(1) == 0);
+        sim.crash(1);
+        if let Some(after) = checked_after {
+            sim.until(50 * MS, after(run), is_known);
+            check(&mut sim, 1);
+        }
+        sim.until(50 * MS, 60 * SECOND, is_known).unwrap();
+        assert_eq!(false_alarms(&sim, |node| node != 1), 0, "run {run}");
+        times.push((sim.now - crashed) / MS);
+    }
+    times.sort_unstable();
+    times
+}
+
+#[test]
+fn quiet_members_learn_of_a_crash_from_the_check_of_the_coordinator() {
+    for nodes in [4, 10, 100] {
+        let busy = crashes(nodes, None);
+        let killed = crashes(nodes, Some(|_| 0));
+        // The next heartbeat is due within five seconds, and missed 300 ms later.
+        let silent = crashes(nodes, Some(|run| (300 + run * 250) * MS));
+        println!(
+            "{nodes} nodes, ms: not quiet {busy:?}, connection ends {killed:?}, silence {silent:?}"
+        );
+        assert!(
+            killed[10] <= busy[10] && silent[20] < 8000,
+            "seed {}",
+            seed(5)
+        );
+    }
+}
+
+#[test]
+fn quiet_members_learn_of_many_crashes_at_once_as_others_do() {
+    let [busy, quiet] = [false, true].map(|is_watched| {
+        let mut sim = watched(seed(5), 100, is_watched);
+        (1..31).for_each(|node| sim.crash(node));
+        for node in (1..31).filter(|_| is_watched) {
+            check(&mut sim, node);
+        }
+        let known = [3, 3, 6].map(|seconds| {
+            sim.run(sim.now + seconds * SECOND);
+            (1..31).filter(|node| sim.unaware(*node) == 0).count()
+        });
+        assert_eq!(false_alarms(&sim, |node| !(1..31).contains(&node)), 0);
+        known
+    });
+    println!("of 30, known to all after 3, 6 and 12 s: {busy:?}; by quiet members {quiet:?}");
+    assert!(2 * quiet[1] >= busy[1], "seed {}", seed(5));
 }
 
 #[test]

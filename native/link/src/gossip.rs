@@ -80,7 +80,7 @@ pub(crate) struct Gossip {
     due: u64,
     /// Whether datagrams may wait on the socket.
     pub readable: bool,
-    hub: bool,
+    pub hub: bool,
     reach: Reach,
     late: VecDeque<Event>,
     lost: bool,
@@ -285,6 +285,13 @@ impl Gossip {
                 conn,
                 body: reply.into(),
             });
+        }
+    }
+
+    /// Probes a member now, as the coordinator that has lost its connection or misses its heartbeat.
+    pub fn check(&mut self, uid: &Uid) {
+        if self.hub {
+            self.call(|membership, now, call| membership.check(uid, now, call));
         }
     }
 

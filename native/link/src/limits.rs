@@ -41,6 +41,8 @@ pub const UNSENT_BYTES: u32 = 32 * 1024;
 pub const KEEPALIVE_MS: Millis = 30_000;
 /// Bytes of heartbeats or acknowledgements that may wait for a peer that does not read.
 pub const URGENT_BYTES: usize = 4 * 1024;
+/// Time by which a heartbeat may be late before the mesh checks its node, and between two searches for such nodes.
+pub const OVERDUE_MS: Millis = 200;
 /// Commands that may wait for the engine; callers with more wait for room.
 pub const COMMANDS: usize = 65_536;
 /// Time limit for a caller that waits for this room.

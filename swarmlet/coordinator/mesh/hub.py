@@ -240,6 +240,7 @@ class Hub:
                 reached_at(peer.seen, self._host),
                 self._terms.probe_ms,
                 now_ms,
+                watched=True,
             )
         )
 

@@ -1,9 +1,14 @@
 //! The parameters of the mesh: meaning, unit and bounds of each, and how to choose it.
 
+use crate::Uid;
+
 /// The least number of distinct accusers that make a member unreachable (G3). It is no parameter.
 pub const MIN_ACCUSERS: u8 = 3;
 /// The most helpers of a probe, and one less than the most accusers kept for one member.
 pub const MAX_HELPERS: u8 = 8;
+/// A quiet node probes this many times more rarely, but at least every so many milliseconds.
+const QUIET_FACTOR: u32 = 6;
+const QUIET_MS: u32 = 6000;
 
 /// The settings of the mesh of one node. All nodes of a cluster should have the same, and need not.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,6 +77,9 @@ pub struct Config {
     pub max_members: u32,
     /// Whether this is the coordinator, which forwards the facts that it gets by anti-entropy.
     pub hub: bool,
+    /// The coordinator, if it calls [`super::Membership::check`] for members whose connection ends or falls silent.
+    /// While it is reachable and probes are answered, this node is quiet: see [`Config::quiet_interval_ms`].
+    pub watcher: Option<Uid>,
 }
 
 impl Default for Config {
@@ -101,11 +109,18 @@ impl Default for Config {
             stall_ms: 250,
             max_members: 20_000,
             hub: false,
+            watcher: None,
         }
     }
 }
 
 impl Config {
+    /// Returns the milliseconds between the probes of a quiet node.
+    pub fn quiet_interval_ms(&self) -> u32 {
+        let rare = self.probe_interval_ms.saturating_mul(QUIET_FACTOR);
+        rare.min(QUIET_MS).max(self.probe_interval_ms)
+    }
+
     /// Checks every bound; returns the name of the first field that is outside of its own.
     pub fn check(&self) -> Result<(), &'static str> {
         let half = self.probe_interval_ms / 2;

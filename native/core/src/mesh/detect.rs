@@ -7,12 +7,17 @@ use super::rng::Rng;
 use super::statement::kind;
 use super::table::Slot;
 use super::wire::Message;
-use super::{Config, Now, Peer, World};
+use super::{Config, Now, Peer, State, World};
 use crate::Uid;
 
 /// The most probes that this node does for others at a time, and for one of them.
 pub(super) const MAX_RELAYS: usize = 32;
 const MAX_RELAYS_EACH: usize = 4;
+/// Answered probes in a row from which a node may be quiet. It counts one more, and each new suspicion takes one back:
+/// a single crash changes nothing, and two end the quiet.
+const CALM_PROBES: u8 = 5;
+/// Time between checks out of turn, and how many may follow at once: all connections may end together.
+const CHECKS: (u64, u64) = (10 * MS, 100);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
@@ -125,30 +130,70 @@ impl Membership {
     }
 
     fn begin(&mut self, world: &mut dyn World) {
-        let interval = u64::from(self.config.probe_interval_ms) * MS;
-        let run = self.at.run;
-        let ends = run + self.health.stretch(interval);
-        self.timers.probe = ends;
-        if !self.talks() {
-            return;
+        let interval = self.interval();
+        let pause = self.quiet_pause().unwrap_or(0).max(interval);
+        self.timers.probe = self.at.run + pause;
+        if self.talks() {
+            let chosen = self.table.next_probe(&mut self.rng);
+            self.probe = chosen.and_then(|slot| self.probe_of(slot, world));
         }
-        let chosen = self.table.next_probe(&mut self.rng);
-        let Some((slot, uid)) =
-            chosen.and_then(|slot| self.table.get(slot).map(|member| (slot, member.uid)))
-        else {
-            return;
-        };
+    }
+
+    /// Returns the length of a probe, which grows while this node is slow.
+    fn interval(&self) -> u64 {
+        self.health
+            .stretch(u64::from(self.config.probe_interval_ms) * MS)
+    }
+
+    /// Draws the time until the next probe if this node is quiet.
+    fn quiet_pause(&mut self) -> Option<u64> {
+        let uid = self.config.watcher.filter(|_| self.calm >= CALM_PROBES)?;
+        let watcher = self.table.get(self.table.find(&uid)?)?;
+        let pause = u64::from(self.config.quiet_interval_ms()) * MS;
+        (watcher.state == State::Alive && watcher.has_udp()).then(|| self.rng.about(pause))
+    }
+
+    /// Takes back so many answered probes; a node that is no longer quiet then probes again by the time `by`.
+    pub(super) fn alarm(&mut self, weight: u8, by: u64) {
+        let was_calm = self.calm >= CALM_PROBES;
+        self.calm = self.calm.saturating_sub(weight);
+        if was_calm && self.calm < CALM_PROBES && self.config.watcher.is_some() {
+            self.timers.probe = self.timers.probe.min(by);
+        }
+    }
+
+    /// Probes a member out of turn, and asks helpers at once. Returns when [`Membership::tick`] is due.
+    ///
+    /// Helpers accuse by themselves, so many members can be checked at a time.
+    pub fn check(&mut self, uid: &Uid, now: Now, world: &mut dyn World) -> u64 {
+        self.advance(now);
+        let slot = self.table.find(uid).filter(|slot| {
+            let member = self.table.get(*slot);
+            *slot != ME && member.is_some_and(|one| one.state == State::Alive && one.has_udp())
+        });
+        let (period, burst) = CHECKS;
+        let slot = slot.filter(|_| self.talks() && self.checks.allow(self.at.run, period, burst));
+        if let Some(mut probe) = slot.and_then(|slot| self.probe_of(slot, world)) {
+            self.ask_helpers(&mut probe, world);
+            self.probe.get_or_insert(probe);
+        }
+        self.deadline()
+    }
+
+    /// Sends the first ping of a probe.
+    fn probe_of(&mut self, slot: Slot, world: &mut dyn World) -> Option<Probe> {
+        let run = self.at.run;
         let timeout = self
             .health
             .stretch(u64::from(self.config.probe_timeout_ms) * MS);
         let probe = Probe {
             slot,
-            uid,
+            uid: self.table.get(slot)?.uid,
             nonce: self.rng.next() as u32,
             sent_mono: self.at.mono,
             started: run,
             timeout,
-            ends,
+            ends: run + self.interval(),
             stage: Stage::Asked,
             next: run + timeout / 2,
             helpers: [[0; 16]; MAX_HELPERS as usize],
@@ -157,7 +202,7 @@ impl Membership {
         };
         self.stats.probes += 1;
         self.ping(slot, probe.nonce, world);
-        self.probe = Some(probe);
+        Some(probe)
     }
 
     /// Moves an unanswered probe to its next stage.
@@ -173,12 +218,11 @@ impl Membership {
             }
             Stage::AskedAgain => {
                 self.ask_helpers(&mut probe, world);
-                probe.stage = Stage::Helped;
-                probe.next = probe.ends;
                 self.probe = Some(probe);
             }
             Stage::Helped => {
                 self.stats.unanswered += 1;
+                self.alarm(u8::MAX, probe.ends);
                 let missing = probe.asked.saturating_sub(probe.nacks);
                 let by = if probe.asked == 0 { 1 } else { missing };
                 self.health.worse(by, &self.config);
@@ -200,6 +244,7 @@ impl Membership {
     }
 
     fn ask_helpers(&mut self, probe: &mut Probe, world: &mut dyn World) {
+        (probe.stage, probe.next) = (Stage::Helped, probe.ends);
         let count = usize::from(self.config.helpers);
         let drawn = self.table.draw_some::<{ MAX_HELPERS as usize }>(
             count,
@@ -230,6 +275,7 @@ impl Membership {
         }
         if let Some(probe) = self.probe.take_if(|_| answered) {
             self.stats.answered += 1;
+            self.calm = self.calm.min(CALM_PROBES) + 1;
             self.health.better();
             let rtt = self.at.mono.saturating_sub(probe.sent_mono);
             let member = self.table.get_mut(probe.slot);
@@ -344,7 +390,12 @@ impl Membership {
             return;
         }
         let pause = u64::from(self.config.reconnect_ms) * MS;
-        self.timers.reconnect = self.at.run + self.rng.about(pause);
+        // Of the two halves, that without the coordinator is not quiet.
+        let pause = match self.quiet_pause() {
+            Some(quiet) => pause.max(2 * quiet),
+            None => self.rng.about(pause),
+        };
+        self.timers.reconnect = self.at.run + pause;
         self.log.expire(
             self.at
                 .cluster

@@ -74,6 +74,9 @@ pub struct Membership {
     pub(super) started: u64,
     pub(super) timers: Timers,
     pub(super) probe: Option<Probe>,
+    /// Probes that were answered lately; see [`Membership::alarm`].
+    pub(super) calm: u8,
+    pub(super) checks: Limit,
     /// The number of the last probe by this node while UDP did not reach it.
     pub(super) knocked: Option<u32>,
     pub(super) relays: Vec<Relay>,
@@ -138,6 +141,8 @@ impl Membership {
             started: now.mono_us,
             timers: Timers::first(now, &config, &mut rng),
             probe: None,
+            calm: 0,
+            checks: Limit::default(),
             knocked: None,
             relays: Vec::with_capacity(super::detect::MAX_RELAYS),
             deadlines: super::suspect::Deadlines::default(),

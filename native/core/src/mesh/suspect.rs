@@ -67,6 +67,7 @@ impl Membership {
             .is_some_and(|m| m.state == State::Alive);
         if first {
             self.turn(slot, State::Suspect, Why::Members);
+            self.alarm(1, run);
         }
         let Some(member) = self.table.get_mut(slot) else {
             return;

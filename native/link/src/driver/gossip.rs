@@ -1,8 +1,11 @@
 //! Runs the mesh in the engine's thread: its socket, its commands and its timer.
 
 use mio::Interest;
+use swarmlet_core::lease::Millis;
+use swarmlet_core::Uid;
 
 use super::{Driver, GOSSIP};
+use crate::limits::OVERDUE_MS;
 use crate::mailbox::GossipCommand;
 
 impl Driver {
@@ -17,7 +20,27 @@ impl Driver {
         }
     }
 
+    /// Returns when the coordinator next looks for late heartbeats.
+    pub(super) fn next_search(&self) -> Option<Millis> {
+        let is_hub = self.gossip.as_ref().is_some_and(|gossip| gossip.hub);
+        (is_hub && !self.by_node.is_empty()).then_some(self.searched_at + OVERDUE_MS)
+    }
+
+    /// Lets the mesh probe a node now, so that members may probe rarely and still learn of a crash soon.
+    pub(super) fn gossip_check(&mut self, uid: &Uid) {
+        if let Some(gossip) = self.gossip.as_mut().filter(|_| self.stop_at.is_none()) {
+            gossip.check(uid);
+        }
+    }
+
     pub(super) fn gossip_turn(&mut self) {
+        // Heartbeats that wait in a socket are not late.
+        if self.behind == 0 && self.next_search().is_some_and(|at| at <= self.polled_at) {
+            let before = std::mem::replace(&mut self.searched_at, self.polled_at);
+            let due = before.saturating_sub(OVERDUE_MS)..self.polled_at - OVERDUE_MS;
+            let late: Vec<Uid> = self.shared.leases().overdue(due).collect();
+            late.iter().for_each(|uid| self.gossip_check(uid));
+        }
         if let Some(gossip) = &mut self.gossip {
             gossip.turn(&self.shared.stats, &self.shared.events);
         }

@@ -139,6 +139,9 @@ impl Driver {
             self.by_node.remove(&uid);
         }
         let change = self.shared.leases().disconnected(&uid, conn.id, self.now);
+        if change.is_some() {
+            self.gossip_check(&uid);
+        }
         self.tell_transition(change);
     }
 

@@ -93,6 +93,8 @@ pub(crate) struct Driver {
     behind: u32,
     /// When this round began to ask for readiness: it reads all that arrived before. A pause may lie between that and `now`.
     polled_at: Millis,
+    /// When the coordinator last looked for late heartbeats.
+    searched_at: Millis,
     stop_at: Option<Millis>,
     read_buffer: Vec<u8>,
     plain_buffer: Vec<u8>,
@@ -124,6 +126,7 @@ impl Driver {
             late: leases::Late::default(),
             behind: 0,
             polled_at: 0,
+            searched_at: 0,
             stop_at: None,
             read_buffer: vec![0; READ_BUFFER],
             plain_buffer: vec![0; PLAIN_BUFFER],
@@ -335,6 +338,7 @@ impl Driver {
             self.timers.next(),
             self.keepers.next_deadline(),
             self.gossip.as_ref().map(|gossip| gossip.deadline_ms()),
+            self.next_search(),
             leases,
             self.stop_at,
         ];
