@@ -14,7 +14,7 @@ import pytest
 
 from swarmlet.coordinator.domains.caddy_config import caddy_config
 from swarmlet.coordinator.domains.certificates import key_pair
-from swarmlet.coordinator.state.domains import Site, sites_of
+from swarmlet.coordinator.state.domains import Site, sites_of, with_closed
 from swarmlet.model.network_spec import PROXY_FOLDER, Domain, Proxy, Upstream
 from tests.fakes.network import service
 from tests.integration.harness import eventually
@@ -48,6 +48,7 @@ ANSWERS = (
     ("fd00::1", "shop.lan/v6", "5 http HTTP/1.1"),
     ("fe00::1", "shop.lan/%766", "403"),
     ("fe00::1", "SHOP.lan:80/v6", "403"),
+    ("::1", "shop.lan/closed/a", "503"),
     ("::1", "blog.lan/", "6 http HTTP/1.1"),
     ("::1", "tls/", "7 https HTTP/1.1"),
     ("::1", "grpc/", "8 http HTTP/2.0"),
@@ -112,8 +113,9 @@ def test_a_proxy_without_domains_answers_that_it_has_none() -> None:
 
 def test_each_request_reaches_the_program_of_its_domain_in_the_protocol_of_that() -> None:
     sites = sites_of([service("shop/web", domains=DOMAINS)])
+    routed = with_closed(sites, [("shop", Domain("shop.lan", "/closed"))])
     config = caddy_config(
-        Proxy("https://ca.lan/dir", email="ana@example.com"), sites, {"*.own.example": PAIR}
+        Proxy("https://ca.lan/dir", email="ana@example.com"), routed, {"*.own.example": PAIR}
     )
     with running("programs", programs(sites)), running("proxy", config):
         for method in ("GET", "POST"):

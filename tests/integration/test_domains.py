@@ -104,6 +104,16 @@ def test_a_path_has_its_own_workload_and_lets_in_whom_it_names(cluster: Home) ->
         assert cluster.visitor.ask(SHOP + path, X_Forwarded_For="10.77.0.1").status == 403
 
 
+def test_the_path_of_a_stopped_workload_is_closed_until_it_runs_again(cluster: Home) -> None:
+    owner = Visitor(cluster.desk, cluster.visitor.address, cluster.authority.root)
+    cluster.stratoswarm_ok("stop", "admin")
+    eventually(lambda: owner.ask(f"{SHOP}/admin/a").status == 503, "the closed path")
+    assert (cluster.visitor.ask(f"{SHOP}/admin").status, owner.ask(SHOP).json["name"]) == (403, "web")
+    cluster.deploy(shop())
+    eventually(lambda: owner.ask(f"{SHOP}/admin").status == 200, "the path again")
+    assert owner.ask(f"{SHOP}/admin").json["name"] == "admin"
+
+
 def test_a_local_name_is_announced_and_served_with_and_without_the_own_authority(cluster: Home) -> None:
     until_served(cluster, "http://shop.local")
     trusting = Visitor(

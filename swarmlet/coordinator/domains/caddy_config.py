@@ -106,6 +106,9 @@ def _steps(site: Site) -> Iterator[Json]:
     if site.domain.visitors:
         strangers = {"not": [{"remote_ip": {"ranges": [*site.domain.visitors]}}]}
         yield {"match": [strangers], "handle": [_answer("403", "this address is not open to you")]}
+    if site.is_closed:
+        yield {"handle": [_answer("503", "nothing serves this address now")]}
+        return
     is_multiplexed = site.domain.upstream is Upstream.H2C  # which announces the end of a connection
     if not is_multiplexed:
         yield {"match": [_REPEATABLE], "handle": [_forward(site, keeps_connections=True)]}

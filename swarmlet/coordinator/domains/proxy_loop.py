@@ -14,8 +14,9 @@ import msgspec
 from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.domains.caddy_config import caddy_config, refused_pair
 from swarmlet.coordinator.domains.certificates import KeyPair, certificate_of, failures_in, key_pair
+from swarmlet.coordinator.domains.ingress_paths import changes_ingresses, ingress_paths
 from swarmlet.coordinator.domains.proxy_client import FAILURES, ProxyClient
-from swarmlet.coordinator.state.domains import Site, proxy_replica, with_certificates
+from swarmlet.coordinator.state.domains import Site, proxy_replica, with_certificates, with_closed
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
@@ -49,7 +50,8 @@ class ProxyLoop:
         self._services = services
         self._status = services.network.proxy
         self._changed = asyncio.Event()
-        self._secret_changes = 0
+        #: Counts the changes of secrets and Ingresses, which are read from the store.
+        self._stored_changes = 0
         #: What the running proxy was configured from.
         self._loaded: object = None
         #: The run of the proxy and the key pairs with which it showed its certificates.
@@ -60,7 +62,7 @@ class ProxyLoop:
         services.on_changed(self._note)
 
     def _note(self, command: AnyCommand, _result: Result) -> None:
-        self._secret_changes += isinstance(command, SetSecret)
+        self._stored_changes += isinstance(command, SetSecret) or changes_ingresses(command)
         self._changed.set()
 
     async def run(self) -> None:
@@ -87,9 +89,9 @@ class ProxyLoop:
         run = replica and (replica.assignment_id, replica.restarts)
         proxies, domains = (
             [row.spec.proxy for row in directory.proxies],
-            [one.domain for one in directory.sites],
+            [(site.domain, site.is_closed) for site in directory.sites],
         )
-        return run, proxies, domains, self._secret_changes
+        return run, proxies, domains, self._stored_changes
 
     async def _round(self, inputs: object) -> bool:
         """Configure the proxy and look at its certificates; return whether nothing is missing."""
@@ -124,7 +126,8 @@ class ProxyLoop:
                 brought[name] = await self._key_pair(domain)
             except ValueError as fault:
                 faults[name] = str(fault)
-        while refusal := await _refusal_of(client, caddy_config(proxy, sites, brought)):
+        routed = with_closed(sites, await ingress_paths(self._services))
+        while refusal := await _refusal_of(client, caddy_config(proxy, routed, brought)):
             pair, why = refused_pair(refusal, brought)
             if pair is None:
                 status.trouble = f"Caddy refuses its configuration: {why}"

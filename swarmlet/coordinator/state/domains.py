@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.discovery.mdns import LocalName
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.coordinator.state.targets import Backend, Target, TargetKind, serves
 from swarmlet.link.network_messages import HTTP_PORT
@@ -32,6 +33,11 @@ class Site(NamedTuple):
     domain: Domain
     target: Target
 
+    @property
+    def is_closed(self) -> bool:
+        """Whether it only keeps its requests from a shorter path, since no workload is to get them."""
+        return all(backend.row.stopping for backend in self.target.backends)
+
 
 def owner_of(spec: WorkloadSpec) -> tuple[str, str]:
     """Return to whom the domains of a workload belong: its application, or else itself."""
@@ -48,15 +54,17 @@ def are_alike(domain: Domain, other: Domain) -> bool:
     return replace(domain, path=other.path, port=other.port, implied=other.implied) == other
 
 
-def sites_of(rows: Sequence[WorkloadRecord], ended: Collection[str] = ()) -> list[Site]:
+def sites_of(
+    rows: Sequence[WorkloadRecord], ended: Collection[str] = (), stopped: Iterable[WorkloadRecord] = ()
+) -> list[Site]:
     """Return the sites of some workloads, which come oldest first.
 
-    A workload whose id is in ``ended`` keeps its paths while its application serves their name: a guarded
-    path must not go to the workload of a shorter one.
+    A workload whose id is in ``ended``, and one of ``stopped``, keeps its paths while its application serves
+    their name: a guarded path must not go to the workload of a shorter one.
     """
     owners: dict[str, tuple[str, str]] = {}
     shared: dict[tuple[str, str, bool], dict[str, tuple[Domain, WorkloadRecord]]] = {}
-    claims = [(domain, row) for row in filter(serves, rows) for domain in row.spec.domains or ()]
+    claims = _claims(filter(serves, rows))
     for domain, row in (claim for claim in claims if claim[1].workload_id not in ended):
         if owners.setdefault(domain.name, owner_of(row.spec)) == owner_of(row.spec):
             shared.setdefault(place_of(domain), {}).setdefault(row.workload_id, (domain, row))
@@ -64,7 +72,47 @@ def sites_of(rows: Sequence[WorkloadRecord], ended: Collection[str] = ()) -> lis
     for domain, row in claims:
         if owners.get(domain.name) == owner_of(row.spec) and newest[row.spec.name] is row:
             shared.setdefault(place_of(domain), {row.workload_id: (domain, row)})
+    for domain, row in _claims(stopped):
+        if owners.get(domain.name) == owner_of(row.spec):
+            plain = replace(domain, certificate=None, key=None)  # so that its secrets can be removed
+            shared.setdefault(place_of(domain), {row.workload_id: (plain, row)})
     return [_site([*shared[place].values()]) for place in sorted(shared)]
+
+
+def stopped_claimants(cluster: ClusterState, workload_ids: Iterable[str]) -> list[WorkloadRecord]:
+    """Return the stopped workloads among some that have domains and no successor, newest first.
+
+    Pods are left out: their paths last as long as their Ingresses (``domains/ingress_paths.py``).
+    """
+
+    def has_successor(row: WorkloadRecord) -> bool:
+        others = map(cluster.workloads.__getitem__, cluster.names.of(row.spec.app, row.spec.own_name))
+        return any(other.created_ms > row.created_ms or not is_over(cluster, other) for other in others)
+
+    rows = filter(None, map(cluster.workloads.get, workload_ids))
+    stopped = (row for row in rows if row.stopping and row.spec.domains and row.spec.app and not row.spec.pod)
+    claimants = (row for row in stopped if not has_successor(row))
+    return sorted(claimants, key=lambda row: (row.created_ms, row.workload_id), reverse=True)
+
+
+def holders_of_paths(cluster: ClusterState) -> set[str]:
+    """Return the ids of the workloads that have a site, also of failed and stopped ones."""
+    rows = sorted(
+        (row for row in cluster.workloads.values() if row.spec.domains), key=lambda row: row.created_ms
+    )
+    ended = {row.workload_id for row in rows if is_over(cluster, row)}
+    sites = sites_of(rows, ended, stopped_claimants(cluster, ended))
+    return {workload_id for site in sites for workload_id in site.target.workload_ids}
+
+
+def with_closed(sites: Sequence[Site], claims: Iterable[tuple[str, Domain]]) -> list[Site]:
+    """Return sites with a closed one for each further path that the application of a name claims."""
+    apps = {site.domain.name: site.target.row.spec.app for site in sites}
+    by_place = {place_of(site.domain): site for site in sites}
+    for app, domain in claims:
+        if apps.get(domain.name) == app:
+            by_place.setdefault(place_of(domain), Site(domain, Target(TargetKind.DOMAIN, "", (), ())))
+    return [*by_place.values()]
 
 
 def with_certificates(domains: Iterable[Domain]) -> dict[str, Domain]:
@@ -98,6 +146,10 @@ def local_names(
     place = LocalName(HTTP_PORT, "" if member[1].facts.here else node.seen)
     names = (site.domain.name.removesuffix(".local") for site in sites if site.domain.name.endswith(".local"))
     return {name: place for name in names if len(name) <= _MOST_LOCAL and not name.startswith("*")}
+
+
+def _claims(rows: Iterable[WorkloadRecord]) -> list[tuple[Domain, WorkloadRecord]]:
+    return [(domain, row) for row in rows for domain in row.spec.domains or ()]
 
 
 def _site(claims: list[tuple[Domain, WorkloadRecord]]) -> Site:

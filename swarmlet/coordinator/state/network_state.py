@@ -14,6 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.domains import stopped_claimants
 from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.coordinator.state.proxy_status import ProxyStatus
 from swarmlet.coordinator.state.replicas import HEARD_OF
@@ -52,6 +53,8 @@ class NetworkState:
         self._workloads: dict[str, WorkloadRecord] = {}
         #: Those among them that have failed: ``why`` still explains their names.
         self._ended: set[str] = set()
+        #: The stopped workloads that may keep a path of a domain.
+        self._stopped = stopped_claimants(cluster, cluster.workloads)
         self._directory: ServiceDirectory | None = None
         self._endpoints: dict[tuple[str, int | None, bool], list[net.Endpoint]] = {}
         self._reports: dict[str, dict[str, net.NetworkReport]] = {}
@@ -65,7 +68,7 @@ class NetworkState:
         """Who reaches whom."""
         if self._directory is None:
             scopes = acting_scopes(self._cluster.people.everybody())
-            self._directory = ServiceDirectory(self._workloads.values(), scopes, self._ended)
+            self._directory = ServiceDirectory(self._workloads.values(), scopes, self._ended, self._stopped)
         return self._directory
 
     # ---- changes
@@ -79,10 +82,18 @@ class NetworkState:
         concerned = [workload_id for workload_id in changed if self._put_workload(workload_id)]
         if result.people:
             self._directory = None
+        if result.workloads or result.gone_workloads:
+            self._follow_stopped(result.workloads)
         has_node = any(uid in self._addresses or self._running_on(uid) for uid in result.nodes)
         if is_news := bool(concerned or result.people or has_node):
             self._outdate()
         return is_news
+
+    def _follow_stopped(self, changed: Sequence[str]) -> None:
+        """Update the stopped workloads that keep paths; no table has those."""
+        stopped = stopped_claimants(self._cluster, {*changed, *(row.workload_id for row in self._stopped)})
+        if stopped != self._stopped:
+            self._stopped, self._directory = stopped, None
 
     def _put_workload(self, workload_id: str) -> bool:
         """Follow a workload; return whether it has names or ports, or had them."""

@@ -2,7 +2,8 @@
 
 Finished workloads are kept for a week, at most :data:`MOST_FINISHED` of them, and the last :data:`MOST_PAST`
 placements of every replica. A workload of an application is kept as long as nodes have its volumes: another
-application must not find them. The audit log keeps all requests with their users for good.
+application must not find them. One that keeps a path of a domain from other workloads stays too.
+The audit log keeps all requests with their users for good.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.domains import holders_of_paths
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.workload_status import workload_status
@@ -39,7 +41,7 @@ class Spent(NamedTuple):
 
 def spent(cluster: ClusterState, now_ms: int) -> Spent:
     """Return the data to delete now, at most :data:`AT_ONCE` of each kind."""
-    owners = _owners_of_volumes(cluster) | _awaited(cluster)
+    owners = _owners_of_volumes(cluster) | _awaited(cluster) | holders_of_paths(cluster)
     finished = sorted((entry for entry in _finished(cluster) if entry[1] not in owners), reverse=True)
     expired = {
         workload_id

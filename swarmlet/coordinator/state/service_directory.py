@@ -91,10 +91,15 @@ class ServiceDirectory:
     """The names of some workloads, for people who are limited to ``scopes``.
 
     The workloads whose ids are in ``ended`` keep their names within their application, and share none.
+    Those of ``stopped`` keep only the paths of their domains.
     """
 
     def __init__(
-        self, workloads: Iterable[WorkloadRecord], scopes: Collection[str] = (), ended: Collection[str] = ()
+        self,
+        workloads: Iterable[WorkloadRecord],
+        scopes: Collection[str] = (),
+        ended: Collection[str] = (),
+        stopped: Iterable[WorkloadRecord] = (),
     ) -> None:
         self._scopes = scopes
         self._ended = ended
@@ -107,7 +112,7 @@ class ServiceDirectory:
                 self._members[app].append(row)
                 self._shared += [(row, *name) for name in self._shared_by(row) if serves(row)]
         #: The domains, each with its workloads.
-        self.sites: Sequence[Site] = sites_of(rows, ended)
+        self.sites: Sequence[Site] = sites_of(rows, ended, stopped)
         #: The workloads that serve them; one that has failed counts only while no later one exists.
         self.proxies = [row for row in self._members.get(PROXY_APP, ()) if not row.stopping]
         self.proxies = [row for row in self.proxies if row.workload_id not in ended] or self.proxies[-1:]
@@ -174,7 +179,7 @@ class ServiceDirectory:
 
     def _reach(self, app: str) -> Reach:
         if app == PROXY_APP:
-            return Reach({site.target.service: site.target for site in self.sites})
+            return Reach({site.target.service: site.target for site in self.sites if not site.is_closed})
         members = self._members[app]
         borders = {self._scopes_of(row) for row in members}
         holders: dict[str, Target] = {}

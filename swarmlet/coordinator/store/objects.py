@@ -76,3 +76,11 @@ def objects(db: sqlite3.Connection) -> list[StoredObject]:
     """Return all objects."""
     query = "SELECT kind, namespace, name, revision, value FROM object ORDER BY kind, namespace, name"
     return [StoredObject(*row) for row in db.execute(query)]
+
+
+def objects_of_kind(db: sqlite3.Connection, kind: str) -> list[StoredObject]:
+    """Return all objects of a kind."""
+    query = (
+        "SELECT kind, namespace, name, revision, value FROM object WHERE kind = ? ORDER BY namespace, name"
+    )
+    return [StoredObject(*row) for row in db.execute(query, (kind,))]

@@ -127,6 +127,8 @@ class Domains:
         return _SERVED if is_open and self._status.root else _Verdict(DomainState.WAITING, "the proxy starts")
 
     def _verdict(self, site: Site) -> _Verdict:
+        if site.is_closed:
+            return _Verdict(DomainState.FAILED, why_closed(self._cluster, site))
         if self._of_proxy != _SERVED:
             return self._of_proxy
         if site.domain not in self._status.loaded:
@@ -172,6 +174,12 @@ def url_of(domain: Domain) -> str:
     """Return the address of a domain that a browser opens without a warning."""
     scheme = "http" if is_private(domain.name) and not domain.certificate else "https"
     return f"{scheme}://{domain.name}{domain.path.removesuffix('/') if not domain.exact else domain.path}"
+
+
+def why_closed(cluster: ClusterState, site: Site) -> str:
+    """Return why the path of a stopped workload is not served, and what helps."""
+    name = shown_name(cluster, site.target.row.spec)
+    return f"visitors get the error 503: {name} is stopped; deploy it, or give its path up by  deploy --prune"
 
 
 def _needs_ports(node: str) -> str:

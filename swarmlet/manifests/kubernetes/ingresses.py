@@ -11,8 +11,8 @@ from swarmlet.manifests.domain_validation import needs_certificate
 from swarmlet.manifests.domains import normal_name, normal_path
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.ingress_annotations import Settings, settings_of
-from swarmlet.manifests.kubernetes.names import Key
-from swarmlet.manifests.kubernetes.object_reader import Part
+from swarmlet.manifests.kubernetes.names import Key, Manifest
+from swarmlet.manifests.kubernetes.object_reader import Part, part_of
 
 INGRESS: Final = "Ingress"
 OLD_VERSIONS: Final = ("extensions/v1beta1", "networking.k8s.io/v1beta1")
@@ -108,6 +108,11 @@ def ingress_in(key: Key, top: Part) -> Ingress:
     if top.remarks.refusals or settings.is_canary:
         return Ingress(key)
     return Ingress(key, tuple(routes), secrets)
+
+
+def places_in(manifest: Manifest) -> list[Place]:
+    """Return the hosts and paths for which an Ingress has a route."""
+    return [route.place for route in ingress_in(Key(INGRESS, "", ""), part_of(manifest).quiet()).routes]
 
 
 def _hosts(hosts: Iterable[Part]) -> dict[str, Part]:

@@ -94,6 +94,7 @@ class Plan(NamedTuple):
         found: What registries said about the tags of images.
         warnings: Sentences for the sender.
         steer: Further changes of replicas, which are made together with the others.
+        released: The changes by which workloads that end or have ended give up their domains.
     """
 
     request: DeployRequest
@@ -102,6 +103,7 @@ class Plan(NamedTuple):
     found: Sequence[Finding]
     warnings: tuple[str, ...] = ()
     steer: tuple[Steer, ...] = ()
+    released: tuple[Adjust, ...] = ()
 
 
 async def deploy(context: Context, request: DeployRequest) -> DeploymentView:
@@ -145,6 +147,7 @@ async def planned(
     warnings += await unsealed_warnings(context.services, completed)
     warnings += tuple(dict.fromkeys(in_place_warnings(cluster, request.app, completed)))
     warnings += tuple(host_names.doubled(request.app, completed))
+    warnings += () if request.prune else tuple(domain_claims.closed_paths(cluster, request.app, completed))
     specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
     diffs = differences(cluster, request.app, idle.kept(cluster, request, specs), prune=request.prune)
     diffs = tuple(with_dependents(cluster, request.app, diffs))
@@ -153,7 +156,7 @@ async def planned(
         seat_for(cluster, pool_of(cluster), request.app, specs)
         await refuse_missing(context, [diff.spec for diff in diffs if diff.change in NEW])
     by_name = {diff.spec.name: workload_id for diff, workload_id in zip(diffs, ids, strict=False)}
-    return Plan(request, diffs, by_name, found, warnings)
+    return Plan(request, diffs, by_name, found, warnings, released=domain_claims.released(cluster, request))
 
 
 async def view_of(context: Context, plan: Plan) -> DeploymentView:
@@ -194,7 +197,7 @@ async def enact(context: Context, plan: Plan) -> None:
                 yield row, pull_rules.noted(row.spec, spec, finding, now_ms)
 
     await note(context, request.app, noted(Change.UPDATE))
-    if _changes(diffs) or plan.steer:
+    if _changes(diffs) or plan.steer or plan.released:
         sealer = await sealer_for(context.services, (diff.spec for diff in diffs))
         command = _command(context, plan, sealer)
         if command.update and await older_coordinator(context.services):  # which knows no joint versions
@@ -373,7 +376,7 @@ def _command(context: Context, plan: Plan, sealer: Sealer) -> Deploy:
         update=tuple(update),
         stop=tuple(stop),
         steer=(*steer, *plan.steer),
-        adjust=tuple(adjust),
+        adjust=(*adjust, *plan.released),
     )
 
 

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.domains import Site, are_alike, owner_of, place_of
+from swarmlet.coordinator.state.domains import Site, are_alike, owner_of, place_of, stopped_claimants
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.targets import serves
+from swarmlet.coordinator.store.work_commands import Adjust
 from swarmlet.errors import invalid_request
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.requests import DeployRequest
 from swarmlet.model.rollout import Phase
 from swarmlet.model.workload import WorkloadSpec
 
@@ -57,10 +59,36 @@ def claimed(
                     fault, "choose another domain or path, or take it from that workload first"
                 )
             warnings += [f"{spec.own_name} gets no domain from its labels: {fault}"] if fault else []
-        # Without the guarded part of a name, another part of it might let everybody in.
-        lost = {domain.name for domain, fault in faults.items() if fault}
-        kept.append(_with(spec, [domain for domain in faults if domain.name not in lost]))
+        # A path above a lost guard might let everybody in. The others stay, or a shorter one gets them.
+        guards = [domain for domain, fault in faults.items() if fault and domain.visitors]
+        granted = (domain for domain, fault in faults.items() if not fault)
+        kept.append(_with(spec, [one for one in granted if not any(_covers(one, guard) for guard in guards)]))
     return kept, warnings
+
+
+def released(cluster: ClusterState, request: DeployRequest) -> tuple[Adjust, ...]:
+    """Return the changes by which ``prune`` takes the domains from the workloads that a request lacks."""
+    names = {workload.name for workload in request.workloads}
+    ids = sorted(cluster.names.of_app(request.app)) if request.prune and request.app else ()
+    rows = map(cluster.whole.workloads.__getitem__, ids)
+    return tuple(
+        Adjust(row.workload_id, row.version, replace(row.spec, domains=UNSET, replicas=row.wanted))
+        for row in rows
+        if row.spec.domains and not row.spec.pod and row.spec.own_name not in names
+    )
+
+
+def closed_paths(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[str]:
+    """Yield a warning for each path of a deployment's domains that a stopped workload keeps."""
+    places = {place_of(domain) for spec in specs for domain in spec.domains or ()}
+    hosts, names = {name for name, _, _ in places}, {spec.own_name for spec in specs}
+    for row in stopped_claimants(cluster, cluster.names.of_app(app) if places else ()):
+        for domain in row.spec.domains or ():
+            if row.spec.own_name not in names and domain.name in hosts and place_of(domain) not in places:
+                yield (
+                    f"{domain.name}{domain.path.rstrip('/')} gives the error 503, since {row.spec.own_name}"
+                    " has it and is stopped; --prune gives the path up"
+                )
 
 
 def refuse_taken(sites: Iterable[Site], spec: WorkloadSpec, replicas: int = 1) -> None:
@@ -117,6 +145,12 @@ class _Claims:
         if (brought.certificate, brought.key) != (domain.certificate, domain.key):
             return f"{domain.name} has the certificate {brought.certificate}, which counts for all its paths"
         return ""
+
+
+def _covers(domain: Domain, other: Domain) -> bool:
+    """Return whether a domain would get the requests of another one that is left out."""
+    (name, path, exact), (other_name, other_path, _) = place_of(domain), place_of(other)
+    return name == other_name and not exact and f"{other_path}/".startswith(f"{path}/")
 
 
 def _with(spec: WorkloadSpec, domains: Sequence[Domain]) -> WorkloadSpec:

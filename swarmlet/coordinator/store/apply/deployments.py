@@ -70,9 +70,12 @@ def _interim_version(
 
 
 def _adjust(db: sqlite3.Connection, adjustment: Adjust, at_ms: int, effects: Effects) -> None:
-    """Change a specification in parts that nodes do not get; the replicas continue."""
+    """Change a specification in parts that nodes do not get; the replicas continue.
+
+    A stopped workload can only give up its domains.
+    """
     workload = queries.workload(db, adjustment.workload_id)
-    if workload is None or workload.stopping:
+    if workload is None or (workload.stopping and (adjustment.spec.domains or not workload.spec.domains)):
         raise error(Code.WORKLOAD_NOT_FOUND, name=adjustment.spec.name)
     if workload.version != adjustment.version:
         detail = f"{adjustment.spec.name} became another version at the same moment"

@@ -30,7 +30,10 @@ class Followed:
         self.status, self.asked = self.named.state.proxy, list[str]()
         clock = SimpleNamespace(wall_ms=lambda: self.now_ms)
         parts = {"cluster": self.named.cluster, "network": self.named.state, "clock": clock, "members": None}
-        self._loop = proxy_loop.ProxyLoop(SimpleNamespace(on_changed=lambda _: None, **parts))
+        self._loop = proxy_loop.ProxyLoop(SimpleNamespace(on_changed=lambda _: None, store=self, **parts))
+
+    async def read(self, *_query: object) -> list[object]:
+        return []
 
     async def round(self) -> list[str]:
         """Return what one round asks of the proxy."""

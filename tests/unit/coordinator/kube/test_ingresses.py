@@ -10,9 +10,11 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from swarmlet.coordinator.domains.ingress_paths import ingress_paths
 from swarmlet.coordinator.kube.views.ingresses import proxy_hosts
 from swarmlet.coordinator.kube.views.nodes import address_of
 from swarmlet.coordinator.kube.writes import delayed_start
+from swarmlet.coordinator.state.domains import with_closed
 from swarmlet.coordinator.store import queries
 from swarmlet.model.network_spec import Domain, Proxy
 from swarmlet.model.proxy_workload import proxy_deployment
@@ -99,6 +101,35 @@ async def test_an_ingress_shows_the_address_of_the_node_that_runs_the_proxy(tmp_
         assert status == {"loadBalancer": {"ingress": [{"ip": address_of(cluster.nodes[uid])}]}}
         cluster.nodes[uid] = replace(cluster.nodes[uid], seen="127.0.0.1")
         assert proxy_hosts(cluster, [row], "192.0.2.7") == ["192.0.2.7"]
+
+
+async def test_a_path_without_pods_is_closed_as_long_as_an_ingress_of_that_application_has_it(
+    tmp_path,
+) -> None:
+    async def closed() -> dict[str, bool]:
+        services = kube.far.services
+        sites = with_closed(services.network.directory.sites, await ingress_paths(services))
+        return {site.domain.path: site.is_closed for site in sites}
+
+    path = {
+        "path": "/admin",
+        "pathType": "Prefix",
+        "backend": {"service": {"name": "back", "port": {"number": 80}}},
+    }
+    guard = thing("Ingress", "guard", spec={"rules": [{"host": HOST, "http": {"paths": [path]}}]})
+    back = thing("Service", "back", spec={"selector": {"app": "admin"}, "ports": [{"port": 80}]})
+    async with kube_api(tmp_path) as kube:
+        await kube.create(workload(), SERVICE, INGRESS, guard)
+        assert await closed() == {"/": False, "/admin": True}
+        assert (
+            len(with_closed(kube.far.services.network.directory.sites, [("blog", Domain(HOST, "/a"))])) == 1
+        )
+        await kube.create(back, workload("admin"))
+        assert await closed() == {"/": False, "/admin": False}
+        await kube.ok("DELETE", "Deployment/admin")
+        assert await closed() == {"/": False, "/admin": True}
+        await kube.ok("DELETE", "Ingress/guard")
+        assert await closed() == {"/": False}
 
 
 async def test_a_domain_of_another_application_is_refused(tmp_path) -> None:

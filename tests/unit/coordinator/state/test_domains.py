@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from swarmlet.coordinator.discovery.mdns import LocalName
 from swarmlet.coordinator.state.domains import local_names, sites_of
+from swarmlet.coordinator.state.retention import KEPT_MS, spent
 from swarmlet.link.network_messages import NodePort
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.spec import Port
-from tests.fakes.network import service
+from tests.fakes.network import pod, service
 from tests.unit.coordinator.domains.samples import PROXY, SHOP, with_proxy
 
 WEB = service("shop/web", domains=(Domain(SHOP),))
@@ -32,6 +34,25 @@ OTHER = service("other/web", domains=(Domain(SHOP, "/other"),))
 )
 def test_each_path_goes_to_the_workloads_of_the_first_application(rows, ended, served) -> None:
     assert {site.domain.path: site.target.workload_ids for site in sites_of(rows, ended)} == served
+
+
+@pytest.mark.parametrize(
+    ("rows", "closed"),
+    [
+        ([ADMIN], ["/admin"]),
+        ([ADMIN, replace(service("shop/admin", created_ms=1), workload_id="newer")], []),
+        ([service("shop/admin", domains=(Domain(SHOP),))], []),
+        ([OTHER], []),
+        ([pod("shop/admin", domains=(Domain(SHOP, "/admin"),))], []),
+    ],
+    ids=["own path", "successor without it", "shared path", "other application", "pod"],
+)
+def test_a_stopped_workload_keeps_its_path_closed_and_is_not_deleted_meanwhile(rows, closed) -> None:
+    named = with_proxy(Domain(SHOP))
+    for row in rows:
+        named.run(replace(row, stopping=True))
+    assert [site.domain.path for site in named.state.directory.sites if site.is_closed] == closed
+    assert (rows[0].workload_id in spent(named.cluster, 2 * KEPT_MS).workloads) == (not closed)
 
 
 def test_local_names_that_mdns_can_carry_lead_to_the_node_of_the_proxy() -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import msgspec
 import pytest
 
@@ -35,11 +37,52 @@ def test_a_deployment_is_refused_what_another_workload_has(path, fields, why) ->
         claimed(named.cluster, [service(path, **fields).spec])
 
 
-def test_labels_lose_all_paths_of_a_name_with_one_that_is_taken() -> None:
+def test_labels_lose_the_paths_above_a_guarded_one_that_is_taken() -> None:
     implied = Domain(SHOP, "/admin", visitors=("10.0.0.1",), implied=True), Domain(SHOP, implied=True)
     asked = service("shop/api", domains=(*implied, Domain("api.local"))).spec
     (spec,), (warning,) = claimed(with_proxy(Domain(SHOP, "/admin")).cluster, [asked])
     assert (spec.domains, "gets no domain from its labels" in warning) == ((Domain("api.local"),), True)
+
+
+def test_labels_keep_their_other_paths_which_would_go_to_another_workload() -> None:
+    taken, free = (Domain(SHOP, path, visitors=("10.0.0.1",), implied=True) for path in ("/api", "/admin"))
+    named = with_proxy(Domain(SHOP), Domain(SHOP, "/api"))
+    (spec,), _ = claimed(named.cluster, [service("shop/admin", domains=(taken, free)).spec])
+    assert spec.domains == (free,)
+
+
+def at(name: str, path: str = "/", host: str = SHOP) -> dict[str, object]:
+    usual = {"kind": "process", "mode": "service", "command": ["true"]}
+    return usual | {"name": name, "domains": [{"name": host, "path": path}]}
+
+
+async def deployed(client: Client, *workloads: object, **options: object) -> Any:
+    body = {"app": "shop", "workloads": workloads, **options}
+    status, answer = await client.ask("POST", "/v1/deployments", body)
+    assert status == 200, answer
+    return answer
+
+
+async def reasons(client: Client) -> dict[str, str]:
+    return {item["path"]: item["why"] for item in (await client.ask("GET", "/v1/domains"))[1]["items"]}
+
+
+@pytest.mark.parametrize("is_stopped_first", [True, False])
+async def test_a_workload_gives_its_path_up_when_it_is_pruned(tmp_path, is_stopped_first: bool) -> None:
+    async with api(tmp_path, planning=False) as client:
+        await deployed(client, at("web"), at("admin", "/admin"))
+        if is_stopped_first:
+            await client.ask("POST", "/v1/workloads/admin/stop", {})
+            assert (await deployed(client, at("web")))["warnings"] == [
+                f"{SHOP}/admin gives the error 503, since admin has it and is stopped;"
+                " --prune gives the path up"
+            ]
+            await deployed(client, at("web"), prune=True, dry_run=True)
+            assert (await reasons(client))["/admin"].startswith(
+                "visitors get the error 503: admin is stopped;"
+            )
+        assert (await deployed(client, at("web"), prune=True))["warnings"] == []
+        assert [*await reasons(client)] == ["/"]
 
 
 async def deploy(client: Client, app: str, name: str, word: str = "first") -> int:
