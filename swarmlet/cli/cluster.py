@@ -24,6 +24,8 @@ from swarmlet.system import portable
 
 _ADMIN_SETTINGS = frozenset({"data_dir"})
 _NONE: frozenset[str] = frozenset()
+#: The command that a group stands for when it is typed alone.
+_DEFAULT_COMMANDS = {"domains": "ls"}
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -34,12 +36,17 @@ def main(argv: Sequence[str] | None = None) -> int:
     return guarded(words, lambda: _run(words))
 
 
+def _with_default_command(words: list[str]) -> list[str]:
+    """Insert the default command of a group, unless the words name another one or ask for help."""
+    group, following, *_ = (*words, "-", "-")
+    if group in _DEFAULT_COMMANDS and following.startswith("-") and following not in {"-h", "--help"}:
+        return [group, _DEFAULT_COMMANDS[group], *words[1:]]
+    return words
+
+
 def _run(words: list[str]) -> int:
     parser = build()
-    after = (*words, "-")[1] if words[:1] == ["domains"] else ""
-    if after.startswith("-") and after not in {"-h", "--help"}:
-        words = ["domains", "ls", *words[1:]]
-    args, rest = parse(parser, words)
+    args, rest = parse(parser, _with_default_command(words))
     args.rest = rest
     render = renderer(args, "stratoswarm", build)
     try:

@@ -80,12 +80,9 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
 
 def turn_off(api: Api) -> bool:
     """Stop the proxy, whose volume keeps the certificates; return whether there was one."""
-    stopped: set[str] = set()
-    # A proxy that failed earlier shows again once its successor is stopped.
-    while (present := api.domains.list().proxy) is not None and present.workload_id not in stopped:
+    if (present := api.domains.list().proxy) is not None:
         api.workloads.stop(present.workload_id)
-        stopped.add(present.workload_id)
-    return bool(stopped)
+    return present is not None
 
 
 def _usual_node(api: Api) -> str:

@@ -7,13 +7,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from swarmlet.manifests import body
 from swarmlet.model.address import is_ip
 from swarmlet.model.network_spec import DOMAIN, Domain
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
 
 _MOST_NAME: Final = 254
-_PATH: Final = r"/[\w.~!$&'()+,;=:@/-]{0,511}\Z"
 _HINT: Final = "write shop.example.com, or with the program's port and a path shop.example.com:9000/admin"
 
 
@@ -68,7 +68,7 @@ def normal_path(text: str, *, exact: bool = False) -> str:
         ValueError: It is no path.
     """
     path = "/" + (text if exact else text.rstrip("/")).removeprefix("/")
-    if not re.match(_PATH, path):
+    if any(body.faults(Domain, {"name": "any", "path": path})):
         raise ValueError(f"{path[:60]!r} is no plain path: write /admin, which includes all paths below it")
     return path
 

@@ -19,7 +19,7 @@ from swarmlet.coordinator.kube.records import Record
 from swarmlet.coordinator.kube.views import events
 from swarmlet.coordinator.kube.views.claims import claim_views
 from swarmlet.coordinator.kube.views.controllers import controller_view
-from swarmlet.coordinator.kube.views.ingresses import ingress_view, proxy_hosts
+from swarmlet.coordinator.kube.views.ingresses import ingress_view
 from swarmlet.coordinator.kube.views.nodes import node_object
 from swarmlet.coordinator.kube.views.plain_objects import implied_namespace, stored_view
 from swarmlet.coordinator.kube.views.pods import Replica, pod_view, replicas_of
@@ -27,6 +27,7 @@ from swarmlet.coordinator.kube.views.revisions import revision_views
 from swarmlet.coordinator.kube.views.services import service_view
 from swarmlet.coordinator.kube.views.values import mapping
 from swarmlet.coordinator.mesh.node_events import MOST
+from swarmlet.coordinator.state.domains import proxy_addresses
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.views.nodes import node_view
 from swarmlet.manifests.kubernetes.names import DEFAULT, Key
@@ -182,8 +183,7 @@ class Objects:
         services = self._context.services
         for key, record in list(self._records.items()):
             if key.kind == "Ingress" and self._selection.has(key.namespace, key.name):
-                own_host = next(iter(services.hosts()), "")
-                hosts = proxy_hosts(self._cluster, services.network.directory.proxies, own_host)
+                hosts = proxy_addresses(self._cluster, services.network.directory.proxies, services.hosts())
                 yield ingress_view(key, record, hosts)
 
     @cached_property

@@ -16,12 +16,13 @@ from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.coordinator.state.targets import Backend, Target, TargetKind, serves
 from swarmlet.link.network_messages import HTTP_PORT
-from swarmlet.model.address import is_ip
+from swarmlet.model.address import is_ip, is_loopback
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.membership import PAST
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.workload import WorkloadSpec, main_port
+from swarmlet.tokens.check import portless
 
 #: The most characters before ``.local``: mDNS announces them as one label too.
 _MOST_LOCAL: Final = 63
@@ -135,15 +136,26 @@ def proxy_replica(cluster: ClusterState, proxies: Sequence[WorkloadRecord]) -> A
     )
 
 
+def proxy_addresses(
+    cluster: ClusterState, proxies: Sequence[WorkloadRecord], hosts: tuple[str, ...]
+) -> tuple[str, ...]:
+    """Return the addresses of the proxy's node; those are ``hosts`` on the machine of the coordinator."""
+    node = proxy_node(cluster, proxies)
+    if node is None:
+        return ()
+    member, seen = cluster.groups.find(node.node_uid), portless(node.seen)
+    is_here = is_loopback(seen) or (member is not None and member[1].facts.here)
+    return hosts if is_here and hosts else tuple(filter(None, [seen]))
+
+
 def local_names(
     cluster: ClusterState, proxies: Sequence[WorkloadRecord], sites: Iterable[Site]
 ) -> dict[str, LocalName]:
     """Return the domains that end in ``.local``, without that, each with the address of the proxy's node."""
-    node = proxy_node(cluster, proxies)
-    member = cluster.groups.find(node.node_uid) if node else None
-    if node is None or member is None or not (member[1].facts.here or is_ip(node.seen)):
+    addresses = proxy_addresses(cluster, proxies, ("",))  # without an address mDNS announces this machine
+    if not addresses or (addresses[0] and not is_ip(addresses[0])):
         return {}
-    place = LocalName(HTTP_PORT, "" if member[1].facts.here else node.seen)
+    place = LocalName(HTTP_PORT, addresses[0])
     names = (site.domain.name.removesuffix(".local") for site in sites if site.domain.name.endswith(".local"))
     return {name: place for name in names if len(name) <= _MOST_LOCAL and not name.startswith("*")}
 

@@ -15,9 +15,10 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.feasibility.user_scopes import has_workload
-from swarmlet.coordinator.state.domains import Site, sites_of
+from swarmlet.coordinator.state.domains import Site, place_of, sites_of, with_certificates
 from swarmlet.coordinator.state.targets import Target, TargetKind, serves, workload_target
 from swarmlet.link.network_messages import PROXY_APP
+from swarmlet.model.network_spec import Domain
 from swarmlet.model.people import Granted, PrincipalRecord
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Isolation, Network
@@ -113,9 +114,8 @@ class ServiceDirectory:
                 self._shared += [(row, *name) for name in self._shared_by(row) if serves(row)]
         #: The domains, each with its workloads.
         self.sites: Sequence[Site] = sites_of(rows, ended, stopped)
-        #: The workloads that serve them; one that has failed counts only while no later one exists.
+        #: The workload that serves them, if there is one; a new proxy stops those before it.
         self.proxies = [row for row in self._members.get(PROXY_APP, ()) if not row.stopping]
-        self.proxies = [row for row in self.proxies if row.workload_id not in ended] or self.proxies[-1:]
         #: The targets of each namespace for itself, and for the others by their scopes and by name.
         self._namespaces: dict[str, list[Target]] = {}
         self._across = defaultdict[frozenset[frozenset[str]], list[Target]](list)
@@ -149,6 +149,16 @@ class ServiceDirectory:
                 for workload_id in target.workload_ids:
                     callers.setdefault(workload_id, set()).add(app)
         return callers
+
+    @cached_property
+    def site_at(self) -> Mapping[tuple[str, str, bool], Site]:
+        """The sites, by the :func:`place_of` their domains."""
+        return {place_of(site.domain): site for site in self.sites}
+
+    @cached_property
+    def brought(self) -> Mapping[str, Domain]:
+        """The domain that brings the certificate of each name, if one does."""
+        return with_certificates(site.domain for site in self.sites)
 
     @cached_property
     def with_unready(self) -> Collection[str]:

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.domains import Site, place_of, proxy_node, proxy_replica, with_certificates
+from swarmlet.coordinator.state.domains import Site, place_of, proxy_addresses, proxy_node, proxy_replica
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.state.replicas import HEARD_OF
@@ -47,12 +47,8 @@ class Domains:
         self._is_limited = cluster is not cluster.whole
         self._row = next(iter(network.directory.proxies), None)
         self._node = proxy_node(self._cluster, network.directory.proxies)
-        self._brought = with_certificates(site.domain for site in network.directory.sites)
-        member = self._node and self._cluster.groups.find(self._node.node_uid)
         #: The addresses of the proxy's node, as far as the cluster knows them.
-        self.addresses = (
-            () if self._node is None else hosts if member and member[1].facts.here else (self._node.seen,)
-        )
+        self.addresses = proxy_addresses(self._cluster, network.directory.proxies, hosts)
         self._of_proxy = self._proxy_verdict()
 
     def listing(self) -> DomainList:
@@ -64,7 +60,7 @@ class Domains:
 
     def of(self, row: WorkloadRecord) -> Iterator[DomainView]:
         """Yield the domains of a workload."""
-        sites = {place_of(site.domain): site for site in self._network.directory.sites}
+        sites = self._network.directory.site_at
         for domain in row.spec.domains or ():
             if (site := sites.get(place_of(domain))) and row.workload_id in site.target.workload_ids:
                 view = self._view(site)
@@ -141,7 +137,7 @@ class Domains:
         return of_certificate
 
     def _certificate_verdict(self, name: str) -> _Verdict:
-        status, brought = self._status, self._brought.get(name)
+        status, brought = self._status, self._network.directory.brought.get(name)
         certificate, failure = status.certificates.get(name), status.failures.get(name)
         if name in status.unusable:
             return _Verdict(DomainState.FAILED, status.unusable[name])

@@ -6,21 +6,10 @@ from collections.abc import Iterable
 
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.records import Record
-from swarmlet.coordinator.kube.views.nodes import address_of
 from swarmlet.coordinator.kube.views.plain_objects import NO_EFFECT, stored_view
 from swarmlet.coordinator.kube.views.services import load_balancer
 from swarmlet.coordinator.kube.views.values import mapping
-from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.manifests.kubernetes.names import Key
-from swarmlet.model.address import is_loopback
-from swarmlet.model.records import WorkloadRecord
-
-
-def proxy_hosts(cluster: ClusterState, proxies: Iterable[WorkloadRecord], own_host: str) -> list[str]:
-    """Return the addresses of the nodes that run the proxy; ``own_host`` stands for loopback."""
-    uids = (uid for row in proxies for uid in cluster.replicas(row.workload_id).homes)
-    hosts = (address_of(cluster.nodes[uid]) for uid in uids if uid in cluster.nodes)
-    return sorted({(is_loopback(host) and own_host) or host for host in hosts if host})
 
 
 def is_left_out(key: Key, record: Record) -> bool:

@@ -44,12 +44,13 @@ def submit_workload(db: sqlite3.Connection, command: SubmitWorkload, effects: Ef
 
 
 def submit(db: sqlite3.Connection, request: Asked, command: Command, effects: Effects) -> None:
-    """Insert a workload of ``command``."""
+    """Insert a workload of ``command``; a proxy of domains stops the failed ones before it."""
     name = request.spec.name
     same_name = db.execute("SELECT workload_id FROM workload WHERE name = ? AND stopping = 0", (name,))
     if any(not queries.is_over(db, workload_id) for (workload_id,) in same_name.fetchall()):
         raise error(Code.NAME_TAKEN, name=name)
     check_needs(db, request.spec)
+    predecessors = _proxies(db) if request.spec.proxy else ()
     db.execute(
         """
         INSERT INTO workload (workload_id, name, spec, env, created_ms, created_by, rollout)
@@ -66,7 +67,16 @@ def submit(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
             rows.text(Rollout(numbers="")) if request.spec.mode is Mode.DAEMON else None,
         ),
     )
-    effects.workload(request.workload_id)
+    effects.workload(request.workload_id)  # the first workload of a result is the new one
+    for workload_id in predecessors:
+        stop(db, workload_id, effects)
+
+
+def _proxies(db: sqlite3.Connection) -> list[str]:
+    """Return the ids of the proxies that nobody has stopped."""
+    query = """SELECT workload_id FROM workload WHERE stopping = 0 AND instr(spec, '"proxy":') ORDER BY 1"""
+    candidates = (queries.workload(db, workload_id) for (workload_id,) in db.execute(query).fetchall())
+    return [row.workload_id for row in candidates if row and row.spec.proxy]
 
 
 def check_needs(db: sqlite3.Connection, spec: WorkloadSpec) -> None:

@@ -8,10 +8,8 @@ from typing import Any
 
 import msgspec
 import pytest
-from msgspec.structs import replace
 
 from swarmlet.coordinator.domains.ingress_paths import ingress_paths
-from swarmlet.coordinator.kube.views.ingresses import proxy_hosts
 from swarmlet.coordinator.kube.views.nodes import address_of
 from swarmlet.coordinator.kube.writes import delayed_start
 from swarmlet.coordinator.state.domains import with_closed
@@ -99,8 +97,6 @@ async def test_an_ingress_shows_the_address_of_the_node_that_runs_the_proxy(tmp_
         (uid,) = cluster.nodes
         status = (await kube.ok("GET", "Ingress/door")).body["status"]
         assert status == {"loadBalancer": {"ingress": [{"ip": address_of(cluster.nodes[uid])}]}}
-        cluster.nodes[uid] = replace(cluster.nodes[uid], seen="127.0.0.1")
-        assert proxy_hosts(cluster, [row], "192.0.2.7") == ["192.0.2.7"]
 
 
 async def test_a_path_without_pods_is_closed_as_long_as_an_ingress_of_that_application_has_it(

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from swarmlet.coordinator.discovery.mdns import LocalName
-from swarmlet.coordinator.state.domains import local_names, sites_of
+from swarmlet.coordinator.state.domains import local_names, proxy_addresses, sites_of
 from swarmlet.coordinator.state.retention import KEPT_MS, spent
 from swarmlet.link.network_messages import NodePort
 from swarmlet.model.network_spec import Domain
@@ -60,6 +60,17 @@ def test_local_names_that_mdns_can_carry_lead_to_the_node_of_the_proxy() -> None
     named = with_proxy(*map(Domain, names))
     announced = local_names(named.cluster, named.state.directory.proxies, named.state.directory.sites)
     assert announced == dict.fromkeys(("shop", "a.shop"), LocalName(80, "192.0.2.1"))
+
+
+@pytest.mark.parametrize(
+    ("seen", "address", "announced"), [("192.0.2.1",) * 3, ("127.0.0.1", "192.0.2.7", "")]
+)
+def test_the_proxy_has_the_address_of_its_node_or_that_of_the_coordinator(seen, address, announced) -> None:
+    named = with_proxy(Domain("shop.local"))
+    named.node("gate", seen=seen)
+    cluster, directory = named.cluster, named.state.directory
+    assert proxy_addresses(cluster, directory.proxies, ("192.0.2.7",)) == (address,)
+    assert local_names(cluster, directory.proxies, directory.sites) == {"shop": LocalName(80, announced)}
 
 
 def test_the_ports_of_the_proxy_go_before_published_ones_on_its_node() -> None:

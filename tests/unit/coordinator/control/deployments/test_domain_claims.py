@@ -73,10 +73,8 @@ async def test_a_workload_gives_its_path_up_when_it_is_pruned(tmp_path, is_stopp
         await deployed(client, at("web"), at("admin", "/admin"))
         if is_stopped_first:
             await client.ask("POST", "/v1/workloads/admin/stop", {})
-            assert (await deployed(client, at("web")))["warnings"] == [
-                f"{SHOP}/admin gives the error 503, since admin has it and is stopped;"
-                " --prune gives the path up"
-            ]
+            (warning,) = (await deployed(client, at("web")))["warnings"]
+            assert warning.startswith(f"{SHOP}/admin gives the error 503, since admin has it and is stopped;")
             await deployed(client, at("web"), prune=True, dry_run=True)
             assert (await reasons(client))["/admin"].startswith(
                 "visitors get the error 503: admin is stopped;"
@@ -149,3 +147,15 @@ async def test_neither_scaling_nor_a_restored_copy_makes_a_second_proxy(tmp_path
     assert "one proxy" in str(answer)
     assert restored.workloads[0].proxy == request.workloads[0].proxy
     assert not as_copy(restored, "copy", {}).workloads[0].proxy
+
+
+async def test_a_new_proxy_stops_the_one_that_failed_before_it(tmp_path) -> None:
+    proxy = {"kind": "process", "mode": "service", "command": ["caddy"], "restart": "never", "proxy": {}}
+    async with api(tmp_path) as client:
+        client.parts.cluster.put_features(await client.parts.join("pi"), features.names())
+        await client.ask("POST", "/v1/workloads", proxy | {"name": "first"})
+        await replica_in(client, AssignmentState.FAILED)
+        _, second = await client.ask("POST", "/v1/workloads", proxy | {"name": "second"})
+        rows = client.parts.cluster.workloads.values()
+        assert {row.spec.name: row.stopping for row in rows} == {"first": True, "second": False}
+        assert (await client.ask("GET", "/v1/domains"))[1]["proxy"]["workload_id"] == second["workload_id"]
