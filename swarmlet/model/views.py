@@ -366,7 +366,10 @@ class DomainView(msgspec.Struct, frozen=True, gc=False):
 
 
 class ProxyView(msgspec.Struct, frozen=True, gc=False):
-    """The proxy of domains and its node; ``root`` is the certificate of its own authority, as PEM."""
+    """The proxy of domains and its node; ``root`` is the certificate of its own authority, as PEM.
+
+    One that serves at only one of its two ports says so in ``why``.
+    """
 
     workload_id: str
     node: str

@@ -17,11 +17,14 @@ from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
 from swarmlet.model.names import few
 from swarmlet.model.network_spec import Domain, is_private
-from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import DomainList, DomainState, DomainView, ProxyView
+from swarmlet.model.workload import WorkloadSpec
 
 _OFF: Final = "domains are off:  stratoswarm domains on  starts the proxy that serves them"
+#: Replaces each reason for a limited person, from whom the proxy and its node are hidden.
+_HIDDEN: Final = "an administrator sees why"
 
 
 class _Verdict(NamedTuple):
@@ -30,6 +33,8 @@ class _Verdict(NamedTuple):
 
 
 _SERVED: Final = _Verdict(DomainState.SERVED)
+#: The scheme that each port of the proxy serves.
+_SCHEMES: Final = {HTTP_PORT: "http", HTTPS_PORT: "https"}
 
 
 class Domains:
@@ -49,6 +54,14 @@ class Domains:
         self._node = proxy_node(self._cluster, network.directory.proxies)
         #: The addresses of the proxy's node, as far as the cluster knows them.
         self.addresses = proxy_addresses(self._cluster, network.directory.proxies, hosts)
+        report = (
+            network.reports_of(self._row.workload_id).get(self._node.node_uid)
+            if self._row and self._node
+            else None
+        )
+        #: The schemes whose ports are open there, and the node's words about the other ports.
+        self._schemes = [_SCHEMES[port] for port in _SCHEMES if report and port in report.opened]
+        self._problems = report.problems if report and len(self._schemes) < len(_SCHEMES) else ()
         self._of_proxy = self._proxy_verdict()
 
     def listing(self) -> DomainList:
@@ -64,8 +77,7 @@ class Domains:
         for domain in row.spec.domains or ():
             if (site := sites.get(place_of(domain))) and row.workload_id in site.target.workload_ids:
                 view = self._view(site)
-                # The proxy and its node are hidden from a limited person.
-                why = view.why and "an administrator sees why"
+                why = view.why and _HIDDEN
                 yield replace(view, workloads=(), why=why, networks=()) if self._is_limited else view
             else:
                 why = (
@@ -75,10 +87,18 @@ class Domains:
                 )
                 yield DomainView(domain.name, domain.path, url_of(domain), (), DomainState.FAILED, why)
 
+    def foreseen(self, spec: WorkloadSpec) -> dict[str, str]:
+        """Return the addresses that a workload would get, each with why the proxy would not serve it."""
+        verdicts = {url_of(domain): self._scheme_verdict(domain) for domain in spec.domains or ()}
+        reasons = {url: why if state is DomainState.FAILED else "" for url, (state, why) in verdicts.items()}
+        return {url: why and _HIDDEN for url, why in reasons.items()} if self._is_limited else reasons
+
     def warnings(self) -> Iterator[str]:
         """Yield what keeps a proxy that is on from serving, and the certificates that do not renew."""
         if self._row is not None and self._of_proxy.state is DomainState.FAILED:
             yield f"no domain is served: {self._of_proxy.why}"
+        elif self._of_proxy.state is DomainState.SERVED and self._of_proxy.why:
+            yield f"domains: {self._of_proxy.why}"
         if overdue := sorted(
             name for name, one in self._status.certificates.items() if one.is_overdue(self._now_ms)
         ):
@@ -110,23 +130,32 @@ class Domains:
             is_coming = status.state is WorkloadState.STARTING and "SWL-" not in status.reason
             why = f"the proxy is {status.state}{': ' * bool(status.reason)}{status.reason}"
             return _Verdict(DomainState.WAITING if is_coming else DomainState.FAILED, why)
-        report = self._network.reports_of(row.workload_id).get(node.node_uid)
-        is_open = report is not None and {HTTP_PORT, HTTPS_PORT} <= {*report.opened}
-        closed = () if report is None or is_open else (text.partition(";")[0] for text in report.problems)
+        return self._ports_verdict(node)
+
+    def _ports_verdict(self, node: NodeRecord) -> _Verdict:
+        """Return the state of a proxy that runs; with one of its two ports it serves, and says what not."""
+        closed = next((f"on {node.name} {text.partition(';')[0]}" for text in self._problems), "")
         faults = (
             "" if "ports" in node.capabilities else _needs_ports(node.name),
-            *(f"on {node.name} {text}" for text in closed),
+            "" if self._schemes else closed,
             self._status.trouble,
         )
         if fault := next(filter(None, faults), ""):
             return _Verdict(DomainState.FAILED, fault)
-        return _SERVED if is_open and self._status.root else _Verdict(DomainState.WAITING, "the proxy starts")
+        if not self._status.root or not (closed or len(self._schemes) == len(_SCHEMES)):
+            return _Verdict(DomainState.WAITING, "the proxy starts")
+        return _Verdict(DomainState.SERVED, closed and f"only {self._schemes[0].upper()} works: {closed}")
+
+    def _scheme_verdict(self, domain: Domain) -> _Verdict:
+        """Return the state of the proxy for the address of a domain, which needs one of the two ports."""
+        is_closed = self._of_proxy.state is DomainState.SERVED and _scheme_of(domain) not in self._schemes
+        return self._of_proxy._replace(state=DomainState.FAILED) if is_closed else self._of_proxy
 
     def _verdict(self, site: Site) -> _Verdict:
         if site.is_closed:
-            return _Verdict(DomainState.FAILED, why_closed(self._cluster, site))
-        if self._of_proxy != _SERVED:
-            return self._of_proxy
+            return _Verdict(DomainState.FAILED, _why_closed(self._cluster, site))
+        if (of_proxy := self._scheme_verdict(site.domain)).state is not DomainState.SERVED:
+            return of_proxy
         if site.domain not in self._status.loaded:
             return _Verdict(DomainState.WAITING, "the proxy does not have it yet")
         of_certificate = self._certificate_verdict(site.domain.name)
@@ -134,7 +163,7 @@ class Domains:
             why := reached(self._cluster, self._network, site.target).why
         ):
             return _Verdict(DomainState.FAILED, f"visitors get the error 502: {why}")
-        return of_certificate
+        return of_proxy if of_certificate == _SERVED else of_certificate
 
     def _certificate_verdict(self, name: str) -> _Verdict:
         status, brought = self._status, self._network.directory.brought.get(name)
@@ -168,11 +197,15 @@ class Domains:
 
 def url_of(domain: Domain) -> str:
     """Return the address of a domain that a browser opens without a warning."""
-    scheme = "http" if is_private(domain.name) and not domain.certificate else "https"
-    return f"{scheme}://{domain.name}{domain.path.removesuffix('/') if not domain.exact else domain.path}"
+    path = domain.path if domain.exact else domain.path.removesuffix("/")
+    return f"{_scheme_of(domain)}://{domain.name}{path}"
 
 
-def why_closed(cluster: ClusterState, site: Site) -> str:
+def _scheme_of(domain: Domain) -> str:
+    return "http" if is_private(domain.name) and not domain.certificate else "https"
+
+
+def _why_closed(cluster: ClusterState, site: Site) -> str:
     """Return why the path of a stopped workload is not served, and what helps."""
     name = shown_name(cluster, site.target.row.spec)
     return f"visitors get the error 503: {name} is stopped; deploy it, or give its path up by  deploy --prune"

@@ -6,6 +6,7 @@ import pytest
 
 from swarmlet.coordinator.state.proxy_status import Certificate, ProxyStatus
 from swarmlet.coordinator.views.domains import Domains
+from swarmlet.link.network_messages import NetworkReport
 from swarmlet.model.membership import NodeState
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.states import AssignmentState
@@ -50,3 +51,31 @@ def test_the_proxy_keeps_its_node_when_that_is_off() -> None:
     named.change(f"{PROXY}.0.1", state=AssignmentState.LOST)
     proxy = seen(named).listing().proxy
     assert (proxy.node, proxy.state, proxy.why) == ("gate", "failed", "gate, the node of the proxy, is down")
+
+
+@pytest.mark.parametrize(
+    ("opened", "taken", "states", "why", "warning"),
+    [
+        ((443,), 80, ["served", "served", "failed"], "only HTTPS works: ", "domains"),
+        ((80,), 443, ["served", "failed", "served"], "only HTTP works: ", "domains"),
+        ((), 80, ["failed"] * 3, "", "no domain is served"),
+    ],
+)
+def test_a_port_that_is_taken_fails_only_the_addresses_that_need_it(
+    opened, taken, states, why, warning
+) -> None:
+    named = with_proxy(Domain(SHOP), Domain("shop.local"))
+    problem = f"port {taken} is taken by nginx; that of the coordinator is not affected"
+    named.state.put_report("gate", NetworkReport(PROXY, opened=opened, problems=(problem,)))
+    domains = seen(named, certificates=dict.fromkeys((SHOP, "shop.local"), Certificate("Own", 0, 100)))
+    listed, why = domains.listing(), f"{why}on gate port {taken} is taken by nginx"
+    assert [(view.state, view.why) for view in (listed.proxy, *listed.items)] == [
+        (state, why) for state in states
+    ]
+    assert [*domains.warnings()] == [f"{warning}: {why}"]
+
+
+def test_a_proxy_waits_for_a_port_that_its_node_has_not_tried_yet() -> None:
+    named = with_proxy(Domain(SHOP))
+    named.state.put_report("gate", NetworkReport(PROXY, opened=(80,)))
+    assert seen(named).listing().proxy.state == "waiting"
